@@ -17,8 +17,8 @@ Run = Callable[[Session, list[bytes]], Reply]
 
 
 class Applier:
-    """Applies a stream of commands on behalf of one fake client, `session`. The `run` callback executes a
-    single command.
+    """Executes the commands of the replication stream or of an AOF on behalf of `session`, a fake client
+    without a connection. The `run` callback executes a single command.
     """
 
     def __init__(self, server: Server, run: Run) -> None:
@@ -32,11 +32,13 @@ class Applier:
 
     @property
     def database(self) -> int:
-        """The index of the database that the stream has selected."""
+        """The index of the database that the last SELECT in the replication stream or AOF has selected."""
         return self.session.database
 
     def restart(self) -> None:
-        """Resets the selected database and the client ID, and discards any incomplete transaction."""
+        """Prepares for a new replication stream or AOF file: selects database 0, clears the fake client's ID,
+        and discards any transaction whose EXEC has not arrived.
+        """
         self._transaction = None
         self.session.id = 0
         self.session.context.select(0)
@@ -56,8 +58,8 @@ class Applier:
             self._apply(argv)
 
     def _apply(self, argv: list[bytes]) -> None:
-        """Executes a command with expired keys visible, because the node that wrote the stream decides when a
-        key expires.
+        """Executes a command from the primary or the AOF, and logs it if it fails. The command sees even keys
+        whose TTL has passed, because only the node that originally ran it decides when a key expires.
         """
         context: Context = self.session.context
         database = context.db

@@ -1,7 +1,8 @@
 """The pre-execution checks that a request passes before its handler runs, like processCommand() in Redis.
 
-Each check returns PASS, an error reply, or LATER to postpone the request. The first check that does not pass
-decides. The order and the error messages match what a client observes with Redis 7.0.
+Each check returns PASS, an error reply, or the sentinel LATER, which postpones the request until it is
+retried. The first check that does not pass decides. The order and the error messages match what a client
+observes with Redis 7.0.
 """
 
 from __future__ import annotations
@@ -28,8 +29,8 @@ OOM: Final = b"OOM command not allowed when used memory > 'maxmemory'."
 class Request:
     """The input of the pre-execution checks: one request, its client and its command table entry.
 
-    For EXEC, `queued` holds the transaction's commands. `flags` are the command's flags, adjusted for the
-    flags that its script declares, if any.
+    For EXEC, `queued` holds the transaction's commands. `flags` are the command's flags, such as "write"; for
+    EVAL or FCALL they are adjusted to the flags that the script declares, such as "no-writes".
     """
 
     __slots__ = ("argv", "entry", "flags", "queued", "queued_flags", "session")
@@ -50,11 +51,15 @@ class Request:
         self.queued_flags = [_flags(server, entry, argv) for entry, argv in queued]
 
     def any(self, flag: str) -> bool:
-        """Returns whether the command, or any command queued for EXEC, has the flag."""
+        """Returns whether the request's command, or any command queued for its EXEC, has a command flag such
+        as "write".
+        """
         return flag in self.flags or bool([1 for flags in self.queued_flags if flag in flags])
 
     def every(self, flag: str) -> bool:
-        """Returns whether the command and all commands queued for EXEC have the flag."""
+        """Returns whether the request's command and all commands queued for its EXEC have a command flag such
+        as "stale".
+        """
         return flag in self.flags and not [1 for flags in self.queued_flags if flag not in flags]
 
 
@@ -70,7 +75,9 @@ def keys_of(
 
 
 def _flags(server: Server, entry: CommandEntry, argv: list[bytes]) -> frozenset[str]:
-    """Returns the flags to check. A script that declares flags is checked by those instead of EVAL's."""
+    """Returns the command flags ("write", "denyoom", ...) that the pre-execution checks apply to a request.
+    For a script or function that declares flags such as "no-writes", they are derived from those.
+    """
     declared = server.scripting.declared_flags(entry.name, argv[1]) if entry.runs_scripts else None
     if declared is None:
         return entry.flags
@@ -168,10 +175,11 @@ def check_slot(server: Server, request: Request) -> Reply:
 
 
 def check_restart_verified(server: Server, request: Request) -> Reply:
-    """Rejects data access on a restarted primary until it knows that no replica has newer data.
+    """Returns CLUSTERDOWN for reads, writes and scripts on a restarted primary, until it has confirmed that
+    none of its replicas has newer data than it loaded from disk.
 
-    Routing stops most requests earlier, but not those without keys, nor reads that
-    cluster-allow-reads-when-down lets through. DBSIZE stays available to show what was loaded.
+    check_slot() already stops most such requests, but not those without keys, nor reads that
+    `cluster-allow-reads-when-down` lets through. DBSIZE stays available to show what was loaded.
     """
     if server.core is None or not server.core.is_comparing_data or request.entry.name == "dbsize":
         return PASS
@@ -291,11 +299,12 @@ def check_replica_access(server: Server, request: Request) -> Reply:  # noqa: AR
 
 
 def check_paused(server: Server, request: Request) -> Reply:
-    """Postpones a request while clients are paused, or while a running MIGRATE is moving one of its keys.
+    """Postpones a request during a client pause (as by CLIENT PAUSE), or while a running MIGRATE is moving
+    one of its keys.
 
-    A key that is being moved must not be written here: the target already has its copy, and ours will be
-    deleted. When the transfer ends, postponed requests are routed again, and either get an ASK redirect or
-    find the key still here.
+    A key that is being moved must not be written here: the destination node already has its copy, and ours
+    will be deleted. When the transfer ends, postponed requests are checked again, and either get an ASK
+    redirect or find the key still here.
     """
     if request.session.kind is Kind.REPLICA:
         return PASS
@@ -320,11 +329,12 @@ def _touches_transfer(server: Server, request: Request) -> bool:
 
 
 def may_run_together(queued: list[tuple[CommandEntry, list[bytes]]], serving: Sequence[int] | None) -> bool:
-    """Returns whether EXEC may skip the pre-execution checks, provided that the node allows the fast path.
+    """Returns whether an EXEC of the `queued` commands may skip the pre-execution checks, provided that no
+    node-wide condition (such as a pause) requires them.
 
-    Every queued command must have keys and must not run scripts, and all keys must be in one slot that is set
-    in `serving`. Commands without keys are excluded because they may change how the client is served (ASKING,
-    for example).
+    Every queued command must have keys and must not run scripts. In cluster mode, all keys must also be in
+    one slot that this node serves; `serving` has one flag per slot. Commands without keys are excluded
+    because they may change how the client is served (ASKING, for example).
     """
     common = NO_KEYS
     for entry, argv in queued:
@@ -356,4 +366,6 @@ CHECKS: tuple[Check, ...] = (
     check_replica_access,
     check_paused,
 )
-"""The checks in execution order. Inside MULTI, a command is queued only after it has passed all of them."""
+"""The pre-execution checks, in the order in which they run. Inside MULTI, a command is queued only after it
+has passed all of them.
+"""

@@ -43,7 +43,9 @@ def apply_renames(renamed: tuple[tuple[str, ...], ...]) -> dict[bytes, CommandSp
 
 
 class CommandEntry:
-    """A command or subcommand, with the properties that the engine needs for each request precomputed."""
+    """A command or subcommand in the command table. Its handler, arity, key positions and flags are
+    precomputed as attributes, because every request needs them.
+    """
 
     __slots__ = (
         "allowed_in_scripts",
@@ -104,7 +106,9 @@ class CommandEntry:
         return fits and not self.is_container
 
     def slot(self, argv: list[bytes]) -> int:
-        """Returns the hash slot of the request's keys, or NO_KEYS or SEVERAL_SLOTS as common_slot() does."""
+        """Returns the hash slot of the request's keys, NO_KEYS if it has none, or SEVERAL_SLOTS if they are
+        in different slots.
+        """
         index, step = self.first_key, self.key_step
         if not step or index >= len(argv):
             return common_slot(self.spec.keys(argv))
@@ -116,8 +120,8 @@ class CommandEntry:
         return slot
 
     def find(self, argv: Sequence[bytes]) -> CommandEntry | None:
-        """Returns the subcommand that the request names, or None if it is unknown. Returns this entry if the
-        request has no subcommand.
+        """Returns the entry of the subcommand named by argv[1], or None if it is unknown. Returns `self` if
+        this command has no subcommands or the request names none.
         """
         if not self.subcommands or len(argv) < 2:
             return self
@@ -127,8 +131,9 @@ class CommandEntry:
 class CommandTable:
     """All commands of a node, by name after `rename-command` has been applied.
 
-    Entries are built on first use, to keep startup fast. When the entry of a command from a `load-library`
-    file is built, it is passed to `adapt_library_command`.
+    Entries are built on first use, to keep startup fast. The `adapt_library_command` callback receives each
+    new entry of a custom command (one defined in a `load-library` Python file), so that it can wrap the
+    handler.
     """
 
     def __init__(
@@ -140,13 +145,18 @@ class CommandTable:
         self._statistics = statistics
         self._adapt_library_command = adapt_library_command
         self.specs = apply_renames(renamed)
-        """Every command's specification, by its name on this node."""
+        """Maps each command's name, after `rename-command`, to its CommandSpec (arity, flags and key
+        positions).
+        """
         self._entries: dict[bytes, CommandEntry] = {}
         self.hot: dict[bytes, CommandEntry] = {}
-        """The commands looked up so far that may use the fast path, keyed by both "GET" and "get"."""
+        """A lookup cache for the fast path, on which requests skip the pre-execution checks. It holds the
+        commands used so far, except protected ones and those with subcommands, each under two names such as
+        "GET" and "get".
+        """
 
     def get(self, name: bytes) -> CommandEntry | None:
-        """Looks up a top-level command, ignoring case."""
+        """Returns the entry of a top-level command, ignoring case, or None if the command is unknown."""
         name = name.lower()
         entry = self._entries.get(name)
         if entry is None and name in self.specs:
@@ -156,8 +166,9 @@ class CommandTable:
         return entry
 
     def hot_subcommand(self, argv: Sequence[bytes]) -> CommandEntry | None:
-        """Looks up a subcommand for the fast path. Returns None if the subcommand is unknown or protected, or
-        if its parent command has not been used yet.
+        """Returns the entry of the request's subcommand, for the fast path that skips the pre-execution
+        checks. Returns None if the subcommand is unknown or protected (like DEBUG), or if its parent command
+        has not been used yet.
         """
         container = self._entries.get(argv[0].lower())
         if container is None or len(argv) < 2:

@@ -1,7 +1,8 @@
-"""The engine's periodic work, ten times a second: pauses, eviction, active expiry and blocking timeouts.
+"""Periodic tasks that run ten times a second: ending client pauses, eviction, active expiry and timing out
+blocked clients.
 
-A million keys may expire at once. A tick therefore runs only the first step of eviction and expiry, and the
-remaining steps run in the background, between client requests.
+A million keys may expire at once. Each tick therefore evicts and expires only a first small batch, and the
+remaining batches run in the background, between client requests.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.store.keyspace import Keyspace
 
 STEP_KEYS = 100
-"""One step expires at most this many keys per database."""
+"""The maximum number of keys per database that one batch of active expiry deletes."""
 
 
 class EngineCron:
@@ -41,7 +42,9 @@ class EngineCron:
         self._is_busy = False
 
     def tick(self) -> None:
-        """Runs all periodic tasks, except that none may touch the data while a script is suspended."""
+        """Runs the periodic tasks once. While a long script has yielded to the event loop, the tasks that
+        touch the data are skipped, to keep the script atomic.
+        """
         server = self._server
         server.save_failed = self._save_failed()
         server.refresh()
@@ -63,8 +66,8 @@ class EngineCron:
         return self._server.host.info_fields("persistence").get("rdb_last_bgsave_status") == "err"
 
     def _tick_waiters(self) -> None:
-        """Serves, times out or redirects blocked clients. Runs after active expiry, which can make keys
-        ready.
+        """Retries, times out or redirects blocked clients. This runs after active expiry, because the expiry
+        of a key can unblock a client.
         """
         if not self._server.waiters:
             return
@@ -88,7 +91,9 @@ class EngineCron:
             self._is_busy = False
 
     def _step(self) -> bool:
-        """Runs one bounded step. Returns whether work remains."""
+        """Runs one small batch of eviction, Lua garbage collection and active expiry. Returns whether work
+        remains.
+        """
         server = self._server
         if server.scripting.is_suspended:  # the data must not change while a script is running
             return False

@@ -1,8 +1,8 @@
-"""Dispatches client requests: looks up the command, runs the pre-execution checks and calls the executor.
+"""Dispatches client requests: looks up the command, runs the pre-execution checks and executes it.
 
-serve() is the fast path. While neither the client nor the node is in a special state, a request needs only a
-lookup, an arity check and, in cluster mode, a slot check. Anything else goes through the full list of checks
-in checks.py.
+serve() is the fast path. Unless the client or the node is in a special state (unauthenticated, paused,
+loading, ...), a request needs only a lookup, an arity check and, in cluster mode, a slot check. Anything else
+goes through the full list of checks in checks.py.
 """
 
 from __future__ import annotations
@@ -32,10 +32,14 @@ from starling.protocol.resp.types import LATER, NO_REPLY, QUEUED, ErrorReply, Re
 
 
 class Engine:
-    """Dispatches the requests of one node, and is the node's entry point to the rest of this package."""
+    """Executes a node's commands, whether they come from clients, from its primary or from the AOF. The
+    networking and persistence code uses this package through this class.
+    """
 
     def __init__(self, server: Server) -> None:
-        """Raises ValueError if `rename-command` names an unknown command or reuses a name."""
+        """Builds the command table and the objects that execute commands, and attaches them to `server`.
+        Raises ValueError if `rename-command` names an unknown command or reuses a name.
+        """
         self._server = server
         self._replication = server.replication
         self._core = server.core
@@ -88,7 +92,8 @@ class Engine:
     def serve(self, session: Session, argv: list[bytes]) -> Reply:
         """Serves a client request and returns its reply.
 
-        The result is LATER if the reply will come through session.finish(), and NO_REPLY if there is none.
+        Returns the sentinel LATER if the request is blocked or postponed, so that its reply will come through
+        session.finish(). Returns NO_REPLY if nothing is to be sent, as after CLIENT REPLY OFF.
         """
         entry = self._hot.get(argv[0])
         if entry is None:
@@ -122,8 +127,8 @@ class Engine:
         return self.executor.call(session, entry, argv)
 
     def _serve_in_transaction(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Handles a fast path request inside MULTI: queues the command, or runs EXEC directly if the queued
-        commands need no pre-execution checks.
+        """Serves a request of a client that is inside MULTI. Where the pre-execution checks can safely be
+        skipped, it queues the command or runs EXEC directly. Otherwise it falls back to _serve_checked().
         """
         server = self._server
         fast_path_allowed = (
@@ -143,10 +148,11 @@ class Engine:
         return QUEUED
 
     def _serves_keys(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> bool:
-        """Returns whether the request has no keys, or has them in one slot that needs no further routing.
+        """Returns whether the request can run here without the full check for a cluster redirect.
 
-        That holds for a slot that this node serves, for a READONLY client's read on a replica, and for
-        RESTORE-ASKING into an importing slot, which a migration sends by the thousand.
+        That holds if it has no keys, or if they are all in one slot and either this node serves the slot, a
+        READONLY client reads it on a replica, or the request is a RESTORE-ASKING into an importing slot (a
+        migration sends thousands).
         """
         slot = entry.slot(argv)
         if slot < 0:
@@ -168,8 +174,8 @@ class Engine:
     # The slow path
 
     def _serve_checked(self, session: Session, argv: list[bytes]) -> Reply:
-        """Serves a request with all checks. Also applies CLIENT REPLY, and clears ASKING after one request or
-        transaction.
+        """Serves a request on the slow path, which runs every pre-execution check. Also suppresses the reply
+        as CLIENT REPLY demands, and clears the client's ASKING flag after one request or transaction.
         """
         if session.has_invalidations:
             self._server.tracking.send_deferred()
@@ -255,8 +261,8 @@ class Engine:
     # Postponed requests
 
     def retry_postponed(self) -> None:
-        """Serves the postponed requests again, because a pause has ended, a key has moved or a slot has a new
-        owner.
+        """Retries the requests that were postponed by a client pause, a running MIGRATE, a long script or a
+        wait for replicas. A request whose obstacle remains is postponed again.
         """
         postponed, self._postponed = self._postponed, {}
         for session, argv in postponed.items():
@@ -277,8 +283,8 @@ class Engine:
     # Topology changes
 
     def serving_changed(self) -> None:
-        """Reacts to a change in the slots that this node serves: drops the shard channels of lost slots and
-        retries postponed requests.
+        """Called when the set of slots that this node serves has changed. Unsubscribes clients from the shard
+        channels of lost slots, and retries postponed requests, which may now need a redirect.
         """
         core, pubsub = self._core, self._server.pubsub
         if core is not None and pubsub.shard_channel_count:
@@ -286,9 +292,11 @@ class Engine:
         self.retry_postponed()
 
     def role_changed(self) -> None:
-        """Reacts to this node becoming a primary or getting a new primary.
+        """Called when this node becomes a primary or starts to replicate a new primary. A replica disconnects
+        its blocked clients and, if its primary has changed, ends all shard channel subscriptions.
 
-        This may be called during a request, so postponed requests are not retried until the next tick.
+        This may be called during a request, so requests postponed by a pause are not retried until the next
+        cron tick.
         """
         self._server.refresh()
         if self._replication.primary is not None:
@@ -306,17 +314,23 @@ class Engine:
         return entry.spec if entry is not None else None
 
     def specs(self) -> dict[bytes, CommandSpec]:
-        """Returns every command's specification, by its name on this node."""
+        """Returns every command's CommandSpec (arity, flags and key positions), by its name after
+        `rename-command`.
+        """
         return self._table.specs
 
     def end_wait(self, waiter: Waiter) -> None:
-        """Unblocks a client that is not waiting for a key (as in WAIT), using the waiter's timeout reply."""
+        """Unblocks a client that waits for something other than a key, as in WAIT. Its reply is the current
+        result of `waiter.timeout_reply()`.
+        """
         self._unblocker.end(waiter, waiter.timeout_reply())
 
     # Writes that do not come from clients
 
     def propagate(self, database: int, argv: list[bytes]) -> None:
-        """Propagates a write that the node made on its own to the replicas and the AOF."""
+        """Sends a write command that the node generated itself, not on a client's request, to the replicas
+        and the AOF.
+        """
         self._propagation.add(database, argv)
         self._propagation.flush(together=False)
 
@@ -331,11 +345,13 @@ class Engine:
 
     @property
     def applied_database(self) -> int:
-        """The index of the database that the primary's stream has selected."""
+        """The index of the database selected by the last SELECT in the primary's replication stream."""
         return self._applier.database
 
     def restart_stream(self) -> None:
-        """Discards the primary's incomplete transaction, after a full sync or when replication stops."""
+        """Discards any MULTI from the primary whose EXEC has not arrived, and selects database 0. Called
+        after a full sync and when replication stops.
+        """
         self._applier.restart()
 
     def replay(self, argv: list[bytes]) -> None:
@@ -347,10 +363,11 @@ class Engine:
         self._replayer.restart()
 
     def _exit_unpropagated(self) -> None:
-        """Exits because a write was executed but could not be propagated.
+        """Exits the process because memory ran out while an executed write was being sent to the replicas and
+        the AOF.
 
-        Memory now differs from the AOF and the replicas, which may also hold a MULTI without its EXEC. Every
-        later write would be acknowledged on top of that.
+        The data in memory now differs from both, and they may hold a MULTI without its EXEC. If the node kept
+        running, it would acknowledge later writes on top of that inconsistent state.
         """
         try:
             self._server.host.log("warning", "Out of memory propagating a write. Exiting.")

@@ -23,12 +23,14 @@ TENACITY_UNBOUNDED = 100
 KEYS_PER_TENACITY = 5
 KEYS_MIN = 16
 GROWTH = 1.15
-"""Each point of tenacity above the default multiplies the per-request eviction limit by this factor."""
+"""Each point of `maxmemory-eviction-tenacity` above the default multiplies the number of keys that one
+request may evict by this factor.
+"""
 
 WRITTEN_BYTES_PER_KEY = 256
 WRITTEN_KEYS_MAX = 2000
-"""After a large write, a request may evict up to this many keys. Otherwise large values could arrive faster
-than small ones are evicted.
+"""After large writes, the number of keys that one request may evict grows with the bytes written, up to this
+cap. With a fixed limit, large values could arrive faster than small ones are evicted.
 """
 
 AHEAD_BYTES, AHEAD_SHARE = 4096, 1024
@@ -39,7 +41,9 @@ keys, one memory check then makes room for several writes.
 SAMPLED_MEMBERS = 5
 
 LAZY_FREE_STEPS = 10
-"""One request performs this many lazy-free steps, which take about as long as its evictions would."""
+"""When memory is over `maxmemory` and deleted values still await lazy freeing, a request frees this many
+batches of them instead of evicting keys. That takes about as long as the evictions would.
+"""
 
 
 class Eviction:
@@ -50,12 +54,12 @@ class Eviction:
         self._propagation = propagation
         self._evictor = Evictor(server.databases, server.options, server.random)
         self._headroom_bytes = self._headroom_until_ns = self._headroom_maxmemory = 0
-        """These cache the last memory check: the bytes free below `maxmemory`, the time at which that figure
-        expires, and the `maxmemory` value that it assumed.
+        """These three attributes cache the last `maxmemory` check: the bytes that were still free, the time
+        until which that figure may be used, and the `maxmemory` setting at the time.
         """
         self._full_at_dirty = -1
-        """The value of `server.dirty` when memory was last found full. Any later write may have freed
-        memory.
+        """The value of the write counter `server.dirty` when eviction last found nothing to free and had
+        memory remeasured. Measuring again is pointless until another write, which may have deleted data.
         """
         self.has_more = False
         """True if run() stopped at its work limit with memory still over `maxmemory`."""
@@ -92,7 +96,9 @@ class Eviction:
         return over <= 0 or self.has_more or is_paused
 
     def _free(self, over: int, written_bytes: int) -> int:
-        """Tries to free `over` bytes. Returns the estimated excess that remains."""
+        """Evicts keys to free the `over` bytes by which memory use exceeds `maxmemory`, within the
+        per-request work limit. Returns the estimated bytes still over the limit.
+        """
         server = self._server
         options = server.options
         # Values queued for lazy freeing still count as used memory, so free them before evicting any key.

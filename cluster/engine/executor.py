@@ -26,7 +26,9 @@ and the like are shown before they run, so that they precede the commands that t
 """
 
 _SavedRequest = tuple[int, Session | None, list[tuple[int, list[bytes], int]], int]
-"""The state of a request whose script has yielded: nesting depth, client, pending writes and time."""
+"""The state saved while a request's script has yielded to the event loop: the call nesting depth, the client,
+the writes not yet propagated, and the request's start time.
+"""
 
 
 class Executor:
@@ -47,10 +49,12 @@ class Executor:
         self._serving: Session | None = None
         self.unblocker = Unblocker(server, self._retry_blocked)
         self.ended_ns = 0
-        """The Clock.stopwatch_ns() time at which the latest request finished."""
+        """The time at which the latest request finished, in nanoseconds on the monotonic clock."""
 
     def call(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Runs the handler, updates the statistics and propagates any writes."""
+        """Runs a command's handler and returns its reply. Also updates the command statistics, feeds MONITOR,
+        and propagates any writes to the replicas and the AOF.
+        """
         server = self._server
         context: Context = session.context
         context.argv = argv
@@ -104,8 +108,8 @@ class Executor:
         return reply
 
     def call_checked(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Runs a command like call(), and also honours CLIENT NO-TOUCH. The fast path can skip this because
-        it never serves NO-TOUCH clients.
+        """Runs a command like call(), but for a CLIENT NO-TOUCH client it restores the keys' LRU and LFU data
+        afterwards. Callers that never serve such clients use call() directly.
         """
         if not session.no_touch:
             return self.call(session, entry, argv)
@@ -116,8 +120,8 @@ class Executor:
         return reply
 
     def call_from_exec(self, session: Session, argv: list[bytes]) -> Reply:
-        """Runs a command queued in a transaction, nested in the current EXEC. It has already passed the
-        checks.
+        """Runs one queued command of a transaction during EXEC, and returns its reply. Only the ACL is
+        checked again; the command passed the other pre-execution checks when it was queued.
         """
         entry = self._table.find(argv)
         assert entry is not None  # it was found when it was queued
@@ -128,14 +132,18 @@ class Executor:
         return reply
 
     def call_from_script(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Runs a command for a script's fake client, then restores the caller as the current client."""
+        """Runs a command for redis.call() on `session`, the fake client that scripts use, and returns its
+        reply. Afterwards the client that started the script is the current client again.
+        """
         client = self._serving
         reply = self.call_checked(session, entry, argv)
         self._serving = client
         return reply
 
     def call_from_primary(self, session: Session, argv: list[bytes]) -> Reply:
-        """Runs a command from the primary's stream. Its writes stay pending for the caller to flush."""
+        """Runs a command from the primary's replication stream, and returns its reply. Its writes are only
+        queued for the AOF; the caller must call Propagation.flush().
+        """
         entry = self._table.find(argv)
         if entry is None or not entry.can_run(len(argv)):
             return ErrorReply(b"ERR no such command")
@@ -164,7 +172,8 @@ class Executor:
         return reply
 
     def _retry_blocked(self, waiter: Waiter, key: bytes) -> Reply:
-        """Retries a blocked command because `key` may be ready. Returns LATER if it must keep waiting.
+        """Retries a blocked command such as BLPOP because `key` has changed. Returns its reply, or the
+        sentinel LATER if it must keep waiting.
 
         Its writes are propagated as a separate request, but the statistics do not count another call.
         """
@@ -204,7 +213,9 @@ class Executor:
             session.close()
 
     def suspend(self) -> _SavedRequest:
-        """Saves and clears the current request when its script yields, so that others can be handled."""
+        """Sets the current request aside when its script yields to the event loop, so that the node can
+        answer other clients. Returns the saved state, for resume().
+        """
         state = (self._depth, self._serving, self._propagation.pending, self._server.clock.now_ms)
         self._depth, self._serving, self._propagation.pending = 0, None, []
         self._server.scripting.is_suspended = True
@@ -212,7 +223,9 @@ class Executor:
         return state
 
     def resume(self, state: _SavedRequest) -> None:
-        """Restores a suspended request, including its start time, so that no key expires during a script."""
+        """Restores the request state that suspend() saved when a script yielded to the event loop. That
+        includes the request's start time, so that no key expires during a script.
+        """
         self._depth, self._serving, self._propagation.pending, self._server.clock.now_ms = state
         self._server.scripting.is_suspended = False
         self._server.refresh()
@@ -224,7 +237,8 @@ class Executor:
         self._server.monitors.show(self._server.host.unix_us(), session, redacted(entry.name, argv))
 
     def _track(self, session: Session, mode: TrackingMode, entry: CommandEntry, argv: list[bytes]) -> None:
-        """Records the keys that a tracking client has just read.
+        """Records the keys that a client with CLIENT TRACKING on has just read, so that it gets invalidations
+        for them.
 
         As in Redis, a script that reads anything counts as having read exactly its declared keys.
         """
@@ -240,7 +254,9 @@ class Executor:
             mode.caching_override = False
 
     def _queue_propagation(self, context: Context, argv: list[bytes], targets: int) -> None:
-        """Queues the request for propagation, or the commands that its handler substituted for it."""
+        """Queues the executed request for the replicas and the AOF. If its handler has supplied replacement
+        commands (SREM for SPOP, for example), those are queued instead.
+        """
         commands, context.rewritten = context.rewritten, None
         targets = self._propagation.wanted(targets)
         if not targets:
@@ -249,7 +265,9 @@ class Executor:
             self._propagation.pending.append((context.db.index, command, targets))
 
     def _flush(self, session: Session) -> None:
-        """Propagates the writes of one request and records the client's replication offset."""
+        """Sends one request's queued writes to the replicas and the AOF, and stores the resulting replication
+        offset in the session, for WAIT.
+        """
         self._propagation.flush(together=True)
         session.write_offset = self._replication.offset
 

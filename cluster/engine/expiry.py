@@ -9,7 +9,9 @@ from starling.cluster.server.server import Server
 
 
 def install_expiry_callbacks(server: Server, propagation: Propagation) -> None:
-    """Installs the key and field expiry callbacks on every database."""
+    """Makes every database report each expired key or hash field to clients, and propagate it to the replicas
+    and the AOF as DEL, UNLINK or HDEL.
+    """
     for database in server.databases:
         database.on_expired = partial(_key_expired, server, propagation, database.index)
         database.on_fields_expired = partial(_fields_expired, server, propagation, database.index)

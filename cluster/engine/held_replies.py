@@ -1,5 +1,7 @@
-"""A connection's queue of replies that `cluster-write-acks` holds back, and of the replies that follow
-them.
+"""A client connection's queue of delayed replies.
+
+With `cluster-write-acks`, a reply is held until replicas have acknowledged the writes that it depends on.
+Later replies queue behind it, to keep their order.
 """
 
 from __future__ import annotations
@@ -20,11 +22,12 @@ READ_TIMEOUT_ERROR = (
 
 @dataclass(slots=True)
 class AckRequirement:
-    """The condition under which a held reply may be sent.
+    """The condition under which a reply delayed by `cluster-write-acks` may be sent.
 
-    The in-sync replicas must have acknowledged the replication stream up to `offset`. For a read, this
-    primary's lease must also cover `request_ms`. If the condition is not met by `deadline_ms`, the client
-    gets an error instead. Times are on the monotonic clock (World.now_ms).
+    The in-sync replicas (those eligible for promotion) must have acknowledged the replication stream up to
+    `offset`. A read also requires that no other node can have taken over from this primary by `request_ms`.
+    If the condition is not met by `deadline_ms`, the client gets an error instead. Times are on the monotonic
+    clock.
     """
 
     offset: int
@@ -38,7 +41,9 @@ class AckRequirement:
 
 
 class HeldReplies:
-    """A FIFO queue of encoded replies. `size_bytes` is their total size, and is 0 when nothing is held."""
+    """A FIFO queue of one client's RESP-encoded replies that wait for replica acknowledgements
+    (`cluster-write-acks`). `size_bytes` is their total size, and is 0 when the queue is empty.
+    """
 
     __slots__ = ("_queue", "size_bytes")
 
@@ -47,17 +52,20 @@ class HeldReplies:
         self.size_bytes = 0
 
     def add(self, data: bytes | bytearray, requirement: AckRequirement | None) -> None:
-        """Appends a reply. A reply without a requirement waits only for the replies ahead of it."""
+        """Queues an encoded reply until the replica acknowledgement described by `requirement` has arrived.
+        If that is None, the reply waits only for the replies ahead of it.
+        """
         self._queue.append((data, requirement))
         self.size_bytes += len(data)
 
     def take(self, acknowledged: int, confirmed: int, leased_ms: int, now_ms: int) -> bytearray:
-        """Removes and returns the replies that may be sent now. A reply past its deadline is replaced with an
-        error.
+        """Removes and returns the queued replies that may be sent now. A reply past its deadline is replaced
+        with an error.
 
-        `confirmed` is the offset that all in-sync replicas have reached, however few they are. `acknowledged`
-        is the offset that they had reached while there were enough of them. `leased_ms` is the end of the
-        primary's lease.
+        Writes and ASK redirects wait for `acknowledged`, the replication offset that all promotable replicas
+        had reached while there were as many as `cluster-write-acks` requires. Reads wait for `confirmed`, the
+        offset that they have all reached, however few they are. A read or redirect must also have arrived by
+        `leased_ms`, the time until which no other node can have replaced this primary.
         """
         out = bytearray()
         queue = self._queue

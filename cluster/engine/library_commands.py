@@ -1,4 +1,6 @@
-"""Runs the handlers of commands from library files (load-library), each in a LibraryContext."""
+"""Runs custom commands, which are defined in Python files loaded with `load-library`. Each handler gets a
+LibraryContext, which records its writes for replication.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +23,8 @@ KEY_MIGRATING = "TRYAGAIN The command writes to a key that is being migrated"
 
 
 def record_effects(propagation: Propagation, entry: CommandEntry) -> None:
-    """Wraps the handler of a `load-library` command, so that its writes are propagated as built-in commands
-    and the request itself is never propagated.
+    """Wraps the handler of a custom (`load-library`) command, so that the replicas and the AOF receive its
+    writes as built-in commands such as SET, and never the custom command itself.
     """
     entry.handler = partial(_call, propagation, entry, entry.handler)
     entry.targets = 0
@@ -43,10 +45,10 @@ def _call(
 
 
 def _attempt(outer: Context, ctx: LibraryContext, attempt: Callable[[bytes], Reply], key: bytes) -> Reply:
-    """Retries a blocked `load-library` command.
+    """Retries a blocked custom (`load-library`) command because `key` has changed, and returns its reply.
 
-    Exceptions are converted to replies here. If one reached the engine, it would propagate the request
-    itself.
+    Exceptions are converted to error replies here. If one reached the executor, the executor would send the
+    custom command itself to the replicas, which may not know it.
     """
     outer.propagate_instead([])
     try:
@@ -69,7 +71,11 @@ def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list
 
 
 def _check_write(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError | None:
-    """Runs the checks that a write skipped because its command did not declare the key or the WRITE flag."""
+    """Returns the error that forbids a custom command to write `key` now, or None if it may.
+
+    The command may not have declared the key or the WRITE flag, so the checks for writes (key being migrated,
+    read-only replica, pause, ...) may not have run before it started.
+    """
     server = ctx.server
     if ctx.session.kind is Kind.PRIMARY:
         return None

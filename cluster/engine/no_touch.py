@@ -17,8 +17,8 @@ AccessStats = tuple[bytes, KeyEntry, object, int, int]
 
 
 def save_access_stats(database: Keyspace, entry: CommandEntry, argv: list[bytes]) -> list[AccessStats]:
-    """Returns the access time and LFU counter of the request's keys. Returns nothing for TOUCH, which must
-    update them.
+    """Returns the access time and LFU counter of each of the request's keys, to be restored after a CLIENT
+    NO-TOUCH request. Returns an empty list for TOUCH, which must update them.
     """
     if not entry.is_keyed or entry.name == "touch":
         return []

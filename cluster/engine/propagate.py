@@ -26,9 +26,9 @@ ALL = APPEND_ONLY_FILE | REPLICAS
 
 
 class Propagation:
-    """Buffers executed writes until they are fed to the replication stream and the AOF.
+    """Buffers executed writes until they are appended to the replication stream and the AOF.
 
-    `targets` is a bit mask of the current destinations. A script can exclude either or both with
+    `targets` is a bit mask of those two destinations. A script can exclude either or both with
     redis.set_repl().
     """
 
@@ -37,8 +37,8 @@ class Propagation:
     def __init__(
         self, replication: Replication, aof_buffer: AofBuffer, out_of_memory: Callable[[], None]
     ) -> None:
-        """`out_of_memory` is called if memory runs out while propagating a write that has already been
-        executed.
+        """The `out_of_memory` callback is called if memory runs out while an already executed write is being
+        appended to the replication stream or the AOF.
         """
         self._out_of_memory = out_of_memory
         self._replication = replication
@@ -47,20 +47,22 @@ class Propagation:
         self.targets = ALL
 
     def wanted(self, targets: int) -> int:
-        """Returns the subset of `targets` that currently receives writes."""
+        """Takes a bit mask of destinations (AOF, replicas), and returns those that are enabled on this node
+        and that the running script has not excluded with redis.set_repl().
+        """
         has_aof, has_replicas = self._aof_buffer.is_open, self._replication.feeds_anyone()
         if not has_aof and not has_replicas:
             return 0
         return (has_aof * APPEND_ONLY_FILE | has_replicas * REPLICAS) & targets & self.targets
 
     def add(self, database: int, argv: list[bytes]) -> None:
-        """Queues a command for propagation with the current request."""
+        """Queues a write command for the replicas and the AOF. The next flush() sends it."""
         targets = self.wanted(ALL)
         if targets:
             self.pending.append((database, argv, targets))
 
     def flush(self, *, together: bool, to_replicas: bool = True) -> None:
-        """Feeds the pending commands to their targets.
+        """Appends the queued commands to the replication stream and the AOF.
 
         With `together`, several commands are wrapped in MULTI and EXEC. Pass `to_replicas=False` if the
         replicas have already received them.

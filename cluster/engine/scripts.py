@@ -29,8 +29,8 @@ from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 CALLS_PER_YIELD_CHECK = 64
-"""The time slice is also checked after this many redis.call() calls. A command counts as only a few Lua
-instructions but may take long, so the instruction hook alone is not enough.
+"""After this many redis.call() calls, a script checks whether it must yield to the event loop. A command
+counts as only a few Lua instructions but may take long, so checking every N instructions is not enough.
 """
 
 STALE = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
@@ -49,12 +49,12 @@ Serve = Callable[[Session, CommandEntry, list[bytes]], Reply]
 
 
 class ScriptCalls:
-    """Runs a node's scripts, and implements the callbacks of the Lua runtime
-    (cluster.scripting.runtime.Calls).
+    """Runs a node's scripts, and implements redis.call() and the Lua runtime's other callbacks into the
+    server.
 
-    `serve` executes one command. `suspend` saves the engine's state for the current request when a script
-    yields to the event loop, and `resume` restores it. `retry_postponed` serves the requests that waited for
-    the script.
+    The constructor takes four callbacks. `serve` executes one command. `suspend` saves the current request's
+    state when a script yields to the event loop, and `resume` restores it. `retry_postponed` serves the
+    requests that waited for the script.
     """
 
     def __init__(
@@ -91,10 +91,11 @@ class ScriptCalls:
     # Running scripts
 
     def run_sliced(self, job: Callable[[], Reply], session: Session) -> Reply:
-        """Runs `job`, a request that executes scripts, in time slices.
+        """Runs `job`, a request that executes scripts, in time slices of a few milliseconds between which the
+        event loop runs.
 
-        Returns the reply if the job finishes within its first slice. Otherwise returns LATER and delivers the
-        reply through session.finish().
+        Returns the reply if the job finishes within its first slice. Otherwise returns the sentinel LATER and
+        delivers the reply through session.finish().
         """
 
         def done(reply: Reply) -> None:
@@ -113,7 +114,7 @@ class ScriptCalls:
         return cast(Reply, reply)
 
     def when_idle(self, call: Callable[[], object]) -> None:
-        """Calls `call` now or, if a script is suspended, once that script has finished.
+        """Calls `call` now or, if a long script has yielded to the event loop, once that script has finished.
 
         Scripts are atomic, so any task that changes or snapshots the data must wait, as client requests do.
         """
@@ -123,8 +124,8 @@ class ScriptCalls:
             call()
 
     def tick(self) -> None:
-        """Marks a suspended script as busy once it exceeds `busy-reply-threshold`, so that waiting clients
-        get a BUSY error.
+        """Checks whether the running script has exceeded `busy-reply-threshold`. If so, marks it as busy, so
+        that the clients that wait for it get a BUSY error.
         """
         threshold_ms, running = self._server.options.busy_reply_threshold, self._scripting.running
         if running is None or running.is_busy or not threshold_ms:
@@ -151,7 +152,9 @@ class ScriptCalls:
         is_function: bool,
         reads_only: bool,
     ) -> Reply:
-        """Runs a script or function for a client. Implements Runner.run_script() in cluster.server.server."""
+        """Runs a script or function for a client by calling `start`, and returns its reply. Raises
+        CommandError if the script's declared `flags`, such as "no-cluster", forbid running it here.
+        """
         server = self._server
         if self._scripting.running is not None and not self._scripting.is_suspended:
             return self._run_nested(start)
@@ -181,9 +184,11 @@ class ScriptCalls:
         return reply
 
     def _run_nested(self, start: Callable[[], Reply]) -> Reply:
-        """Runs the `starling.extending.run()` body of a `load-library` command that a script has called.
+        """Calls `start` as part of the script that is already running, with the same ACL user and
+        restrictions.
 
-        The nested calls are part of that script, with the same ACL user and restrictions.
+        This happens when a script calls a custom Python command that in turn runs commands through
+        `starling.extending.run()`.
         """
         protocol = self.protocol
         try:
@@ -206,16 +211,16 @@ class ScriptCalls:
             raise CommandError("ERR Can not execute a script with write flag using *_ro command.")
 
     def _declared_slot(self, argv: list[bytes]) -> int:
-        """Returns the slot of the script's declared keys, or -1 if it has none. They are known to share one
-        slot.
+        """Returns the hash slot of the keys passed to EVAL or FCALL, or -1 if there are none. An earlier
+        check has ensured that they share one slot.
         """
         entry = self._table.find(argv)
         keys = entry.spec.keys(argv) if entry is not None else []
         return key_slot(keys[0]) if keys else -1
 
     def _inherit_client(self, ctx: Context) -> None:
-        """Copies the caller's state to the fake client, so that the script's commands are attributed to the
-        caller.
+        """Copies the ID, database and flags of the client that runs a script to the fake client that executes
+        redis.call(), so that those commands behave as the real client's.
         """
         client, session = ctx.session, self._session
         session.id, session.tracking, session.no_touch = client.id, client.tracking, client.no_touch
@@ -276,10 +281,10 @@ class ScriptCalls:
         return None if server.core is None else self._check_slot(entry, argv, running)
 
     def _check_server_state(self, request: Request, running: RunningScript) -> bytes | None:
-        """Returns the error message if the server's state forbids the command.
+        """Returns an error message if a script may not run this command now (stale or read-only replica, disk
+        error, too few replicas, out of memory), and None otherwise.
 
-        To keep scripts atomic, one that has already written is not stopped by disk errors, missing replicas
-        or lack of memory.
+        To keep scripts atomic, only the stale replica check applies to a script that has already written.
         """
         if checks.check_stale_replica(self._server, request) is not None:
             return b"ERR Can not execute the command on a stale replica"
@@ -297,8 +302,8 @@ class ScriptCalls:
         return checks.OOM if running.is_oom and "denyoom" in request.entry.flags else None
 
     def _check_slot(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
-        """Returns the error message if this node does not serve the command's keys, or if they are in a
-        second slot and the script may not cross slots.
+        """Returns an error message if a script's command uses keys that this node does not serve, or keys in
+        another slot than the script's earlier keys although it may not cross slots. Returns None otherwise.
         """
         if not entry.is_keyed:
             return None
@@ -317,7 +322,9 @@ class ScriptCalls:
         return None
 
     def may_call(self, argv: list[bytes]) -> bool | None:
-        """Implements redis.acl_check_cmd(). Returns None for an unknown command."""
+        """Implements redis.acl_check_cmd(): returns whether the script's ACL user may run the command, or
+        None if the command is unknown.
+        """
         entry = self._table.find(argv)
         if entry is None or (entry.is_container and len(argv) > 1):
             return None
@@ -329,7 +336,9 @@ class ScriptCalls:
         self._server.host.log(_LEVELS[level], text)
 
     def set_replication(self, targets: int) -> None:
-        """Implements redis.set_repl(), which applies to the script's later writes."""
+        """Implements redis.set_repl(). `targets` is a bit mask of where the script's later writes go: 1 is
+        the AOF and 2 is the replicas.
+        """
         self._propagation.targets = targets
 
     def count_error(self, error: ErrorReply) -> None:
@@ -341,8 +350,8 @@ class ScriptCalls:
         return self._server.internal_error(where)
 
     def yield_to_loop(self) -> bytes | None:
-        """Yields to the event loop if the time slice is used up. Returns an error message if the script must
-        stop.
+        """Lets the event loop run if the script has used up its time slice. Returns an error message if the
+        script must stop (SCRIPT KILL, or a FUNCTION LOAD timeout), and None otherwise.
         """
         running = self._scripting.running
         if running is None:

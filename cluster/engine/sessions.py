@@ -1,4 +1,6 @@
-"""Creates and destroys the sessions of clients, including the one that represents the link to the primary."""
+"""Creates and destroys Session objects, which hold the state of one client each. On a replica, the link to
+the primary has one too.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +13,10 @@ from starling.protocol.resp.types import Reply
 
 
 class Sessions:
-    """Assigns client IDs and maintains `server.sessions`.
+    """Assigns client IDs and maintains `server.sessions`, the table of connected clients.
 
-    `primary` is the session that applies the replication stream. `on_close` is called for each client that
-    disconnects, so that the engine can drop its blocked or postponed request.
+    `primary` is the session that applies the replication stream on a replica. The `on_close` callback is
+    called for each client that disconnects, so that its blocked or postponed request can be dropped.
     """
 
     def __init__(self, server: Server, primary: Session, on_close: Callable[[Session], None]) -> None:
@@ -59,7 +61,9 @@ class Sessions:
         return session
 
     def close_primary(self) -> None:
-        """Unregisters the link to the primary, if there was one."""
+        """Removes the client that represents the link to our primary from the client list, if it is
+        listed.
+        """
         self._server.sessions.pop(self._primary.id, None)
 
     def _new_id(self) -> int:

@@ -1,5 +1,5 @@
-"""Unblocks clients: when a key becomes ready, on timeout, on CLIENT UNBLOCK, or when this node stops serving
-the key.
+"""Unblocks clients that wait in commands such as BLPOP: when their key changes, on timeout, on CLIENT
+UNBLOCK, or when this node stops serving the key.
 
 Source: the behaviour of redis-server 7.0.
 """
@@ -22,8 +22,8 @@ CLUSTER_DOWN = ErrorReply(b"CLUSTERDOWN The cluster is down")
 
 
 class Unblocker:
-    """Unblocks the clients of one node. `attempt(waiter, key)` retries a blocked command on behalf of its
-    client.
+    """Ends the waits of clients that are blocked in commands such as BLPOP. The `attempt(waiter, key)`
+    callback retries a blocked command on behalf of its client.
     """
 
     def __init__(self, server: Server, attempt: Callable[[Waiter, bytes], Reply]) -> None:
@@ -32,7 +32,8 @@ class Unblocker:
         self._attempt = attempt
 
     def serve_ready(self) -> None:
-        """Retries the clients that are blocked on keys that have changed.
+        """Retries the clients that are blocked on "ready" keys, which are the keys that have changed since
+        the last call.
 
         Serving a client may make other keys ready (the destination of BLMOVE). Those keys are processed after
         the ones that are already ready. Popping from a key marks it ready again, but the loop terminates
@@ -84,7 +85,7 @@ class Unblocker:
         return True
 
     def forget(self, session: Session) -> None:
-        """Drops the wait of a client that has disconnected."""
+        """Removes a disconnected client from the blocked clients, without sending it a reply."""
         if isinstance(session.waiting, Waiter):
             self._waiters.forget(session.waiting)
             session.waiting = None

@@ -1,20 +1,21 @@
 """Implements `cluster-write-acks`: a write is acknowledged only when every replica that could be promoted has
 it.
 
-The voting primaries must agree on that set of replicas, the in-sync set (see docs/internals/write-acks.md).
-This module decides which replicas to propose for it, and when replies may be sent:
+The primaries that vote in failovers must agree on that set of replicas, the in-sync set (see
+docs/internals/write-acks.md). This module decides which replicas to propose for it, and when replies may be
+sent:
 
 - A write is answered once every replica that is in the in-sync set, or proposed for it, has acknowledged the
   write's offset, and the set has the configured size. While the set is too small, writes are rejected before
   they execute.
 - A read may have seen an unacknowledged write. It is answered once all in-sync replicas have that write,
-  however few they are, and only while this primary holds a lease, so that no other node can have acknowledged
-  newer writes.
+  however few they are, and only while this primary holds a lease: the voters' time-limited promise that no
+  other node can acknowledge newer writes.
 - A replica joins the set once it has every write that was ever answered. A replica that is too slow to
   acknowledge is removed: quickly if enough replicas remain, and later if its removal would make writes fail.
 
-A term starts at each role change. In a new term nothing is answered before the voters have first agreed on a
-set, and the data that this node had at the start of the term counts as answered.
+A node that has just become primary answers nothing until the voters have first agreed on a set. The data that
+it had at that moment counts as answered.
 
 An ASK redirect tells the client that a key is no longer here, and the client then writes it on another shard.
 The redirect is held until enough replicas have every write so far; otherwise a promoted replica could bring
@@ -43,26 +44,31 @@ KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 def is_unused(server: Server) -> bool:
     """Returns whether this node is a new primary without slots or replicas.
 
-    Such a node is exempt from write acks: it has no keys to protect, and `redis-cli --cluster add-node` must
-    be able to load the cluster's functions into it.
+    Such a node accepts writes although `cluster-write-acks` requires replicas: it has no keys to protect, and
+    `redis-cli --cluster add-node` must be able to load the cluster's functions into it.
     """
     core = server.core
     return core is not None and not (core.me.owned or core.importing or server.replication.replicas)
 
 
 class WaitingConnection(Protocol):
-    """A connection with held replies."""
+    """A client connection whose replies are being held back until replicas acknowledge the writes that they
+    depend on.
+    """
 
     def release(self, *, abort: bool = False) -> None:
-        """Sends the held replies that are now safe. With `abort`, replaces the others with errors."""
+        """Sends the delayed replies whose replica acknowledgements have arrived. With `abort`, the remaining
+        ones are replaced with errors.
+        """
 
 
 class WriteAcks:
-    """Tracks replica acknowledgements on a primary and decides when held replies may be sent.
+    """Tracks replica acknowledgements on a primary, and decides when the replies delayed by
+    `cluster-write-acks` may be sent.
 
-    `is_on` is true if replies may have to wait. `confirmed` is the offset that all in-sync replicas have
-    reached. `acknowledged` is the offset that they had reached while the in-sync set was large enough. Times
-    are on the monotonic clock (World.now_ms).
+    `is_on` is true if that option is in effect. `confirmed` is the replication offset that all in-sync
+    replicas (those eligible for promotion) have reached. `acknowledged` is the offset that they had reached
+    while there were as many as the option requires. Times are on the monotonic clock.
     """
 
     def __init__(self, server: Server) -> None:
@@ -86,9 +92,11 @@ class WriteAcks:
     def requirement_for(
         self, session: Session, argv: list[bytes], reply: Reply, before: int, now_ms: int
     ) -> AckRequirement | None:
-        """Returns the condition that this reply must wait for, or None if it can be sent now.
+        """Returns the replica acknowledgement that a reply must wait for under `cluster-write-acks`, or None
+        if it can be sent now.
 
-        `before` is the session's write_offset before the request ran.
+        `before` is `session.write_offset` from before the request ran; if that has changed, the request was a
+        write.
         """
         if session.kind is not Kind.NORMAL or self._replication.primary is not None:
             return None
@@ -129,24 +137,26 @@ class WriteAcks:
         return not DATA_FLAGS.isdisjoint(spec.flags) or spec.name == "exec"
 
     def leased_ms(self) -> int:
-        """Returns the end of this primary's lease. Until that time, no other node can have acknowledged
-        writes.
+        """Returns the monotonic time until which no other node can have replaced this primary and
+        acknowledged writes, so that reads here are not stale. The other primaries grant this lease.
         """
         if self._has_no_successor():
             return self._now_ms + self._server.options.cluster_write_acks_timeout_ms
         return self._core.leased_until_ms() if self._core is not None else 0
 
     def wait(self, connection: WaitingConnection) -> None:
-        """Registers a connection that has held replies."""
+        """Registers a client connection whose replies wait for replica acknowledgements, so that release()
+        notifies it.
+        """
         self._waiting[connection] = None
 
     def forget(self, connection: WaitingConnection) -> None:
-        """Unregisters a connection that no longer has held replies."""
+        """Unregisters a client connection that no longer has replies waiting for replica acknowledgements."""
         self._waiting.pop(connection, None)
 
     def release(self, *, abort: bool = False) -> None:
-        """Makes every waiting connection send the replies that are now safe. With `abort`, the others become
-        errors.
+        """Makes every registered client connection send the delayed replies whose replica acknowledgements
+        have arrived. With `abort`, the remaining ones become errors.
         """
         for connection in list(self._waiting):
             connection.release(abort=abort)
@@ -154,8 +164,8 @@ class WriteAcks:
     # Acknowledgements from replicas
 
     def wants_acks(self) -> bool:
-        """Returns whether to send REPLCONF GETACK after the pending stream data. True at most once per
-        write.
+        """Returns whether to send REPLCONF GETACK to the replicas now, because a client's reply waits for
+        their acknowledgement. Returns True at most once per write.
         """
         if not self.is_on or not self._waiting or self._getack_offset >= self._written:
             return False
@@ -172,8 +182,9 @@ class WriteAcks:
     # The in-sync set
 
     def tick(self, now_ms: int) -> None:
-        """Updates the in-sync set and releases replies. Called a few times a second, and whenever an option,
-        this node's role or the agreed set changes.
+        """Updates the in-sync set (the replicas that must acknowledge each write) and sends the delayed
+        replies that have been acknowledged. Called a few times a second, and whenever an option, this node's
+        role or that set changes.
         """
         self._now_ms = now_ms
         core, options = self._core, self._server.options
@@ -204,8 +215,8 @@ class WriteAcks:
             self._server.refresh()
 
     def role_changed(self, now_ms: int) -> None:
-        """Resets the acknowledgement state after a promotion or demotion. Replies that are still held become
-        errors.
+        """Resets the acknowledgement state after a promotion or demotion. Client replies that still wait for
+        replicas become errors.
         """
         self.release(abort=True)
         self._begin_term(now_ms)
@@ -220,7 +231,10 @@ class WriteAcks:
         self._term_since_ms = now_ms
 
     def update(self, now_ms: int) -> None:
-        """Recomputes the confirmed and acknowledged offsets, and proposes a new in-sync set if needed."""
+        """Recomputes how far the in-sync replicas (those that must acknowledge each write) have acknowledged
+        the stream, and sends the replies that waited for that. If replicas should join or leave that set,
+        proposes the change to the other primaries.
+        """
         core = self._core
         if core is None or core.me.is_replica or self._replication.primary is not None:
             return
@@ -245,8 +259,8 @@ class WriteAcks:
             self._owned_ms = now_ms
 
     def _was_without_slots(self) -> bool:
-        """Returns whether this node has owned no slots for longer than the write ack timeout, so that no held
-        reply can concern a slot.
+        """Returns whether this node has owned no slots for longer than a reply may wait for replica
+        acknowledgements. If so, no reply that is still waiting can be about a slot's keys.
         """
         timeout_ms = self._server.options.cluster_write_acks_timeout_ms
         return self._owned_ms is None or self._now_ms - self._owned_ms > timeout_ms
@@ -256,8 +270,8 @@ class WriteAcks:
         return self._core is not None and not self._core.can_be_failed_over() and self._was_without_slots()
 
     def _agreed(self) -> tuple[str, ...] | None:
-        """Returns the IDs of the in-sync replicas that the voting primaries have agreed on, or None if there
-        are none.
+        """Returns the node IDs of the replicas that must acknowledge each write, as agreed by the primaries
+        that vote in failovers, or None if no such set exists yet.
         """
         if self._has_no_successor():
             return tuple(sorted(self._online() & self._acked.keys())) or None
@@ -289,8 +303,9 @@ class WriteAcks:
         return {replica.node_id for replica in self._replication.replicas if replica.node_id}
 
     def _should_stop_waiting(self, now_ms: int) -> bool:
-        """Returns whether a new primary should propose its first in-sync set although too few replicas are
-        ready. It does so once the node timeout has passed or all its replicas have failed.
+        """Returns whether a new primary should stop waiting for as many synced replicas as
+        `cluster-write-acks` requires, and propose a smaller set of in-sync replicas. It does so once the node
+        timeout has passed or all its replicas have failed.
         """
         core = self._core
         assert core is not None
@@ -299,7 +314,9 @@ class WriteAcks:
         return all(replica.failed for replica in core.replicas_of(core.me.node_id))
 
     def _laggards(self, agreed: tuple[str, ...] | None, now_ms: int) -> set[str]:
-        """Returns the in-sync replicas that should be removed because an acknowledgement is overdue."""
+        """Returns the IDs of the replicas whose acknowledgement is so overdue that they should leave the
+        in-sync set, the replicas that every write waits for.
+        """
         options, core = self._server.options, self._core
         assert core is not None
         timeout_ms = options.cluster_write_acks_timeout_ms

@@ -12,17 +12,19 @@ BLOCK_BYTES = 64 << 10
 
 
 class Backlog:
-    """Stores the tail of the replication stream in fixed-size blocks. Only the last block, a bytearray, is
-    mutable.
+    """Stores the most recent bytes of the replication stream in fixed-size blocks. Only the last block, a
+    bytearray, is mutable.
 
     `first_offset` is the offset of the oldest byte kept; the first byte of a stream has offset 1. Trimming
-    never shrinks the backlog below `size_bytes`.
+    never shrinks the backlog below `size_bytes` (`repl-backlog-size`).
     """
 
     def __init__(self, size_bytes: int, next_offset: int) -> None:
         self.size_bytes = size_bytes
         self.first_offset = self.next_offset = next_offset
-        """The offset of the next byte to be appended."""
+        """`first_offset` is the replication offset of the oldest byte kept, and `next_offset` that of the
+        next byte to be appended.
+        """
         self._blocks: deque[bytes | bytearray] = deque()
         self._blocks_offset = next_offset
 
@@ -53,14 +55,14 @@ class Backlog:
             self._blocks_offset += BLOCK_BYTES
 
     def covers(self, offset: int) -> bool:
-        """Returns whether the backlog holds all bytes from `offset` on. This is trivially true for
-        `next_offset`.
+        """Returns whether the backlog still holds all stream bytes from `offset` on. That includes the offset
+        just past the last byte, where a fully caught-up replica resumes.
         """
         return self.first_offset <= offset <= self.next_offset
 
     def read_block(self, offset: int) -> bytes:
-        """Returns the bytes from `offset` to the end of its block, or b"" at `next_offset`. The offset must
-        be covered.
+        """Returns the stream bytes from `offset` to the end of the storage block that contains it, or b"" at
+        the end of the stream. `offset` must still be in the backlog.
         """
         if offset == self.next_offset:
             return b""
@@ -69,7 +71,7 @@ class Backlog:
         return bytes(block[skipped:] if skipped else block)
 
     def since(self, offset: int) -> bytes:
-        """Returns all bytes from `offset` on. The offset must be covered."""
+        """Returns all stream bytes from `offset` on. `offset` must still be in the backlog."""
         pieces = []
         while piece := self.read_block(offset):
             pieces.append(piece)

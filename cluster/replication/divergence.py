@@ -16,10 +16,11 @@ _SHOWN_CHARACTERS = 200
 
 
 class Divergence:
-    """Records apply errors and schedules the full sync that repairs them.
+    """Records that this replica failed to apply a command from its primary, and schedules the full sync that
+    repairs its data.
 
     `error` describes the first command that failed, and is empty while the data is consistent. `good_offset`
-    is an offset before that command. Times are Unix milliseconds.
+    is a replication offset before that command. Times are Unix milliseconds.
     """
 
     def __init__(self) -> None:
@@ -52,8 +53,8 @@ class Divergence:
         self.error = ""
 
     def info_fields(self) -> dict[str, str | int]:
-        """Returns extra fields for INFO replication. There are none until the first error, so the section
-        normally matches Redis.
+        """Returns the INFO replication fields about commands from the primary that this replica failed to
+        apply. There are none until the first failure, so the section normally matches Redis.
         """
         if not self.count:
             return {}

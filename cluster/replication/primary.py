@@ -25,12 +25,13 @@ class Replica:
     - `host` is the connection's source address. `announced_host` and `port` come from REPLCONF.
     - `ack_offset` is the offset that the replica has reported as applied. `synced_offset` is the offset that
       it has reported as fsynced to its AOF, or -1 if it has no AOF.
-    - `rdb_parts` are the parts of the snapshot that it requested.
+    - `rdb_parts` says whether it requested keys, functions or both in the snapshot.
     - `node_id` is its cluster node ID, `primary_id` the node ID that it expects us to have, and `data` its
-      report of the data that it holds.
-    - `diverged_at` is the offset at which its history diverges from ours, as in FullResync.
+      report of how recent its data is.
+    - `diverged_at` is the offset after which it, as a former primary, has writes that we never received, or
+      -1.
     - `next_offset` is the next stream offset to send to it, or None until its snapshot has started.
-    - `unsent_bytes` returns the size of its connection's output buffer.
+    - `unsent_bytes()` returns the size of its connection's output buffer.
     """
 
     session_id: int
@@ -94,7 +95,9 @@ class Replicas:
     waiters: list[AckWaiter] = field(default_factory=list)
 
     def needed_offset(self, end: int) -> int:
-        """Returns the lowest offset that some replica has yet to be sent, or `end` if there is none."""
+        """Returns the lowest replication offset that has not yet been sent to every replica, from which on
+        the backlog must be kept. Returns `end` if no replica is being sent the stream.
+        """
         return min((each.next_offset for each in self.attached if each.next_offset is not None), default=end)
 
     def acknowledged_by(self, offset: int) -> int:
@@ -112,7 +115,9 @@ class Replicas:
         return sum(each.state == ONLINE and each.lag_s(now_ms) <= lag_s_max for each in self.attached)
 
     def acknowledge(self, replica: Replica, offset: int, now_ms: int, *, synced_offset: int = -1) -> None:
-        """Records a REPLCONF ACK and wakes the waiters that it satisfies. Offsets never decrease."""
+        """Records a replica's REPLCONF ACK, and unblocks the WAIT and WAITAOF clients that it satisfies. The
+        recorded offsets never decrease.
+        """
         replica.ack_ms = now_ms
         if offset > replica.ack_offset or synced_offset > replica.synced_offset:
             replica.ack_offset = max(replica.ack_offset, offset)
@@ -120,7 +125,9 @@ class Replicas:
             self.wake_waiters()
 
     def wake_waiters(self) -> None:
-        """Completes the waiters whose condition is met, and drops those whose client has disconnected."""
+        """Unblocks the WAIT and WAITAOF clients that now have enough acknowledgements, and forgets those that
+        have disconnected.
+        """
         if self.waiters:
             self.waiters = [each for each in self.waiters if each.alive()]
             self._end([each for each in self.waiters if each.is_met()])

@@ -1,5 +1,5 @@
-"""The replica's side of the replication link, as a state machine without I/O: it takes bytes and the time,
-and returns effects for the caller to perform.
+"""The replica's side of the replication link, as a state machine without I/O. It takes received bytes and the
+time, and returns effects: objects such as Write or Apply that tell the caller what to do.
 
 The replication offset counts only complete commands. If the link drops in the middle of a command or before a
 transaction's EXEC, the partial data is discarded and not counted, so the primary sends it again after
@@ -32,25 +32,25 @@ from starling.protocol.values import value
 
 ACK_PERIOD_MS = 1000
 STALL_MS = 1000
-"""Ticks come ten times a second, so a gap this long between two inputs means that this process was
-stalled.
+"""PrimaryLink.tick() is called ten times a second, so a gap this long between calls means that this process
+was stalled (by SIGSTOP or a blocking command, for example).
 """
 DRAIN_MS = 1000
-"""After this process has stalled, input that is read within this time may have waited in a socket buffer, so
-it does not prove that the data is fresh.
+"""For this long after the process resumes from a stall, bytes read from the primary may have waited in a
+socket buffer, so they do not prove that the replica is up to date.
 """
 
 
 @value
 class Write:
-    """Effect: send these bytes to the primary."""
+    """Asks the caller of PrimaryLink to send `data` to the primary."""
 
     data: bytes
 
 
 @value
 class Log:
-    """Effect: write a log line."""
+    """Asks the caller of PrimaryLink to write a line to the server log."""
 
     level: str
     text: str
@@ -58,7 +58,8 @@ class Log:
 
 @value
 class SnapshotBegins:
-    """Effect: the primary has started to send an RDB snapshot, whose chunks follow.
+    """Notifies the caller of PrimaryLink that the primary has started to send an RDB snapshot for a full
+    sync.
 
     `length` is in bytes, or None if the snapshot ends with an EOF marker. `is_our_history` is true if our
     current data is an older state under the same replication ID.
@@ -70,34 +71,38 @@ class SnapshotBegins:
 
 @value
 class SnapshotChunk:
-    """Effect: store the next bytes of the snapshot."""
+    """Asks the caller of PrimaryLink to store the next bytes of the primary's RDB snapshot."""
 
     data: bytes
 
 
 @value
 class SnapshotEnds:
-    """Effect: the snapshot is complete. Load it, then call loaded() or full_sync_failed(). No further effects
-    are produced until then.
+    """Notifies the caller of PrimaryLink that the primary's RDB snapshot has fully arrived. The caller must
+    load it and then call loaded() or full_sync_failed(); the link waits until then.
     """
 
 
 @value
 class FailoverAnswered:
-    """Effect: reports whether the other node accepted our PSYNC FAILOVER and became the primary."""
+    """Reports, during a FAILOVER command, whether our former replica accepted PSYNC FAILOVER and became the
+    primary.
+    """
 
     accepted: bool
 
 
 @value
 class AckDue:
-    """Effect: the primary sent REPLCONF GETACK. Flush the applied writes to disk, then call acknowledge()."""
+    """Notifies the caller of PrimaryLink that the primary sent REPLCONF GETACK. The caller must flush the
+    applied writes to the AOF and then call acknowledge().
+    """
 
 
 @value
 class Apply:
-    """Effect: execute these commands from the primary, in order. `offset` is the replication offset after the
-    last one.
+    """Asks the caller of PrimaryLink to execute these commands from the primary, in order. `offset` is the
+    replication offset after the last one.
     """
 
     commands: list[list[bytes]]
@@ -106,12 +111,16 @@ class Apply:
 
 @value
 class DropReplicas:
-    """Effect: disconnect our own replicas, because the replication ID has changed."""
+    """Asks the caller of PrimaryLink to disconnect this node's own replicas, so that they reconnect and learn
+    the new replication ID.
+    """
 
 
 @value
 class Hangup:
-    """Effect: close the link, and reconnect after a second."""
+    """Asks the caller of PrimaryLink to close the connection to the primary and to reconnect after a
+    second.
+    """
 
 
 Effect: TypeAlias = (
@@ -134,10 +143,10 @@ _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)
 
 
 class PrimaryLink:
-    """The state of one connection to the primary, starting at the connection attempt. Times are Unix
-    milliseconds.
+    """A replica's state machine for one connection to its primary: handshake, full or partial sync, then the
+    command stream. It does no I/O; take_effects() returns what the caller must do.
 
-    An instance is finished after Hangup or closed(). Each new connection uses a new instance.
+    Each connection attempt uses a new instance. Times are Unix milliseconds.
     """
 
     def __init__(self, replication: Replication, options: ServerOptions, now_ms: int) -> None:
@@ -163,8 +172,8 @@ class PrimaryLink:
         self._link.last_io_ms = now_ms
 
     def take_effects(self) -> list[Effect]:
-        """Removes and returns the pending effects. The caller must perform them in order before the next
-        input.
+        """Removes and returns the actions that the caller must perform, such as sending bytes or applying
+        commands. It must perform them in order before it passes in more input.
         """
         effects, self._effects = self._effects, []
         return effects
@@ -180,7 +189,9 @@ class PrimaryLink:
         self._write(b"PING")
 
     def received(self, now_ms: int, data: bytes) -> None:
-        """Processes bytes received from the primary."""
+        """Parses bytes from the primary (handshake replies, the snapshot or commands), and queues the
+        resulting actions for take_effects(). A protocol error ends the link.
+        """
         self._link.last_io_ms = now_ms
         try:
             self._consume(data)
@@ -205,8 +216,8 @@ class PrimaryLink:
         self._awake_ms = now_ms
 
     def loaded(self, now_ms: int) -> None:
-        """Adopts the primary's replication ID and offset after the snapshot has been loaded, and starts
-        streaming.
+        """Called once the primary's snapshot has been loaded. Adopts the primary's replication ID and offset,
+        and starts to process its command stream.
         """
         assert self._full_resync is not None
         self._replication.adopt(self._full_resync.id, self._full_resync.offset)
@@ -250,7 +261,9 @@ class PrimaryLink:
             self._acknowledge(now_ms)
 
     def acknowledge(self, now_ms: int) -> None:
-        """Sends REPLCONF ACK with our offset, if the link is streaming."""
+        """Sends REPLCONF ACK with our replication offset to the primary. Does nothing until the initial sync
+        has finished.
+        """
         if self._phase == _STREAM:
             self._acknowledge(now_ms)
 
@@ -356,8 +369,9 @@ class PrimaryLink:
             self._write(b"PSYNC", replication_id.encode(), b"%d" % offset, *failover)
 
     def _on_node_id(self, request: str, line: bytes) -> None:
-        """Checks one line of the reply to CLUSTER MYID. Syncing from the wrong node would replace the shard's
-        data.
+        """Checks, in one line of the primary's reply to CLUSTER MYID, that it is the node that we meant to
+        replicate, and raises PsyncError if not. Syncing from another node at that address would replace the
+        shard's data.
         """
         expected, text = self._replication.primary_id, line.decode("latin-1")
         if request == _MYID and text.startswith("$"):

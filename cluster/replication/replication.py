@@ -53,9 +53,10 @@ class LinkStatus:
     never.
 
     - `sync_total_bytes` is -1 before the snapshot begins, and 0 if its length is not known in advance.
-    - `fresh_ms` is when our data was last known to be current: see PrimaryLink._update_data_age().
+    - `fresh_ms` is when our data was last known to be current, normally when the last stream byte arrived.
     - `was_up` is true if the link has been up at any time since this node became a replica.
-    - `is_comparing` is true if the primary's last reply to PSYNC was COMPARING_DATA.
+    - `is_comparing` is true if the primary rejected our last PSYNC because it has restarted and is still
+      checking whether a replica has newer data.
     """
 
     state: str = NONE
@@ -78,9 +79,10 @@ class Replication:
     link                the state of the link to that primary
     node_id             our cluster node ID, sent to the primary; "" outside cluster mode
     primary_id          the node ID that our primary must have; "" outside cluster mode
-    ancestors           the earlier IDs of this history, for position()
+    ancestors           our earlier replication IDs, used to decide which of two nodes has newer data
     written_offset      on a replica, the offset after the last applied write; PINGs do not advance it
-    pinned              the position that a restarted primary loaded, while it must not claim a later one
+    pinned              the ID and offset that a restarted primary loaded from disk; it reports them
+                        until it knows that no replica has newer data
     data_generation     the number of times that a full sync has replaced all data
     failover_state      the progress of a FAILOVER command (master_failover_state)
     synced_offset       the offset up to which our AOF is fsynced; -1 without an AOF
@@ -101,7 +103,10 @@ class Replication:
         self._catches_up_at = 0
         self.node_id = self.primary_id = ""
         self.describe_data: Callable[[], bytes] = lambda: b""
-        """Returns the encoded DataReport that a cluster replica sends in its handshake."""
+        """A callback that returns an encoded summary of this node's data, including its replication ID and
+        offset. A cluster replica sends it in the handshake, so that a restarted primary can find out whose
+        data is newer.
+        """
         self.ancestors: Ancestors = ()
         self.written_offset = 0
         self.pinned: Position | None = None
@@ -112,9 +117,13 @@ class Replication:
         self.backlog: Backlog | None = None
         self.attachments = Replicas()
         self.full_syncs = self.partial_syncs = self.partial_refusals = 0
-        """Counts of PSYNC outcomes since startup or CONFIG RESETSTAT."""
+        """The numbers of full syncs, accepted partial resyncs and refused partial resyncs since startup or
+        CONFIG RESETSTAT, for INFO stats.
+        """
         self.on_outgoing: Callable[[], None] = lambda: None
-        """Called when the outgoing buffer becomes non-empty. The callee should schedule take_outgoing()."""
+        """A callback that is called when new bytes for the replicas are buffered and none were before. It
+        should schedule a call of take_outgoing().
+        """
         self.on_synced: Callable[[], None] = lambda: None
         """Called when an AOF fsync advances `synced_offset`, so that a replica can report it to its
         primary.
@@ -124,8 +133,8 @@ class Replication:
         self._no_replicas_since_ms = 0
         self._pinged_ms = 0
         self.offset_frozen = False
-        """True while a replica is catching up for a manual failover or shutdown. PINGs would advance the
-        offset, so they are suspended.
+        """True while this primary waits for a replica to catch up for a manual failover or shutdown. The
+        periodic PINGs to replicas are suspended then, because they would advance the replication offset.
         """
 
     # Queries
@@ -167,8 +176,8 @@ class Replication:
         return Position(self.id, self.offset if self.primary is None else self.written_offset, self.ancestors)
 
     def _record_ancestor(self) -> None:
-        """Adds the current replication ID and offset to `ancestors`. Call this before changing the ID while
-        keeping the data.
+        """Adds the current replication ID and offset to `ancestors`, the list of earlier IDs that is used to
+        decide which of two nodes has newer data. Call this before changing the ID while keeping the data.
         """
         position = self.position()
         if self.backlog is None and self.pinned is None:
@@ -190,8 +199,8 @@ class Replication:
     # The outgoing stream
 
     def feeds_anyone(self) -> bool:
-        """Returns whether this is a primary with a backlog. If not, the engine need not encode writes for
-        replication.
+        """Returns whether writes must be added to the replication stream, which is the case on a primary that
+        has a backlog.
         """
         return self.backlog is not None and self.primary is None
 
@@ -221,8 +230,8 @@ class Replication:
             self.on_outgoing()
 
     def take_outgoing(self) -> bytes:
-        """Moves the bytes fed since the last call into the backlog, from which replicas are served, and
-        returns them.
+        """Moves the newly written bytes of the replication stream into the backlog, from which they are sent
+        to replicas, and returns them.
         """
         data = bytes(self._outgoing)
         self._outgoing.clear()
@@ -246,7 +255,9 @@ class Replication:
         return max(0, surplus) + max((each.unsent_bytes() for each in self.replicas), default=0)
 
     def stream_bytes(self) -> int:
-        """Returns the number of stream bytes held in memory."""
+        """Returns how many bytes of the replication stream are in memory, in the backlog or about to be added
+        to it.
+        """
         return len(self._outgoing) + (len(self.backlog) if self.backlog is not None else 0)
 
     def ask_for_acks(self) -> None:
@@ -264,7 +275,7 @@ class Replication:
     ) -> tuple[Continue | FullResync, str]:
         """Chooses a partial or full resync for a PSYNC request. Returns the reply and a log line.
 
-        The caller must first have flushed the outgoing buffer with take_outgoing().
+        The caller must first call take_outgoing(), so that the backlog contains the latest writes.
         """
         reason = self._full_sync_reason(replica, requested_id, requested_offset)
         if reason:
@@ -282,14 +293,16 @@ class Replication:
         )
 
     def _divergence_offset(self, replica: Replica, requested_id: str, requested_offset: int) -> int:
-        """Returns the offset at which a former primary's history diverged from ours, or -1 if it did not or
-        the peer is not a cluster node.
+        """If the node that sent PSYNC is a former primary with writes that we never received, returns the
+        last offset that we have in common. Returns -1 otherwise, or if that node is not a cluster node.
         """
         has_tail = requested_id.lower() == self.id2 and requested_offset > self.offset2
         return self.offset2 - 1 if has_tail and replica.node_id else -1
 
     def describe_discarded_writes(self, diverged_at: int) -> str:
-        """Describes, for the log, our writes after `diverged_at`, which the coming full sync will discard."""
+        """Returns a log text such as "120 bytes, 3 commands" for our writes after the offset `diverged_at`.
+        Our new primary never received them, so the coming full sync will discard them.
+        """
         size, count = self.offset - diverged_at, 0
         if self.backlog is None or not self.backlog.covers(diverged_at + 1):
             return f"{size} bytes, of commands that are not in the backlog any more"
@@ -322,7 +335,7 @@ class Replication:
         return ""
 
     def attach(self, replica: Replica, now_ms: int) -> None:
-        """Registers a replica. The first replica creates the backlog."""
+        """Registers a newly connected replica, and creates the replication backlog if there is none."""
         self._create_backlog()
         replica.ack_ms = now_ms
         self.replicas.append(replica)
@@ -340,8 +353,8 @@ class Replication:
 
     @property
     def database(self) -> int:
-        """The database that the outgoing stream has selected, or 0 if a SELECT will precede the next
-        write.
+        """The index of the database that the replication stream to our replicas has selected, or 0 if it has
+        selected none yet.
         """
         return max(self._database, 0)
 
@@ -431,8 +444,8 @@ class Replication:
     def resume_as_replica(self, replication_id: str, offset: int) -> None:
         """Restores the replication ID and offset on a replica that has loaded its data from a file.
 
-        The replica counts as behind until it reaches the offset that its primary has when the link is
-        re-established.
+        The file may lack recent writes, so `is_behind` stays true until the replica reaches the offset that
+        its primary has when they reconnect.
         """
         self.id, self.offset = replication_id, offset
         self._catches_up_at = UNKNOWN_OFFSET
@@ -450,9 +463,10 @@ class Replication:
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
     def resume_as_primary(self, replication_id: str, offset: int, now_ms: int) -> None:
-        """Restores the replication state on a primary that has loaded its data from a file.
+        """Restores the replication offset on a primary that has loaded its data from a file.
 
-        The file's ID becomes `id2`, so that replicas at the same offset can continue without a full sync.
+        The file's replication ID becomes the secondary ID (`master_replid2`), so that replicas at the same
+        offset can continue without a full sync.
         """
         self.id2, self.offset, self.offset2 = replication_id, offset, offset + 1
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
@@ -470,16 +484,18 @@ class Replication:
         self.backlog = Backlog(self._options.repl_backlog_size, 1)
 
     def change_replication_id(self) -> None:
-        """Takes a new replication ID and clears `id2`, so that every PSYNC leads to a full sync."""
+        """Takes a new replication ID and clears the secondary one (`master_replid2`), so that every replica's
+        next PSYNC leads to a full sync.
+        """
         self._record_ancestor()
         self.id, self.id2, self.offset2 = new_id(self._rng), NO_ID, -1
 
     def forget_history(self) -> None:
-        """Takes a new replication ID and forgets all earlier ones, because the data was discarded outside the
-        replication stream.
+        """Takes a new replication ID and forgets all earlier ones. Called when the data was discarded by
+        something other than a replicated command.
 
-        Our position must not look like a later point in the old history, or a restarted primary would hand
-        over to an empty replica.
+        If the old IDs were kept, this empty node would seem to have newer data than a restarted primary,
+        which would then let it take over.
         """
         self.change_replication_id()
         self.ancestors = ()

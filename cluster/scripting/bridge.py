@@ -14,11 +14,11 @@ if TYPE_CHECKING:
 
 
 class Bridge:
-    """Provides `function`, through which one Lua runtime executes commands.
+    """Provides the attribute `function`, which Lua calls to execute a command for redis.call().
 
-    It returns the reply, or three values: nil, an error message, and whether errorstats has already counted
-    that error (true for a command's own error reply). In this version -0 arrives as 0, because lupa converts
-    it to an int.
+    That function returns the reply, or three values: nil, an error message, and whether INFO errorstats has
+    already counted that error (true for a command's own error reply). Unlike in the Cython version, an
+    argument of -0 arrives as 0, because lupa converts it to an int.
     """
 
     def __init__(self, lua: LuaRuntime, calls: Calls) -> None:

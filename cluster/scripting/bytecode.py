@@ -21,7 +21,9 @@ _SIZE = Struct("<Q" if sys.byteorder == "little" else ">Q")
 _NUMBER_BYTES = 8
 _OPCODE_AT = 0 if sys.byteorder == "little" else 3
 _CONSTANT_BYTES = {0: 0, 1: 1, 3: _NUMBER_BYTES}
-"""The size of a constant by type: nil, boolean and number. Strings (type 4) are length-prefixed."""
+"""The size in bytes of a constant in Lua bytecode, by type code: nil (0), boolean (1) and number (3). Strings
+(4) are length-prefixed.
+"""
 
 
 def without_tail_calls(code: bytes) -> bytes:
@@ -32,7 +34,9 @@ def without_tail_calls(code: bytes) -> bytes:
 
 
 def _function(code: bytearray, at: int) -> int:
-    """Rewrites the function at offset `at` and its nested functions. Returns the offset of its end."""
+    """Replaces the tail calls in the Lua function that starts at byte offset `at`, and in its nested
+    functions. Returns the offset of the function's end.
+    """
     at = _text(code, at) + 2 * _INT.size + 4  # skip the source name, line range and four count bytes
     count, at = _count(code, at)
     for index in range(at + _OPCODE_AT, at + 4 * count, 4):

@@ -27,7 +27,9 @@ class LibraryError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Function:
-    """A function of a library. `callback` is a Lua function, or a Python callable if `in_python` is set."""
+    """A function that FCALL can run. `callback` is a Lua function, or a Python callable if `in_python` is
+    set.
+    """
 
     name: str
     callback: Script
@@ -49,18 +51,22 @@ class Library:
 
 
 PYTHON_LIBRARIES: Final[dict[str, Library]] = {}
-"""The Python libraries loaded with `load-library`. They are neither persisted nor replicated."""
+"""The FCALL function libraries written in Python, by name. They come from files named by the `load-library`
+directive, and are neither persisted nor replicated.
+"""
 
 
 class Libraries:
-    """The function libraries of a node. `runtime` returns the Lua runtime, creating it on first use."""
+    """The function libraries (FUNCTION LOAD) of a node. The `runtime` callback returns the Lua runtime,
+    creating it on first use.
+    """
 
     def __init__(self, runtime: Callable[[], Runtime]) -> None:
         self._runtime = runtime
         self.by_name: dict[str, Library] = {}
 
     def function(self, name: str) -> Function | None:
-        """Finds a function by name in any library."""
+        """Returns the function with this name in any library, ignoring case, or None."""
         name = name.lower()
         for library in self.everything():
             if name in library.functions:
@@ -86,7 +92,10 @@ class Libraries:
         return name
 
     def add(self, libraries: list[Library], *, replaces: bool, flushes: bool = False) -> None:
-        """Adds all of the libraries, or raises LibraryError and adds none."""
+        """Adds compiled libraries atomically: if a library or function name is taken, raises LibraryError and
+        adds none. `replaces` allows replacing libraries of the same name, and `flushes` drops all existing
+        Lua libraries first.
+        """
         kept = {} if flushes else dict(self.by_name)
         for library in libraries:
             if _is_taken(library.name, kept, replaces=replaces):
@@ -116,7 +125,9 @@ class Libraries:
         return reasons
 
     def compile(self, code: bytes) -> Library:
-        """Runs the library's code, which registers its functions. Raises LibraryError."""
+        """Compiles and runs a library's Lua code, and returns a Library with the functions that it
+        registered, without installing it. Raises LibraryError.
+        """
         library = Library(_name(code), code)
         try:
             script = self._runtime().compile(code, is_library=True)
@@ -143,7 +154,9 @@ class Libraries:
 
 
 def _is_taken(name: str, libraries: dict[str, Library], *, replaces: bool) -> bool:
-    """Returns whether a library name is unavailable. Clients can never replace a Python library."""
+    """Returns whether a new library may not use this name: a Python library has it, or a Lua library has it
+    and `replaces` is false.
+    """
     return name in PYTHON_LIBRARIES or (name in libraries and not replaces)
 
 

@@ -25,7 +25,8 @@ class CallError(CommandError):
 class Redis:
     """The object through which a Python function runs commands, like `redis` in Lua.
 
-    The `call` parameter overrides how a command is executed; the default is `calls.call`.
+    Commands are executed by `calls.call`, the implementation of redis.call(), unless a `call` callback is
+    passed instead.
     """
 
     def __init__(self, calls: Calls, call: Callable[[list[bytes]], Reply] | None = None) -> None:

@@ -21,15 +21,17 @@ from starling.cluster.spec.version import REDIS_VERSION, REDIS_VERSION_NUMBER
 from starling.protocol.resp.types import ErrorReply, Reply
 
 HOOK_STEPS = 10_000
-"""The number of Lua instructions between checks of the time slice. They normally take about 40 us, but can
-take a second if each one processes a 100 kB string.
+"""A running script checks after this many Lua instructions whether it must yield to the event loop or stop.
+They normally take about 40 us, but can take a second if each one processes a 100 kB string.
 """
 
 _LIBRARIES = ("bit", "cjson", "cmsgpack", "struct")
 _VALUES_MAX = 4000
 _INT_MIN = -(1 << 31)
 _CYCLES = 2
-"""The number of full GC cycles to run. Garbage created during one cycle is only found by the next."""
+"""The number of full Lua garbage collection cycles to run once scripts are idle. Garbage created during one
+cycle is only found by the next.
+"""
 
 Script = Any
 """A compiled Lua function."""
@@ -40,7 +42,7 @@ class CompileError(Exception):
 
 
 class Calls(Protocol):
-    """The callbacks through which a script uses the server."""
+    """The server functions that the Lua runtime calls to implement redis.call(), redis.log() and the like."""
 
     protocol: int
     """The RESP version selected with redis.setresp()."""
@@ -49,7 +51,9 @@ class Calls(Protocol):
         """Executes a command for redis.call() or redis.pcall()."""
 
     def may_call(self, argv: list[bytes]) -> bool | None:
-        """Implements redis.acl_check_cmd(). Returns None for an unknown command."""
+        """Implements redis.acl_check_cmd(): returns whether the script's ACL user may run the command, or
+        None if the command is unknown.
+        """
 
     def log(self, level: int, text: str) -> None:
         """Implements redis.log()."""
@@ -58,14 +62,14 @@ class Calls(Protocol):
         """Implements redis.set_repl(). `targets` is a bit mask: 1 is the AOF and 2 is the replicas."""
 
     def count_error(self, error: ErrorReply) -> None:
-        """Counts an error that is nested in a script's reply and did not come from a command."""
+        """Counts, for INFO errorstats, an error that the script itself created and nested in its reply."""
 
     def internal_error(self, where: bytes) -> ErrorReply:
         """Logs the unexpected exception that is being handled, and returns the error reply for it."""
 
     def yield_to_loop(self) -> bytes | None:
-        """Lets the event loop run if the time slice is used up. Returns an error message if the script must
-        stop.
+        """Lets the event loop run if the script has used up its time slice. Returns an error message if the
+        script must stop, as after SCRIPT KILL, and None otherwise.
         """
 
     def begin_load(self) -> None:
@@ -109,14 +113,17 @@ class Runtime:
         errorstats.
         """
         self.has_garbage = False
-        """Whether any code has run or been deleted since the last call of collect()."""
+        """Whether any Lua code has run or been deleted since the last call of collect(), so that garbage
+        collection is due.
+        """
         self._cycles_due = 0
 
     def _load_builtin(self, name: str, mark: bytes = b"") -> Any:
-        """Compiles one of Starling's own Lua files under the chunk name "=[C]", so that error locations skip
-        it as they skip C functions.
+        """Compiles one of Starling's own Lua files under the chunk name "=[C]", so that error messages skip
+        its stack frames, as they skip C functions, and report the user's line.
 
-        `mark` is appended to the chunk name to distinguish the file's functions from those of other files.
+        `mark` is a suffix for the chunk name, which distinguishes the file's functions from those of other
+        files.
         """
         code = get_data(__package__, f"lua/{name}.lua") or b""
         return self._compiled(code, b"=[C]" + mark)
@@ -128,8 +135,9 @@ class Runtime:
         return self._load(without_tail_calls(self._dump(loaded)), name)
 
     def _host(self) -> Any:
-        """Builds the table of Python callbacks for sandbox.lua. None may raise, because the script would
-        receive the exception object.
+        """Builds the Lua table of Python callbacks with which sandbox.lua implements redis.call(),
+        redis.log() and the like. No callback may raise, because the script would receive the exception
+        object.
         """
         guarded = self._guarded
         return self._table(
@@ -158,7 +166,9 @@ class Runtime:
         return guarded
 
     def _may_call(self, *args: Any) -> Any:
-        """Implements redis.acl_check_cmd(). Returns (None, allowed), or an error message."""
+        """Implements redis.acl_check_cmd() for the Lua side. Returns the pair (None, whether the command is
+        allowed), or an error message if the arguments are invalid.
+        """
         if not args:
             return NO_ARGUMENT
         if not all(map(_is_text, args)):
@@ -194,7 +204,9 @@ class Runtime:
         return None
 
     def compile(self, code: bytes, *, is_library: bool = False) -> Script:
-        """Compiles a script or library and binds it to its sandbox. Raises CompileError."""
+        """Compiles the Lua source of a script or function library, and returns a Lua function that sees only
+        the sandbox's globals. Raises CompileError.
+        """
         # Remove the shebang but keep its newline, so that line numbers stay correct.
         if code.startswith(b"#!"):
             code = code[code.find(b"\n") :] if b"\n" in code else b""
@@ -217,10 +229,10 @@ class Runtime:
         return self._to_reply(self._run_function(function, self._table(keys), self._table(arguments)), name)
 
     def load_library(self, library: Script, register: Callable[..., bytes | None]) -> str:
-        """Runs a library's top-level code. Returns an error message, or "" on success.
+        """Runs a function library's top-level code. Returns an error message, or "" on success.
 
-        For each redis.register_function() call, `register` receives the argument count followed by the
-        arguments, and returns an error message or None.
+        For each redis.register_function() call, the `register` callback receives the argument count followed
+        by the arguments, and returns an error message or None.
         """
         self._calls.begin_load()
         return (self._load_library(library, self._guarded(register)) or b"").decode("latin-1")
@@ -231,10 +243,10 @@ class Runtime:
         return int(self._collect(b"count") * 1024)
 
     def collect(self) -> bool:
-        """Runs one step of garbage collection, and returns whether more are needed.
+        """Runs one step of Lua garbage collection, and returns whether more are needed.
 
-        Lua collects garbage by itself only while code is running, so this starts once no script has run since
-        the previous call.
+        Lua collects garbage by itself only while code is running, so an idle runtime needs this. Nothing is
+        done if a script has run since the previous call.
         """
         if self.has_garbage:
             self.has_garbage, self._cycles_due = False, _CYCLES

@@ -27,7 +27,9 @@ class CachedScript:
 
 
 class Scripts:
-    """The script cache of a node. `runtime` returns the Lua runtime, creating it on first use."""
+    """The script cache of a node. The `runtime` callback returns the Lua runtime, creating it on first
+    use.
+    """
 
     def __init__(self, runtime: Callable[[], Runtime]) -> None:
         self._runtime = runtime
@@ -54,7 +56,7 @@ class Scripts:
         return self._by_text.get(text)
 
     def find(self, name: bytes) -> CachedScript | None:
-        """Finds a script by its SHA-1, ignoring case."""
+        """Returns the cached script with this SHA-1, ignoring case, or None."""
         return self._by_name.get(name) or self._by_name.get(name.lower())
 
     def flush(self) -> None:
@@ -64,7 +66,6 @@ class Scripts:
 
     @property
     def count(self) -> int:
-        """The number of cached scripts."""
         return len(self._by_name)
 
     @property

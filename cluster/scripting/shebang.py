@@ -13,7 +13,9 @@ FLAGS = ("no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slo
 
 
 class ShebangError(ValueError):
-    """A shebang line, name or function registration is invalid. The message is Redis's error text."""
+    """A script's shebang line, a library or function name, or a redis.register_function() call is invalid.
+    The message is Redis's error text.
+    """
 
 
 def script_flags(code: bytes) -> frozenset[str] | None:
@@ -75,6 +77,8 @@ def check_name(name: str) -> None:
 
 
 def _tokens(code: bytes) -> list[str] | None:
-    """Splits the first line into tokens. Returns None if a quote is not closed."""
+    """Splits the shebang line of `code` at whitespace, honouring quotes. Returns None if a quote is not
+    closed.
+    """
     tokens = split_args(code.split(b"\n", 1)[0])
     return None if tokens is None else [token.decode("latin-1") for token in tokens]

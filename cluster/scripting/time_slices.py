@@ -23,8 +23,8 @@ YIELDED: Final = object()
 
 
 class TimeSlicer:
-    """Runs one job at a time in a greenlet, in time slices. `soon` schedules a callback for the next loop
-    iteration.
+    """Runs one job at a time in a greenlet, pausing it every few milliseconds so that the event loop can run.
+    The `soon` parameter is a function that schedules a callback for the next loop iteration.
     """
 
     def __init__(self, stopwatch_ns: Callable[[], int], soon: Callable[[Callable[[], None]], None]) -> None:
@@ -36,8 +36,9 @@ class TimeSlicer:
         self._done: Callable[[Any], None]
 
     def run(self, job: Callable[[], Any], done: Callable[[Any], None]) -> Any:
-        """Returns the job's result if it finishes in its first slice. Otherwise returns YIELDED and calls
-        `done` with the result later.
+        """Starts `job`, and returns its result if it finishes within its first time slice. Otherwise returns
+        the sentinel YIELDED, continues the job in later event loop iterations, and passes the result to
+        `done`.
         """
         if self._worker is None:
             self._worker = greenlet(partial(_work, self._results))
@@ -62,17 +63,21 @@ class TimeSlicer:
         return self._stopwatch_ns() >= self._ends_ns
 
     def yield_to_loop(self) -> None:
-        """Called by the running job to yield. Returns when the job is resumed."""
+        """Pauses the running job, which must be the caller, so that the event loop can run. Returns when the
+        job's next time slice begins.
+        """
         parent = getcurrent().parent
         assert parent is not None
         parent.switch(YIELDED)
 
 
 def _work(results: list[Any]) -> None:
-    """The greenlet's main loop: receives a job with each switch, runs it and appends the result to `results`.
+    """The worker greenlet's main loop: receives a job each time it is switched to, runs it and appends the
+    result to `results`.
 
-    It keeps no reference to either, because Python's garbage collector cannot see references held by a
-    suspended greenlet. A result passed as an argument of the switch would stay alive until the next job.
+    It keeps no reference to the job or the result, because Python's garbage collector cannot see references
+    held by a suspended greenlet. A result passed as an argument of switch() would stay alive until the next
+    job.
     """
     while True:
         parent = getcurrent().parent
@@ -81,8 +86,9 @@ def _work(results: list[Any]) -> None:
 
 
 def _call_deep(frames: int, call: Callable[[], object]) -> int:
-    """Calls `call` below `frames` extra C stack frames. sorted() creates them by calling its key function
-    from C.
+    """Calls `call` from `frames` levels deeper in the C stack, so that a greenlet started there does not
+    overlap the event loop's stack. The recursion goes through sorted(), because pure Python calls use no C
+    stack.
     """
     if frames:
         sorted([frames], key=lambda left: _call_deep(left - 1, call))

@@ -26,7 +26,9 @@ NO_ARGUMENT: Final = b"ERR Please specify at least one argument for this redis l
 WRONG_ARGUMENT: Final = b"ERR Lua redis lib command arguments must be strings or integers"
 
 _ITEMS_MAX = 4000
-"""The number of values fetched from a Lua table at a time."""
+"""The number of elements fetched from a Lua table in one batch while a script's result is converted to a
+reply.
+"""
 
 _INT64_MIN = -(1 << 63)
 
@@ -50,7 +52,9 @@ def to_lua(reply: Reply, protocol: int) -> Any:
 
 
 def _resp2_to_lua(reply: Reply) -> Any:
-    """Converts a reply under RESP2, where the RESP3 types become strings, integers or arrays."""
+    """Converts a command's reply to a Lua value for a script that uses RESP2. RESP3-only types such as
+    doubles and maps become strings, integers or arrays.
+    """
     match reply:
         case ErrorReply():
             return {b"err": bytes(reply)}
@@ -102,7 +106,9 @@ def _resp3_to_lua(reply: Reply) -> Any:
 
 
 def _key(reply: Reply) -> Any:
-    """Converts a RESP3 reply for use as a table key. Lua allows any value except nil as a key."""
+    """Converts a key of a RESP3 map, or a member of a RESP3 set, to a hashable value for use as a Lua table
+    key. A null becomes an empty string, because Lua does not allow nil as a key.
+    """
     key = to_lua(reply, 3)
     if type(key) is dict:
         return _TableKey(key)
@@ -124,24 +130,26 @@ class _ListKey(list[Any]):
 
 
 class _Aborted(Exception):
-    """Aborts the conversion of a reply. The argument is the error to send instead."""
+    """Raised to stop converting a script's return value to a reply, because it is too large or the script was
+    killed. The argument is the error message to send instead.
+    """
 
 
 class Results:
     """Converts a script's return value to a reply.
 
-    `inspect_value` and `table_slice` come from sandbox.lua: the first returns a table's reply type and
-    content, and the second a range of its elements. `yield_to_loop` and `count_error` are the methods of
-    Calls.
+    The constructor takes four callbacks. `inspect_value` returns a Lua table's reply type and content, and
+    `table_slice` a range of its elements. `yield_to_loop` lets the event loop run during a long conversion,
+    and `count_error` counts a nested error in INFO errorstats.
     """
 
     DEPTH_MAX = 100
-    """Limits nesting, since a table can contain itself. Redis stops at a few thousand levels, when the Lua
-    stack is full.
+    """The maximum nesting depth of a script's reply. A limit is needed because a Lua table can contain
+    itself. Redis stops at a few thousand levels, when the Lua stack is full.
     """
     ITEMS_MAX = 1 << 23
-    """Limits the size of a reply. Nested tables that each hold the next one twice are small, but expand
-    exponentially.
+    """The maximum number of elements in a script's reply. Nested Lua tables that each hold the next one twice
+    use little memory, but expand exponentially when converted.
     """
 
     def __init__(
@@ -158,7 +166,9 @@ class Results:
         self._items_left = 0
 
     def reply(self, result: Any, protocol: int) -> Reply:
-        """Converts `result`, which is a scalar or a tuple of a table's reply type and content."""
+        """Converts a script's return value to a reply. `result` is a scalar or, for a Lua table, a tuple of
+        its reply type and content, such as (b"status", b"OK").
+        """
         self._items_left = self.ITEMS_MAX
         try:
             return self._value(result, protocol, 0)
@@ -166,8 +176,8 @@ class Results:
             return ErrorReply(reason.args[0])
 
     def _count(self, items: int) -> None:
-        """Accounts for `items` elements before they are converted. The script may yield or be killed here, as
-        while it was running.
+        """Counts `items` more elements of a script's reply, and raises _Aborted if it has too many. Every few
+        thousand elements it also lets the event loop run, and raises _Aborted if the script was killed.
         """
         before, self._items_left = self._items_left, self._items_left - items - 1
         if self._items_left < 0:

@@ -59,8 +59,8 @@ def denied_in_exec(
 
 
 def denied_in_script(server: Server, client: Session, spec: CommandSpec, argv: list[bytes]) -> bytes | None:
-    """Checks a command called by a script against the user of `client`, its caller. Returns the error or
-    None.
+    """Returns an error message if the ACL user of `client`, which is running a script, may not run a command
+    that the script calls. Returns None otherwise.
     """
     found = _denial(server, client, spec, argv, "lua")
     return None if found is None else _IN_SCRIPT[found.reason]

@@ -14,8 +14,8 @@ class AofBuffer:
     """The bytes waiting to be appended to the AOF, like `aof_buf` in Redis.
 
     `is_open` is true while the AOF is enabled. `error` is the current write error, if any; writes are
-    rejected while it is set. Of all bytes ever fed, `taken_bytes` have been written to the file and
-    `synced_bytes` have been fsynced.
+    rejected while it is set. `taken_bytes` is the running total of bytes written to the file, and
+    `synced_bytes` of those fsynced.
     """
 
     def __init__(self, clock: Clock, options: ServerOptions) -> None:
@@ -31,12 +31,14 @@ class AofBuffer:
 
     @property
     def fed_bytes(self) -> int:
-        """The total number of bytes ever fed, whether written or still pending."""
+        """The total number of bytes ever added to this buffer, whether already written to the AOF or still
+        pending.
+        """
         return self.taken_bytes + len(self.pending)
 
     def begin(self) -> None:
-        """Starts a new AOF file, whose first write must be preceded by a SELECT and, if enabled, a
-        timestamp.
+        """Called when a new AOF file starts. Makes the next write begin with a SELECT and, under
+        `aof-timestamp-enabled`, a timestamp annotation.
         """
         self._database = NO_DATABASE
         self._stamped_s = 0

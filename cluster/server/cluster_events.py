@@ -1,8 +1,8 @@
-"""This node's log of cluster events, for CLUSTER EVENTS.
+"""This node's log of cluster events (failures, elections, slot moves), for Starling's CLUSTER EVENTS command.
 
 The latest EVENTS_KEPT events are kept. Their IDs are consecutive and start from a value derived from the
 start time, so they exceed all IDs from before a restart. A client that asks for the events after its last
-known ID can therefore detect a gap from the first ID in the reply.
+known ID can therefore see from the first ID in the reply whether it has missed any.
 """
 
 from __future__ import annotations
@@ -14,16 +14,19 @@ from typing import Final
 from starling.cluster.core.effects import ClusterEvent
 
 EVENTS_KEPT: Final = 1000
-"""A full log takes about 0.5 MB, plus 2 kB for each event about slots."""
+"""The number of cluster events that the log keeps. A full log takes about 0.5 MB, plus 2 kB for each event
+about slots.
+"""
 MERGE_WINDOW_MS: Final = 10_000
 
 
 @dataclass(slots=True)
 class EventRecord:
-    """A logged event with its ID and the cluster's epoch.
+    """An entry of the cluster event log: an event, such as a failure or a slot move, with its ID and the
+    cluster's epoch.
 
-    Slot moves can be merged into one record. It then spans `at_ms` to `until_ms`, and `slots` is the bit mask
-    of all slots moved.
+    Consecutive slot moves can be merged into one entry. It then spans `at_ms` to `until_ms`, and `slots` is
+    the bit mask of all slots moved.
     """
 
     id: int
@@ -59,9 +62,11 @@ class ClusterEvents:
         )
 
     def read(self, count: int = EVENTS_KEPT, since: int | None = None) -> list[EventRecord]:
-        """Returns the latest `count` events, or the first `count` after the ID `since`, oldest first.
+        """Returns the latest `count` events or, if `since` is given, the first `count` events after that
+        event ID, oldest first.
 
-        An ID that has not been issued yet must be from before a restart, so all events count as newer.
+        If `since` is higher than any ID issued so far, it must date from before a restart, and reading starts
+        at the oldest event.
         """
         if since is None:
             found = list(self._entries)[-count:]

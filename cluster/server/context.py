@@ -1,4 +1,6 @@
-"""The `ctx` argument of every command handler."""
+"""Defines Context, the `ctx` argument through which every command handler accesses the database, its client
+and the server.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +15,10 @@ from starling.cluster.store.prefetch import prefetch
 class Context:
     """A command handler's view of the server. Each client has one, which is reused for all its requests.
 
-    `argv` is the current request and `db` the selected database. `rewritten` holds the commands to propagate
-    instead of the request, if any. `client` is normally `session`; for a command called from a script, it is
-    the client that runs the script.
+    `argv` is the current request and `db` the selected database. `rewritten` holds the commands to send to
+    the replicas and the AOF instead of the request, if any. `session` is the client that issued the command,
+    and `client` is normally the same. For redis.call(), `session` is a fake client and `client` is the real
+    one that runs the script.
     """
 
     __slots__ = ("argv", "client", "db", "rewritten", "server", "session")
@@ -37,11 +40,12 @@ class Context:
         prefetch(self.db.slots, requests)
 
     def changed(self, key: bytes, event: bytes, count: int = 1, database: Keyspace | None = None) -> None:
-        """Reports that the command modified a key, which propagates the command and notifies other clients.
+        """Reports that the command modified a key. This makes the command reach the replicas and the AOF, and
+        triggers WATCH, keyspace notifications, client tracking and blocked clients.
 
-        Call it once for each modified key. `event` is the keyspace event's name. `count` is the amount that
-        Redis adds to `dirty` (fields set, members added). Pass `database` if the key is not in the selected
-        one. A command that never calls this is not propagated.
+        Call it once for each modified key. `event` is the keyspace event's name. `count` is the number of
+        changes (fields set, members added) that count toward the `save` points. Pass `database` if the key is
+        not in the selected one. A command that never calls this is not propagated.
         """
         server = self.server
         server.dirty += count
@@ -49,8 +53,8 @@ class Context:
             server.key_changed((self.db if database is None else database).index, key, event, self.session)
 
     def remove(self, key: bytes) -> None:
-        """Deletes an existing key, and reports and propagates the change as a DEL, whatever the command
-        is.
+        """Deletes an existing key, publishes a "del" keyspace event, and sends DEL to the replicas and the
+        AOF in place of the current command.
         """
         self.db.delete(key)
         self.changed(key, b"del")
@@ -66,7 +70,9 @@ class Context:
         self.server.events.notify(self.db.index, event, key)
 
     def flushed(self, database: Keyspace, count: int) -> None:
-        """Reports that a database holding `count` keys has been emptied."""
+        """Records that a database with `count` keys has been emptied: counts them as changes since the last
+        save, and notifies the clients that watch its keys or are blocked on them.
+        """
         self.server.dirty += count
         self.database_replaced(database)
 
@@ -90,15 +96,21 @@ class Context:
     # Older names, kept for `load-library` files. They call the new methods so that overrides apply.
 
     def expect(self, requests: list[list[bytes]]) -> None:
-        """Calls prefetch_keys(). This older name is kept for existing `load-library` files."""
+        """An older name for prefetch_keys(), kept so that existing extension files (`load-library`) still
+        work.
+        """
         self.prefetch_keys(requests)
 
     def noted(self, key: bytes, event: bytes, count: int = 1) -> None:
-        """Calls metadata_changed(). This older name is kept for existing `load-library` files."""
+        """An older name for metadata_changed(), kept so that existing extension files (`load-library`) still
+        work.
+        """
         self.metadata_changed(key, event, count)
 
     def exchanged(self, database: Keyspace) -> None:
-        """Calls database_replaced(). This older name is kept for existing `load-library` files."""
+        """An older name for database_replaced(), kept so that existing extension files (`load-library`) still
+        work.
+        """
         self.database_replaced(database)
 
     @property

@@ -1,4 +1,6 @@
-"""The interface through which the engine and command handlers use the process: files, links and logging."""
+"""Defines Host, the interface through which command execution reaches the I/O of the server process: files,
+network connections and the log.
+"""
 
 from __future__ import annotations
 
@@ -58,8 +60,8 @@ class BusLink:
 
 
 class Host(Protocol):
-    """The services that the process provides to the engine, which does no I/O itself. cluster.node implements
-    it.
+    """The I/O and process services (saving, replication, shutdown, logging) that command handlers use, since
+    they do no I/O themselves. The cluster.node package implements this interface.
     """
 
     run_id: str
@@ -74,11 +76,11 @@ class Host(Protocol):
     def usage(self) -> Usage: ...
 
     def reset_statistics(self) -> None:
-        """Resets the counters that the process keeps, for CONFIG RESETSTAT."""
+        """Resets the statistics kept by the I/O layer, such as network byte counts, for CONFIG RESETSTAT."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
-        """Returns the allocators' usage for MemoryAccounting. The result may be cached unless `force`
-        is set.
+        """Measures the memory allocated by Python and by malloc, from which `used_memory` is computed. The
+        result may be cached unless `force` is set.
         """
 
     def release_memory(self) -> None:
@@ -88,7 +90,7 @@ class Host(Protocol):
         """Returns the wall-clock time in microseconds, for TIME."""
 
     def stall(self, duration_us: int) -> None:
-        """Blocks the whole process for the given duration."""
+        """Blocks the whole process for `duration_us` microseconds, for DEBUG SLEEP."""
 
     def shutdown(self, *, save: bool | None, now: bool, force: bool, failover: bool) -> str | None:
         """Shuts the process down, either now or once the replicas have caught up. Returns an error message on
@@ -118,9 +120,10 @@ class Host(Protocol):
         """
 
     def all_flushed(self, *, from_stream: bool) -> None:
-        """Updates the files after FLUSHALL, so that a restart cannot bring the data back.
+        """Called after FLUSHALL. Stops any running BGSAVE and, if save points are configured, rewrites the
+        RDB file, so that a restart cannot bring the data back.
 
-        `from_stream` is true if the command came from the primary or from the AOF.
+        `from_stream` is true if the command came from the primary or from the AOF rather than from a client.
         """
 
     def rewrite_append_only_file(self) -> str:
@@ -140,7 +143,9 @@ class Host(Protocol):
         """Starts the key transfer of a MIGRATE. The session gets its reply when the transfer ends."""
 
     def setslot_done(self, session: Session, slot: int) -> Reply:
-        """Replicates the change made by CLUSTER SETSLOT. Returns the command's reply, which may be LATER."""
+        """Sends the slot state changed by CLUSTER SETSLOT to the replicas. Returns OK, or the sentinel LATER
+        if the reply must wait for their acknowledgement.
+        """
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None:
         """Makes this node a replica of (host, port), or a primary if `primary` is None."""
@@ -155,19 +160,21 @@ class Host(Protocol):
         """Aborts the FAILOVER in progress."""
 
     def handle_sync_command(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
-        """Handles REPLCONF, PSYNC or SYNC on a client connection."""
+        """Executes a replica's REPLCONF, PSYNC or SYNC request (named by `kind`) and returns the reply, if
+        any. PSYNC and SYNC turn the client's connection into a replication link.
+        """
 
     def soon(self, call: Callable[[], None]) -> None:
         """Schedules a callback for the next event loop iteration."""
 
     def in_background(self, job: Iterator[object]) -> None:
-        """Runs `job` one short step at a time, between client requests. No step runs before this method
-        returns.
+        """Advances the iterator `job` one item at a time, between client requests, until it is exhausted. It
+        is first advanced after this method has returned.
         """
 
     def option_changed(self, name: str) -> None:
-        """Applies a CONFIG SET of an option that the process handles, such as port, maxclients or a
-        timeout.
+        """Applies the new value of an option that affects the I/O layer, such as port, maxclients or a
+        timeout, after CONFIG SET.
         """
 
     def rewrite_config(self, *, include_defaults: bool = False) -> str | None:
@@ -185,7 +192,9 @@ class Host(Protocol):
         """Returns cryptographically secure random bytes."""
 
     def crash(self, exit_code: int) -> None:
-        """Terminates the process immediately. A negative code is the number of the signal that kills it."""
+        """Terminates the process immediately with `exit_code`. A negative value -N kills it with signal N
+        instead.
+        """
 
     def restart(self, delay_ms: int, *, gracefully: bool) -> bool:
         """Restarts the process after `delay_ms`, saving its data first if `gracefully` is set. Returns
@@ -193,12 +202,16 @@ class Host(Protocol):
         """
 
     def close_bus_links(self, host: str, bus_port: int, *, to: bool, from_: bool) -> None:
-        """Closes the cluster bus links to a node (`to`) and from it (`from_`), if any are open."""
+        """Closes the cluster bus connections with the node at this address: the outbound one if `to` is set,
+        and the inbound one if `from_` is set.
+        """
 
     def bus_links(self) -> list[BusLink]:
-        """Returns the open bus links, for CLUSTER LINKS. There may be none, since small messages use UDP."""
+        """Returns the open TCP connections of the cluster bus, for CLUSTER LINKS. There may be none, since
+        Starling sends small bus messages over UDP.
+        """
 
     def info_fields(self, section: str) -> dict[str, str | int]:
-        """Returns the fields of an INFO section that only the process knows, such as RDB status and network
-        byte counts.
+        """Returns those fields of an INFO section that come from the I/O layer, such as RDB status and
+        network byte counts.
         """

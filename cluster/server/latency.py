@@ -15,18 +15,23 @@ from collections.abc import Mapping
 from starling.cluster.spec.options import ServerOptions
 
 EXACT_USEC = 1024
-"""Durations below this limit are counted exactly."""
+"""Command durations below this many microseconds enter the latency histogram exactly; longer ones are
+rounded.
+"""
 KEPT_BITS = 8
 LOWEST_NS = 1
 BUCKET_NS = 1024
-"""The first bucket of LATENCY HISTOGRAM. Each later bucket is twice as large."""
+"""The upper bound of the first bucket of LATENCY HISTOGRAM, in nanoseconds. Each later bound is twice the
+previous one.
+"""
 
 
 def slow_threshold_usec(options: ServerOptions) -> int:
-    """Returns the duration below which a command only needs an exact histogram count.
+    """Returns the command duration below which recording it only means incrementing a latency histogram
+    counter.
 
-    A slower command may need rounding, a SLOWLOG entry or a LATENCY sample. Returns 0 if latency tracking is
-    off.
+    A slower command may also need its duration rounded, a SLOWLOG entry or a latency monitor sample. Returns
+    0 if `latency-tracking` is off.
     """
     if not options.latency_tracking:
         return 0
@@ -39,7 +44,9 @@ def slow_threshold_usec(options: ServerOptions) -> int:
 
 
 def round_duration(usec: int) -> int:
-    """Rounds a duration down to the value under which the histogram counts it."""
+    """Rounds a duration in microseconds down to its latency histogram bin. Durations above about a
+    millisecond keep only their 8 most significant bits.
+    """
     if usec < EXACT_USEC:
         return usec
     shift = usec.bit_length() - KEPT_BITS
@@ -47,7 +54,9 @@ def round_duration(usec: int) -> int:
 
 
 def percentile_usec(durations: Mapping[int, int], percent: float) -> float:
-    """Returns the latency at the given percentile, or the minimum for 0. `durations` must not be empty."""
+    """Returns the latency in microseconds at the given percentile, or the minimum if `percent` is 0.
+    `durations` maps each duration to its number of calls, and must not be empty.
+    """
     if not percent:
         return _lowest_ns(min(durations) * 1000) / 1000
     wanted = max(1, int(percent / 100 * sum(durations.values()) + 0.5))

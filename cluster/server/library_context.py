@@ -1,5 +1,7 @@
-"""The context of a command from a library file (load-library). It records the handler's writes and propagates
-their effects, so the handler need not report them, and replicas and the AOF need no library.
+"""The `ctx` argument of custom commands, which are defined in Python files loaded with `load-library`.
+
+It records the handler's writes and propagates them as built-in commands. So the handler need not report its
+changes, and neither replicas nor AOF loading need the Python file.
 """
 
 from __future__ import annotations
@@ -17,11 +19,11 @@ _T = TypeVar("_T")
 
 
 class LibraryContext(Context):
-    """The context for one call of a custom Python command's handler.
+    """The `ctx` argument for one call of a custom Python command. It records the handler's writes and
+    propagates them as built-in commands, so commands passed to propagate_instead() are ignored.
 
-    `propagate(database, argv)` queues a command for replicas and the AOF. `refusal(key)` returns an error if
-    this node must not accept a write to that key now. Commands passed to propagate_instead() are ignored,
-    because the recorded effects cover them.
+    The `propagate(database, argv)` callback queues a command for the replicas and the AOF. The `refusal(key)`
+    callback returns an error if this node must not accept a write to that key now.
     """
 
     def __init__(
@@ -52,8 +54,8 @@ class LibraryContext(Context):
         self.db = RecordingKeyspace(self._recorder(self._outer.db.index))
 
     def changed(self, key: bytes, event: bytes, count: int = 1, database: Keyspace | None = None) -> None:
-        """Sets the keyspace event for a key, instead of the one derived from the effects. Calling this is
-        optional.
+        """Reports a modified key with `event` as its keyspace notification. A custom command need not call
+        this: by default, the event is derived from the writes that it made through `ctx.db`.
         """
         recorder = self._recorder((self.db if database is None else database).index)
         if key not in recorder.keys:  # the key was not modified through ctx.db
@@ -66,7 +68,9 @@ class LibraryContext(Context):
         self._outer.metadata_changed(key, event, count)
 
     def database_replaced(self, database: Keyspace) -> None:
-        """Propagates a whole database that the handler has flushed or swapped through `ctx.server`."""
+        """Called after a custom command has flushed or swapped a database. Replicates the result as FLUSHDB
+        followed by commands that recreate each key now in that database.
+        """
         real = self.server.databases[database.index]
         self._outer.database_replaced(real)
         if database is not real:
@@ -80,10 +84,10 @@ class LibraryContext(Context):
                 self._reported.add((real.index, name))
 
     def around_command(self, call: Callable[[], _T]) -> _T:
-        """Runs a redis.call(), which propagates its own writes.
+        """Runs `call`, which executes a command on behalf of a custom Python command, and returns its result.
 
-        The handler's earlier writes are propagated first, and the call's writes are not recorded a second
-        time.
+        The handler's earlier writes are propagated first, to keep the order. The nested command propagates
+        its own writes, so they are not recorded a second time.
         """
         try:
             self._flush()
@@ -93,8 +97,8 @@ class LibraryContext(Context):
                 key.reset()
 
     def finish(self) -> None:
-        """Propagates the remaining effects after the handler has returned or raised. Raises CommandError if a
-        write was rejected.
+        """Sends a custom command's remaining writes to the replicas and the AOF, after its handler has
+        returned or raised. Raises CommandError if a write was rejected.
         """
         try:
             self._flush()

@@ -36,56 +36,62 @@ from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.keyslot import key_slot
 
 SMALL_OBJECT_BYTES = 56
-"""The assumed size of a small object that does not belong to a key."""
+"""The assumed average size of a small Python object (up to 512 bytes) that is not part of a key or value.
+Python reports only the number of such objects.
+"""
 
 SAMPLED_KEYS = 32
 SLOT_TRIES = 4
-"""The number of random slots to try per sampled key before falling back to Keyspace.sample(), which draws
-from only a few slots.
+"""When keys are sampled to estimate memory use, this many random hash slots are tried per wanted key. If too
+many are empty, the rest come from Keyspace.sample(), which draws from only a few slots.
 """
 
 SAMPLED_MEMBERS = 5
 SAMPLE_DECAY = 0.75
-"""The weight that earlier samples keep when a new one is taken. It is reduced further in proportion to the
-growth in objects, since earlier samples did not cover the new ones.
+"""Average object sizes are estimated from repeated samples of keys. This is the weight that earlier samples
+keep when a new one is taken. It is reduced further if the number of objects has grown, since earlier samples
+did not cover the new ones.
 """
 
 SAMPLE_AFTER_BLOCKS = 1024
 SAMPLE_AFTER_COUNTS = 1000
-"""Keys are sampled again when the small-object count has changed by SAMPLE_AFTER_BLOCKS plus 1/64, and in any
-case after SAMPLE_AFTER_COUNTS measurements: eviction can replace all keys without changing their number.
+"""The keys are sampled again, to estimate object sizes, when the number of small Python objects has changed
+by more than SAMPLE_AFTER_BLOCKS plus 1/64 of the total. They are also sampled every SAMPLE_AFTER_COUNTS
+memory measurements, because eviction can replace all keys without changing that number.
 """
 
 ESTIMATED_BYTES_MIN = 64 << 10
 ESTIMATED_SHARE = 16
-"""A new memory measurement is forced once the estimated growth exceeds ESTIMATED_BYTES_MIN plus used memory /
-ESTIMATED_SHARE.
+"""Between memory measurements, growth is estimated from the size of writes. A new measurement is forced once
+that estimate exceeds ESTIMATED_BYTES_MIN + used_memory / ESTIMATED_SHARE.
 
 The estimate assumes that every write adds all its bytes, although many overwrite data. Without this bound,
 keys would be evicted needlessly.
 """
 
 UNCOUNTED_TABLES_BYTES_MAX = 5 << 20
-"""The databases' per-slot tables are excluded from `used_memory` up to this size, which covers the default 16
-databases. With thousands of databases the tables must count, or `maxmemory` would not hold.
+"""Each database has fixed-size tables with an entry per hash slot. They are excluded from `used_memory` up to
+this total, which covers the default 16 databases. With thousands of databases they must count, or the process
+would far exceed `maxmemory`.
 """
 
 RECOUNTS_AHEAD_NS = 1_000_000_000
-"""Forced memory measurements are limited to the same share of CPU time as regular ones. A burst may borrow
-that budget from this far in the future.
+"""Memory measurements are expensive, so recount() is rate-limited to the same average rate as periodic
+measurements. This is its burst allowance: one second's worth of measurements may run back to back.
 """
 
 WRITE_BYTES = 160
-"""An upper bound on what a write adds beyond its argument bytes: the entry, table space and object
-headers.
+"""An upper bound on the memory that a write needs beyond its arguments' bytes: the key's entry, hash table
+space and Python object headers.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Allocated:
-    """A measurement of live allocations: the number of Python's small objects and the C library's bytes.
+    """A measurement of allocated memory: `small_blocks` is the number of live objects in Python's
+    small-object allocator, and `large_bytes` the bytes allocated through malloc.
 
-    The host returns the identical object while a measurement is cached.
+    While a measurement is cached, Host.allocated() returns the same instance.
     """
 
     small_blocks: int
@@ -93,9 +99,11 @@ class Allocated:
     handshake_bytes_max: int = 0
     """An upper bound on the bytes that belong to pending TLS handshakes."""
     cached_until_ns: int = 0
-    """The Clock.stopwatch_ns() time until which this measurement is cached, unless a new one is forced."""
+    """The monotonic time in nanoseconds until which this memory measurement is reused, unless a new one is
+    forced.
+    """
     includes_native_libraries: bool = True
-    """Whether `large_bytes` includes the allocations of Lua and OpenSSL."""
+    """Whether the measured malloc total, `large_bytes`, includes the allocations of Lua and OpenSSL."""
 
 
 class CountsMemory(Protocol):
@@ -103,9 +111,11 @@ class CountsMemory(Protocol):
 
 
 class MemoryAccounting:
-    """Tracks the memory use of one node.
+    """Computes a node's `used_memory` from periodic allocator measurements, plus estimates for the writes in
+    between.
 
-    `waiting_bytes` returns the size of the replica and AOF buffers, and `lua_bytes` the size of the Lua heap.
+    The `waiting_bytes` callback returns the size of the replica and AOF buffers, and `lua_bytes` the size of
+    the Lua heap.
     """
 
     def __init__(
@@ -130,8 +140,8 @@ class MemoryAccounting:
         self._sampled_blocks = 1.0
         self._sampled_bytes = float(SMALL_OBJECT_BYTES)
         self._sampled_keys = 0.0
-        """Together, these three weighted sums give the average object size and the number of objects
-        per key.
+        """`_sampled_blocks`, `_sampled_bytes` and `_sampled_keys` are decaying sums over the random samples
+        of keys. Their ratios give the average size of a Python object and the number of objects per key.
         """
         self._counted_bytes = 0
         self._sampled_at_blocks = 0
@@ -153,14 +163,18 @@ class MemoryAccounting:
         return used
 
     def recount(self) -> None:
-        """Forces a new measurement, unless forced measurements have recently used too much CPU time."""
+        """Measures the allocated memory now instead of using the cached figure. Does nothing if such forced
+        measurements have recently used too much CPU time.
+        """
         now_ns = self._clock.stopwatch_ns()
         if self._recounts_paid_ns < now_ns + RECOUNTS_AHEAD_NS:
             self._use_measurement(self._host.allocated(force=True))
             self._recounts_paid_ns = max(0, self._recounts_paid_ns - now_ns) + self._counted.cached_until_ns
 
     def _use_measurement(self, counted: Allocated) -> None:
-        """Makes `counted` the current measurement and resets the estimate."""
+        """Recomputes used memory from a new allocator measurement, `counted`, and resets the estimate of
+        changes since the previous one. Does nothing if that measurement is already in use.
+        """
         if counted is self._counted:
             return
         self._counted = counted
@@ -179,21 +193,24 @@ class MemoryAccounting:
 
     @property
     def cached_until_ns(self) -> int:
-        """The Clock.stopwatch_ns() time at which the cached measurement expires. Until then, used_bytes()
-        changes only by the estimates for writes and evictions, unless those grow large.
+        """The monotonic time in nanoseconds at which the cached memory measurement expires. Until then,
+        used_bytes() changes only by the estimates for writes and evictions, unless those grow large.
         """
         return self._counted.cached_until_ns
 
     def limited_bytes(self) -> int:
-        """Returns the part of used memory that counts toward `maxmemory`.
+        """Returns the part of used memory that counts toward `maxmemory`, which excludes replica and AOF
+        buffers and pending TLS handshakes.
 
-        Buffer sizes are subtracted as of the last measurement, which still includes them even if they have
-        since drained.
+        Their sizes are taken from the time of the last memory measurement, because that figure still includes
+        them even if they have since drained.
         """
         return self.used_bytes() - self._excluded_bytes
 
     def _small_bytes(self, blocks: int) -> int:
-        """Estimates the total size of `blocks` small objects from the sampled keys."""
+        """Estimates the total bytes of `blocks` small Python objects, using the object sizes found in a
+        sample of keys. Python reports only the number of such objects.
+        """
         if not self._sampled_keys:
             return blocks * SMALL_OBJECT_BYTES
         keys = sum([len(database) for database in self._databases])
@@ -202,11 +219,15 @@ class MemoryAccounting:
 
     @property
     def small_object_bytes(self) -> float:
-        """The average size of a small object that belongs to a key, according to the sample."""
+        """The average size of the small Python objects (up to 512 bytes) that make up keys and values,
+        estimated from a sample of keys.
+        """
         return self._sampled_bytes / self._sampled_blocks
 
     def wrote(self, argv: Sequence[bytes]) -> None:
-        """Adds the size of a request that may add data to the estimate. Called before the request runs."""
+        """Adds a write request's size to the estimate of memory growth since the last measurement. Called
+        before the request runs.
+        """
         size = WRITE_BYTES
         for arg in argv:
             size += len(arg)
@@ -214,7 +235,9 @@ class MemoryAccounting:
         self.written_bytes += size
 
     def freed(self, count: int) -> None:
-        """Subtracts `count` freed bytes from the estimate."""
+        """Lowers the `used_memory` estimate by `count` bytes that eviction has freed since the last
+        measurement.
+        """
         self._estimated_bytes -= count
 
     def _sample(self, kept: float) -> None:

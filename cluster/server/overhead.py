@@ -29,7 +29,9 @@ class Overhead:
 
 
 def overhead(server: Server) -> Overhead:
-    """Returns the server's current memory overhead."""
+    """Returns the memory that the server uses for things other than data: the backlog, replicas, clients, the
+    AOF buffer and hash tables.
+    """
     entries = sum(len(each) + len(each.expiry) for each in server.databases)
     return Overhead(
         backlog=min(server.replication.stream_bytes(), server.options.repl_backlog_size),

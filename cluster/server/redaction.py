@@ -9,9 +9,11 @@ from starling.cluster.spec.options import BY_NAME
 HIDDEN: Final = b"(redacted)"
 _SECRET_OPTIONS: Final = frozenset(name.encode() for name, option in BY_NAME.items() if option.secret)
 _ALL_FROM: Final = {"auth": 1, "acl|setuser": 2}
-"""For each command, the index from which all arguments are secret."""
+"""Maps a command name to the argv index from which all its arguments are hidden in MONITOR and SLOWLOG."""
 _OPTIONS_FROM: Final = {"hello": 2, "migrate": 6, "config|set": 2}
-"""For each command, the index at which its options start. Some options are followed by secrets."""
+"""Maps a command name to the argv index at which its options start. Passwords that follow options such as
+AUTH are hidden in MONITOR and SLOWLOG.
+"""
 
 
 def redacted(name: str, argv: list[bytes]) -> list[bytes]:
@@ -37,7 +39,9 @@ def redacted(name: str, argv: list[bytes]) -> list[bytes]:
 
 
 def _argument_counts(name: str, option: bytes) -> tuple[int, int]:
-    """Returns how many public arguments follow an option, and how many secret ones follow those."""
+    """For an option of HELLO, MIGRATE or CONFIG SET, returns how many of the following arguments may be
+    shown, and how many after those must be hidden as secrets.
+    """
     if name == "config|set":
         return (0, 1) if option in _SECRET_OPTIONS else (1, 0)
     if name == "hello":

@@ -12,8 +12,8 @@ class RunningScript:
     """The state of the script or function that is currently running.
 
     - `name` identifies it in error messages, and `argv` is the client's request.
-    - `is_read_only` rejects all writes. `is_oom` rejects commands that need memory, but only until the first
-      write, because a script is never stopped halfway.
+    - If `is_read_only` is set, its writes are rejected. If `is_oom` is set, so are its commands that need
+      memory, but only until its first write, because a script is never stopped halfway.
     - `is_busy` is set after `busy-reply-threshold`, when other clients start to get BUSY errors.
     - `killed` is the error message with which the script must stop, if any.
     - `slot` is the hash slot of all keys accessed so far in cluster mode, or -1.
@@ -102,8 +102,8 @@ class Scripting:
         return self._runtime is not None and self._runtime.collect()
 
     def info_fields(self) -> dict[str, int]:
-        """Returns the scripting fields of INFO memory. Scripts and functions share one runtime, which is
-        reported as EVAL's.
+        """Returns the scripting fields of INFO memory. Unlike in Redis, scripts and functions share one Lua
+        runtime, whose memory is all reported as `used_memory_vm_eval`.
         """
         lua_bytes = self._runtime.memory_bytes if self._runtime is not None else 0
         functions = sum(len(library.functions) for library in self.libraries.by_name.values())

@@ -43,14 +43,14 @@ if TYPE_CHECKING:
     from starling.cluster.server.context import Context
 
 MEMORY_MARGIN_BYTES = 32 << 20
-"""Requests skip the memory check while usage is at least this far below `maxmemory`. It is more than writes
-can add between two cron ticks.
+"""Requests skip the `maxmemory` check while memory use is at least this far below the limit. The margin is
+more than writes can add in the 100 ms until it is next evaluated.
 """
 
 
 class Runner(Protocol):
-    """The engine's interface for command handlers that run other commands, look them up or act on other
-    clients.
+    """The interface through which command handlers such as EXEC, EVAL and CLIENT KILL run or look up other
+    commands, or act on other clients. The Engine class implements it.
     """
 
     def run_script(
@@ -63,23 +63,27 @@ class Runner(Protocol):
         is_function: bool,
         reads_only: bool,
     ) -> Reply:
-        """Checks a script's flags and runs it by calling `start`. Raises CommandError if it may not run."""
+        """Runs a script or function by calling `start`, and returns its reply. Raises CommandError if the
+        script's declared `flags`, such as "no-cluster", forbid running it here.
+        """
 
     def run(self, session: Session, argv: list[bytes]) -> Reply:
-        """Runs a command queued in a transaction, nested in the current EXEC. It has already passed the
-        checks.
+        """Runs one queued command of a transaction during EXEC, and returns its reply. The command passed the
+        pre-execution checks when it was queued.
         """
 
     def is_nested(self) -> bool:
-        """Returns whether the current command runs inside EXEC or a script, where it cannot block by replying
-        LATER.
+        """Returns whether the current command runs inside EXEC or a script, where it must reply at once and
+        cannot block.
         """
 
     def lookup(self, argv: Sequence[bytes]) -> CommandSpec | None:
         """Returns the command or subcommand that a request names, or None if it is unknown."""
 
     def specs(self) -> dict[bytes, CommandSpec]:
-        """Returns every command's specification, by its name on this node."""
+        """Returns every command's CommandSpec (arity, flags and key positions), by its name after
+        `rename-command`.
+        """
 
     def close_client(self, session: Session) -> None:
         """Closes a client's connection. If that client's request is running, it gets its reply first."""
@@ -90,7 +94,9 @@ class Runner(Protocol):
         """
 
     def end_wait(self, waiter: Waiter) -> None:
-        """Unblocks a client that is not waiting for a key (as in WAIT), using the waiter's timeout reply."""
+        """Unblocks a client that waits for something other than a key, as in WAIT. Its reply is the current
+        result of `waiter.timeout_reply()`.
+        """
 
     def retry_soon(self) -> None:
         """Retries postponed requests in the next event loop iteration, for example after CLIENT UNPAUSE."""
@@ -222,8 +228,8 @@ class Server:
         self.slow_threshold_usec = 0
         self._loading = False
         self.async_loading = False
-        """True while a snapshot is loaded into separate databases, so that the old data can still be
-        served.
+        """True while a replica loads a full sync into temporary databases and keeps serving its old data, as
+        with `repl-diskless-load swapdb`.
         """
         self._pauses: dict[str, tuple[bool, int]] = {}
 
@@ -298,7 +304,9 @@ class Server:
             )
 
     def restore_slot_state(self, aux: dict[bytes, bytes]) -> None:
-        """Restores the slot migration state from the auxiliary fields of a loaded RDB file."""
+        """Restores which slots and keys were being migrated from the auxiliary fields of a loaded RDB file.
+        Invalid data is logged and ignored.
+        """
         try:
             self.slot_state.load(aux)
         except ValueError as error:
@@ -319,16 +327,17 @@ class Server:
             self.events.notify(database, event, key)
 
     def database_replaced(self, database: int, exists: Callable[[bytes], bool]) -> None:
-        """Reports a flushed or swapped database to blocked clients and to WATCH.
+        """Wakes the clients blocked on keys of a flushed or swapped database, and fails the transactions that
+        WATCH its keys.
 
-        A watched key counts as modified if it existed before or if `exists(key)` is true now.
+        A watched key counts as modified if it existed before, or if the `exists` callback finds it now.
         """
         self.watches.touch_database(database, exists)
         self.waiters.touch_database(database)
 
     def update_keyspace_hooks(self) -> None:
-        """Installs the databases' new-key and key-miss callbacks only while blocked clients or notifications
-        need them.
+        """Sets or clears each database's callbacks for added keys and for key misses. They are set only while
+        blocked clients or keyspace notifications need them, so that they cost nothing otherwise.
         """
         wanted = self.events.wanted
         for database in self.databases:
@@ -341,8 +350,8 @@ class Server:
         self.events.notify(database, b"new", key)
 
     def pause(self, reason: str, until_ms: int, *, everything: bool) -> None:
-        """Pauses all requests (`everything`) or only writes until a Unix time. Each reason has its own
-        pause.
+        """Pauses clients until the Unix time `until_ms`: all requests if `everything` is set, otherwise only
+        writes. Pauses with different values of `reason` ("client", "failover", "shutdown") are independent.
         """
         self._pauses[reason] = (everything, until_ms)
         self.refresh()
@@ -355,12 +364,16 @@ class Server:
         self.pause(reason, until_ms, everything=everything)
 
     def unpause(self, reason: str) -> None:
-        """Ends the pause with this reason early."""
+        """Ends the client pause that was started with this `reason` ("client", "failover" or "shutdown").
+        Other pauses stay in effect.
+        """
         self._pauses.pop(reason, None)
         self.refresh()
 
     def paused(self, *, writes: bool) -> bool:
-        """Returns whether a pause currently applies to writes, or to reads if `writes` is false."""
+        """Returns whether a client pause (as by CLIENT PAUSE) currently applies to writes, or to reads if
+        `writes` is false.
+        """
         if not self._pauses:
             return False
         now_ms = self.clock.now_ms
@@ -371,7 +384,9 @@ class Server:
         return self.replication.surplus_bytes() + len(self.aof_buffer.pending)
 
     def propagates(self) -> bool:
-        """Returns whether writes have a destination: an AOF or a replication backlog."""
+        """Returns whether writes must be propagated, because the AOF is enabled or a replication backlog
+        exists.
+        """
         return self.aof_buffer.is_open or self.replication.backlog is not None
 
     def limits_memory(self) -> bool:
@@ -382,7 +397,8 @@ class Server:
         return bool(self.options.maxmemory) and not (is_replica and self.options.replica_ignore_maxmemory)
 
     def refresh(self) -> None:
-        """Drops expired pauses, then recomputes the fast path flags and whether expired keys may be deleted.
+        """Drops client pauses that have ended, then recomputes whether requests may skip the pre-execution
+        checks and whether expired keys may be deleted.
 
         While writes are paused the replication offset must not advance, because a manual failover waits for
         the replica to reach it. Expired keys are therefore hidden but not deleted, as on a replica. They are

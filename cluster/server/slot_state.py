@@ -1,15 +1,16 @@
-"""Slot migration state that is replicated and saved along with the keys.
+"""Slot migration state that is replicated and saved along with the keys. It has three parts.
 
-*Marks* record which slots are migrating or importing (see SlotMark). They travel in the replication stream,
-so a replica that has seen a key move away also knows where it went.
+*Marks* record which slots are migrating or importing, and to or from which node. They travel in the
+replication stream, so a replica that has seen a key move away also knows where it went.
 
 A key is *in doubt* when the target of a migration may have a stale copy of it: a MIGRATE ended without a
 clear answer, or the source failed over or restarted while one may have been running. Until a later MIGRATE
 has replaced or deleted that copy, the source serves the key itself, even if a client deletes it, and keeps
 listing it in CLUSTER GETKEYSINSLOT. So the migration cannot be completed while a stale copy exists.
 
-A *fence* at the target rejects a late RESTORE from an abandoned MIGRATE or a replaced source, once a newer
-one has arrived. The fencing token is the source's "shard id:config epoch:incarnation:failed transfers".
+*Fencing tokens* let the target reject a late RESTORE from an abandoned MIGRATE or a replaced source. Each
+RESTORE carries the source's "shard id:config epoch:incarnation:failed transfers", and the target rejects a
+token older than the newest that it has seen.
 """
 
 from __future__ import annotations
@@ -27,20 +28,24 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.slot_records import SlotRecord
 
 FENCE = b"FENCE"
-"""The RESTORE-ASKING option that carries the fencing token. It is sent only to nodes with the SLOT_FAILOVER
-capability.
+"""The Starling-only RESTORE-ASKING option that carries a fencing token, by which the importing node rejects
+late requests from an abandoned MIGRATE. It is sent only to nodes that advertise the SLOT_FAILOVER capability.
 """
 RETURNING = b"returning"
-"""Sent instead of a fencing token when the target of a migration moves a key back to the source."""
+"""The value of RESTORE-ASKING's FENCE option when the importing node moves a key back to the slot's source
+node. It takes the place of the usual fencing token.
+"""
 KEYS_PER_RECORD = 1000
 _KINDS = {kind.value: kind for kind in MarkKind}
 
 
 class SlotState:
-    """Holds, replicates and persists a node's slot migration state: the migrating and importing slots
-    (`marks`), the keys of which a target may have a stale copy (`in_doubt`), and the fencing tokens.
+    """Holds, replicates and persists a node's slot migration state.
 
-    `write_offset` is the replication offset of the last change that a reply may depend on.
+    `marks` are the migrating and importing slots. `in_doubt` holds, per slot, the keys of which an
+    interrupted MIGRATE may have left a stale copy on the importing node. Each importing slot also has a
+    fencing token, used to reject late RESTOREs. `write_offset` is the replication offset of the last change
+    that replicas must acknowledge before clients get replies (`cluster-write-acks`).
     """
 
     def __init__(self, core: Core | None, replication: Replication, aof_buffer: AofBuffer) -> None:
@@ -50,8 +55,8 @@ class SlotState:
         self.marks: dict[int, SlotMark] = core.replicated_marks if core is not None else {}
         self.in_doubt: dict[int, dict[bytes, None]] = {}
         self.failed_here: set[bytes] = set()
-        """The keys in `in_doubt` that are there only because of a MIGRATE that this node itself ran since it
-        became primary.
+        """The keys that may have a stale copy on the importing node only because a MIGRATE run by this node,
+        since it became primary, was interrupted. Our value of such a key is known to be the newer one.
         """
         self._fences: dict[int, str] = {}
         self.write_offset = 0
@@ -59,8 +64,8 @@ class SlotState:
     # On a primary
 
     def publish_marks(self, marks: dict[int, SlotMark]) -> bool:
-        """Replicates any change in the migrating and importing slots, given their current `marks`. Returns
-        whether there was one.
+        """Takes the slots that are now migrating or importing (`marks`), and sends any difference from the
+        last call to the replicas and the AOF. Returns whether there was one.
         """
         if marks == self.marks:
             return False
@@ -73,14 +78,18 @@ class SlotState:
         return True
 
     def doubt(self, slot: int, keys: Iterable[bytes]) -> None:
-        """Records that the migration target may have a stale copy of these keys."""
+        """Records that an interrupted MIGRATE may have left a stale copy of these keys on the node that
+        imports the slot.
+        """
         known = self.in_doubt.get(slot, {})
         new = [key for key in keys if key not in known]
         for start in range(0, len(new), KEYS_PER_RECORD):
             self._write(SlotRecord(doubt={slot: new[start : start + KEYS_PER_RECORD]}))
 
     def resolve(self, slot: int, keys: Iterable[bytes]) -> None:
-        """Records that the migration target no longer has a stale copy of these keys."""
+        """Records that the node that imports the slot no longer has a stale copy of these keys from an
+        interrupted MIGRATE.
+        """
         known = self.in_doubt.get(slot, {})
         old = [key for key in keys if key in known]
         for start in range(0, len(old), KEYS_PER_RECORD):
@@ -88,24 +97,26 @@ class SlotState:
 
     def may_replace(self, key: bytes) -> bool:
         """Returns whether our value of a key is certainly newer than the copy that an interrupted MIGRATE may
-        have left at the target.
+        have left on the importing node, so that it may overwrite that copy.
 
-        Without `cluster-write-acks`, a promoted replica may have missed that the key moved, and clients may
-        have changed it at the target since.
+        Without `cluster-write-acks` (synchronous replication), a promoted replica may have missed that the
+        key moved, and clients may have changed it on the importing node since.
         """
         return key in self.failed_here or (self._core is not None and self._core.settings.write_acks > 0)
 
     def keys_in_doubt(self, slot: int) -> Collection[bytes]:
-        """Returns the keys that an interrupted MIGRATE may have copied to another node. Returns none unless
-        this primary is migrating or importing the slot.
+        """Returns the slot's keys that an interrupted MIGRATE may have copied to another node. The result is
+        empty unless this primary is migrating or importing the slot.
         """
         core = self._core
         is_open = core is not None and (slot in core.migrating or slot in core.importing)
         return self.in_doubt.get(slot, ()) if is_open else ()
 
     def pass_fence(self, slot: int, token: str) -> bool:
-        """Returns whether to accept a RESTORE with this fencing token, and stores the token if it is newer.
-        Raises ValueError if it is malformed.
+        """Returns whether to accept a RESTORE into an importing slot. `token` identifies the source's MIGRATE
+        attempt; one older than the newest seen belongs to an abandoned attempt and is rejected.
+
+        A newer token is stored. Raises ValueError if the token is malformed.
         """
         known = self._fences.get(slot)
         if token == known:
@@ -120,7 +131,9 @@ class SlotState:
         return True
 
     def written(self) -> None:
-        """Makes `cluster-write-acks` hold replies until the replicas have reached the current offset."""
+        """Treats the latest change of slot migration state as a write: under `cluster-write-acks`, replies to
+        clients then wait until the replicas have reached the current replication offset.
+        """
         self.write_offset = self._replication.offset
 
     def _write(self, record: SlotRecord) -> None:
@@ -149,8 +162,8 @@ class SlotState:
             core.execute(core.now_ms, MarksChanged(record.claim))
 
     def load(self, aux: dict[bytes, bytes]) -> None:
-        """Replaces the state with the one in an RDB file's auxiliary fields. Raises ValueError if it is
-        malformed.
+        """Replaces the slot migration state with the one in an RDB file's auxiliary fields. Raises ValueError
+        if it is malformed.
         """
         self.marks.clear()
         self.in_doubt.clear()
@@ -163,7 +176,9 @@ class SlotState:
         return {} if record is None else {slot_records.RDB_FIELD: slot_records.encode(record)}
 
     def aof_command(self) -> bytes:
-        """Returns the whole state as one command, for an AOF base file without an RDB preamble."""
+        """Returns the slot migration state encoded as one command, or b"" if there is none. It is written to
+        an AOF base file that has no RDB preamble.
+        """
         record = self._snapshot()
         return b"" if record is None else encode_command(slot_records.to_command(record))
 
@@ -193,8 +208,10 @@ class SlotState:
 
 
 def fence_token(core: Core, incarnation: int, failed_transfers: int) -> bytes:
-    """Builds the fencing token for this node's MIGRATEs. `incarnation` is the node's incarnation number at
-    startup.
+    """Builds the token that this node's MIGRATEs send with each RESTORE, so that the importing node can
+    reject late requests from an older attempt. It increases with each failover, restart and failed transfer.
+
+    `incarnation` is the node's SWIM incarnation number at startup.
     """
     return f"{core.shard_id(core.me)}:{core.me.config_epoch}:{incarnation}:{failed_transfers}".encode()
 

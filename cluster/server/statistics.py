@@ -12,7 +12,9 @@ SLOWLOG_ARG_BYTES_MAX = 128
 CODE_BYTES_MAX = 30
 _ONE_LINE = bytes.maketrans(b"\r\n", b"  ")
 ERROR_CODES_MAX = 128
-"""Limits the error codes in INFO errorstats, because scripts can return arbitrary ones."""
+"""The maximum number of distinct error codes in INFO errorstats. A limit is needed because scripts can return
+arbitrary codes.
+"""
 LATENCY_SAMPLES_MAX = 160
 OPS_SAMPLES = 16
 
@@ -45,8 +47,8 @@ class Statistics:
     memory_exceeded_since_ms: int = 0
     unexpected_errors: int = 0
     counted_error: bytes | None = None
-    """An error that a script is about to return and that has already been counted, so count_error() skips it
-    once.
+    """An error reply that was already counted when a script's redis.call() failed. When the script returns
+    that same error to its client, count_error() skips it.
     """
     slow: deque[SlowEntry] = field(default_factory=deque)
     slow_next_id: int = 0
@@ -55,7 +57,7 @@ class Statistics:
     _samples: deque[tuple[int, int]] = field(default_factory=lambda: deque(maxlen=OPS_SAMPLES))
 
     def of(self, name: str) -> CommandStats:
-        """Returns a command's counters, creating them on first use."""
+        """Returns the INFO commandstats counters of the command `name`, creating them on first use."""
         stats = self.commands.get(name)
         if stats is None:
             stats = self.commands[name] = CommandStats()

@@ -28,12 +28,12 @@ CLASSES: Final = {event.encode(): letter for letter, names in _NAMES.items() for
 """Maps each event name to its class letter in `notify-keyspace-events`."""
 
 ALL: Final = "g$lshzxetd"
-"""The class letters that "A" is an alias for."""
+"""The event class letters that "A" stands for in `notify-keyspace-events`."""
 
 
 class KeyspaceEvents:
-    """Publishes keyspace notifications. `wanted` holds the enabled class letters, and is empty if
-    notifications are off.
+    """Publishes keyspace notifications. `wanted` holds the letters enabled in `notify-keyspace-events`, and
+    is empty if notifications are off.
     """
 
     def __init__(self, pubsub: PubSub) -> None:
@@ -45,7 +45,9 @@ class KeyspaceEvents:
         self.wanted = classes.replace("A", ALL) if {"K", "E"} & set(classes) else ""
 
     def notify(self, database: int, event: bytes, key: bytes) -> None:
-        """Publishes an event for a key, if its class is enabled."""
+        """Publishes the keyspace and keyevent notifications for `event` on a key, as far as
+        `notify-keyspace-events` enables them.
+        """
         wanted = self.wanted
         if not wanted or CLASSES[event] not in wanted:
             return

@@ -1,4 +1,6 @@
-"""The state of one client, independent of its transport."""
+"""Defines Session, the server's state for one client (selected database, transaction, subscriptions and so
+on). It does no network I/O.
+"""
 
 from __future__ import annotations
 
@@ -30,11 +32,11 @@ class Kind(Enum):
 
 
 def _ignore(_reply: Reply) -> None:
-    """Discards a reply for a session that has no connection."""
+    """Discards a reply. It is the reply callback of a session that has no connection."""
 
 
 def _do_nothing() -> None:
-    """Stands in for `close` in a session that has no connection."""
+    """The no-op `close` callback of a session whose connection is already gone."""
 
 
 def _no_buffers() -> tuple[int, int]:
@@ -59,8 +61,8 @@ class TrackingMode:
     is_broken: bool = False
 
     def wants_reads(self) -> bool:
-        """Returns whether to track the keys that the current command reads, given the mode and CLIENT
-        CACHING.
+        """Returns whether the keys that the current command reads must be tracked for invalidation. That is
+        never so in BCAST mode, and under OPTIN or OPTOUT it depends on a preceding CLIENT CACHING.
         """
         return not self.broadcasts and (self.caching_override == (self.opts == "in") or not self.opts)
 
@@ -70,11 +72,12 @@ class Session:
 
     - `fast_path_allowed` is true while nothing about this client requires the pre-execution checks. Call
       `refresh()` after changing any field that it depends on.
-    - `deliver(value)` sends a push message. Use `finish()` for the reply to a request that returned LATER.
-    - `context` is the Context passed to this client's command handlers. The engine creates it.
+    - `deliver(value)` sends a push message. `finish()` sends the delayed reply to a blocked or postponed
+      request.
+    - `context` is the Context passed to this client's command handlers. It is set by Sessions.open().
     - `watched` maps (database, key) to whether the key existed at the time of WATCH.
     - `skips`, `skips_next` and `skips_late` implement CLIENT REPLY. They suppress the reply to the current
-      request, to the next one, and to one that returned LATER.
+      request, to the next one, and to one whose reply is delayed.
     - `has_invalidations` is true if tracking invalidations must be sent before the next request is served.
     - `waiting` is set while the request is blocked on a key or postponed by a pause or a MIGRATE.
     - `buffers()` returns the sizes of the client's input and output buffers.
@@ -189,7 +192,10 @@ class Session:
         self.context: Any = None
 
     def refresh(self) -> None:
-        """Recomputes `fast_path_allowed`."""
+        """Recomputes `fast_path_allowed`, which says whether this client's requests may skip the
+        pre-execution checks. Call it after changing the client's authentication, type or a mode such as
+        ASKING.
+        """
         self.fast_path_allowed = (
             self.authenticated
             and not self.asking
@@ -209,8 +215,8 @@ class Session:
         self.context = None
 
     def finish(self, reply: Reply) -> None:
-        """Sends the reply to a request that returned LATER. The client's next request is served
-        afterwards.
+        """Sends the delayed reply to a request that could not be answered at once, such as a blocked BLPOP.
+        The client's next request is served afterwards.
         """
         self.waiting = None
         if self.skips_late:

@@ -19,17 +19,19 @@ from starling.cluster.session.session import Kind, Session, TrackingMode
 from starling.protocol.resp.types import Push, Reply
 
 SHRINK_KEYS = 100
-"""shrink() evicts this many more keys on each successive call that finds the table still too large."""
+"""While the tracking table exceeds `tracking-table-max-keys`, each call of shrink() may invalidate this many
+more keys than the previous call.
+"""
 
 CHANNEL = b"__redis__:invalidate"
 
 
 class TrackingTable:
-    """The tracked keys and prefixes of one node.
+    """The keys and BCAST prefixes that clients track for client-side caching (CLIENT TRACKING).
 
     `clients` are the clients with tracking on, and `sessions` are all clients, by ID. `is_used` stays true
     once any client has enabled tracking, since changed keys must leave the table even while no client is
-    tracking. `served()` returns the client whose request is running.
+    tracking. The `served` callback returns the client whose request is running.
     """
 
     def __init__(self, sessions: dict[int, Session]) -> None:
@@ -45,7 +47,7 @@ class TrackingTable:
 
     @property
     def key_count(self) -> int:
-        """The number of keys tracked in the default mode."""
+        """The number of keys that clients track in the default (non-BCAST) mode of CLIENT TRACKING."""
         return len(self._readers)
 
     @property
@@ -59,8 +61,8 @@ class TrackingTable:
         return len(self._prefix_clients)
 
     def start(self, session: Session, mode: TrackingMode) -> None:
-        """Handles CLIENT TRACKING ON. Repeating it only adds prefixes, and keeps a pending CLIENT CACHING
-        override.
+        """Turns tracking on for a client, for CLIENT TRACKING ON. If it is already on, the client keeps its
+        registered prefixes and the effect of a preceding CLIENT CACHING.
         """
         if session.tracking is not None:
             mode.caching_override = session.tracking.caching_override
@@ -87,7 +89,9 @@ class TrackingTable:
         self.clients.pop(session.id, None)
 
     def remember(self, session: Session, keys: Iterable[bytes]) -> None:
-        """Records that the client has read these keys."""
+        """Records that a tracking client has read these keys, so that it gets an invalidation when one of
+        them changes.
+        """
         mode = session.tracking
         if mode is None or not mode.wants_reads():
             return
@@ -99,9 +103,10 @@ class TrackingTable:
         return 0 < keys_max < len(self._readers)
 
     def shrink(self, keys_max: int) -> None:
-        """Invalidates the oldest keys beyond `keys_max`.
+        """Invalidates and forgets the oldest tracked keys while there are more than `keys_max`.
 
-        Each call handles a limited but growing number, since a million at once would take seconds.
+        Each call removes a limited number, which grows while the table stays too large. Removing a million at
+        once would take seconds.
         """
         self._effort_keys += SHRINK_KEYS
         for _ in range(self._effort_keys):
@@ -111,8 +116,8 @@ class TrackingTable:
             self._invalidate(next(iter(self._readers)))
 
     def changed(self, key: bytes, by: Session | None) -> None:
-        """Invalidates a modified key. `by` is the client that modified it, or None for expiry and
-        eviction.
+        """Sends or queues invalidations for the clients that track a modified key. `by` is the client that
+        modified it, or None for expiry and eviction.
         """
         if not self.is_used:
             return
@@ -146,7 +151,9 @@ class TrackingTable:
                 self._send(session, None)
 
     def send_deferred(self) -> None:
-        """Sends the invalidations that were deferred until after their client's reply."""
+        """Sends the invalidations that arose during a client's own request, and were held back so that they
+        follow its reply.
+        """
         deferred, self._deferred = self._deferred, []
         for session, mode, keys in deferred:
             session.has_invalidations = False
@@ -155,7 +162,9 @@ class TrackingTable:
                 self._send(session, keys, session.tracking or mode)
 
     def flush_invalidations(self) -> None:
-        """Sends all deferred invalidations and pending broadcasts."""
+        """Sends all queued invalidation messages: those held back until after a client's reply, and those
+        collected for BCAST prefixes.
+        """
         self.send_deferred()
         changed, self._changed = self._changed, {}
         for prefix in sorted(changed):

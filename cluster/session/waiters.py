@@ -1,12 +1,13 @@
 """The registry of blocked clients, and of the keys that may be ready to unblock them.
 
-A blocking command that finds no data registers a Waiter and replies LATER (see cluster.commands.blocking).
-Any change to an awaited key marks it as ready. As in Redis, a client blocked on a list or sorted set is
-retried only if the key was newly added; replacing one value with another does not wake it.
+A blocking command that finds no data registers a Waiter and sends no reply yet (see
+cluster.commands.blocking). Any change to an awaited key marks it as ready. As in Redis, a client blocked on a
+list or sorted set is retried only if the key was newly added; replacing one value with another does not wake
+it.
 
-After the request that made the change has finished (the whole EXEC or script), the engine takes the ready
-keys in the order of their first change. It retries each key's waiters, oldest first, by calling their
-`attempt`, as if the blocked command had just arrived.
+After the request that made the change has finished (the whole EXEC or script), the ready keys are processed
+in the order of their first change. The clients blocked on each key are retried, oldest first, as if their
+command had just arrived.
 """
 
 from __future__ import annotations
@@ -27,12 +28,12 @@ def _never(_key: bytes) -> Reply:
 
 @dataclass(eq=False, slots=True)
 class Waiter:
-    """A blocked client.
+    """A client that is blocked in a command such as BLPOP or WAIT.
 
-    `attempt(key)` is called, in the session's own context, when one of `keys` may be ready. It returns the
-    reply, returns LATER to keep waiting, or raises CommandError. If `kind` is set, it is called only while
-    the key holds a value of that class; otherwise it is called on every change, including deletion. With
-    `wants_new`, it is called only when the key has been added.
+    The `attempt(key)` callback retries the command when one of `keys` has changed. It returns the reply,
+    returns the sentinel LATER to keep waiting, or raises CommandError. If `kind` is set, it is called only
+    while the key holds a value of that class; otherwise it is called on every change, including deletion.
+    With `wants_new`, it is called only when the key has been added.
 
     `timeout_reply()` returns the reply to send at `deadline_ms`, which is Unix milliseconds or 0 for no
     timeout.
@@ -50,10 +51,10 @@ class Waiter:
 
 
 class Waiters:
-    """The blocked clients of one node.
+    """The clients of one node that are blocked in commands such as BLPOP.
 
-    `all` holds every waiter. `ready` maps each changed key that has not been processed yet to whether it was
-    newly added, in order of first change.
+    `all` holds them all. `ready` holds the keys that have changed and whose blocked clients have not been
+    retried yet, in order of first change. It maps each to whether the key was newly created.
     """
 
     def __init__(self) -> None:
@@ -72,11 +73,11 @@ class Waiters:
 
     @property
     def timed_count(self) -> int:
-        """The number of waiters that have a timeout."""
+        """The number of blocked clients that have a timeout."""
         return len(self._deadlines)
 
     def add(self, waiter: Waiter) -> None:
-        """Blocks the waiter's client."""
+        """Registers a client as blocked on `waiter.keys`, until it is served or its deadline passes."""
         waiter.number = self._next_number
         self._next_number += 1
         waiter.session.waiting = waiter
@@ -87,7 +88,7 @@ class Waiters:
             self._deadlines[waiter.deadline_ms, waiter.number] = waiter
 
     def forget(self, waiter: Waiter) -> None:
-        """Removes a waiter that has been unblocked or whose client has disconnected."""
+        """Unregisters a blocked client that has been unblocked or has disconnected."""
         self.all.pop(waiter, None)
         self._deadlines.pop((waiter.deadline_ms, waiter.number), None)
         for key in dict.fromkeys(waiter.keys):
@@ -100,45 +101,53 @@ class Waiters:
                     self._alarms.pop(db_key, None)
 
     def touch(self, db_key: DbKey) -> None:
-        """Marks a modified key as ready, if a client is blocked on it."""
+        """Records that a key was modified, so that any clients blocked on it are retried after the current
+        request.
+        """
         if db_key in self._queues:
             self.ready.setdefault(db_key, False)
 
     def touch_at(self, db_key: DbKey, at_ms: int) -> None:
-        """Schedules a key to be marked as ready no later than `at_ms` (Unix milliseconds)."""
+        """Schedules a retry of the clients blocked on a key for the Unix time `at_ms`, even if the key does
+        not change. An earlier scheduled time is kept.
+        """
         if db_key in self._queues:
             self._alarms[db_key] = min(at_ms, self._alarms.get(db_key, at_ms))
 
     def touch_due(self, now_ms: int) -> None:
-        """Marks as ready the keys whose time from touch_at() has come."""
+        """Queues a retry of the clients blocked on each key for which touch_at() scheduled one at or before
+        `now_ms`.
+        """
         for db_key in [db_key for db_key, at_ms in self._alarms.items() if at_ms <= now_ms]:
             del self._alarms[db_key]
             self.touch(db_key)
 
     def add_key(self, db_key: DbKey) -> None:
-        """Marks a newly added key as ready, if a client is blocked on it."""
+        """Records that a key was created, so that any clients blocked on it are retried after the current
+        request.
+        """
         if db_key in self._queues:
             self.ready[db_key] = True
 
     def touch_database(self, index: int) -> None:
-        """Marks all awaited keys in a flushed or swapped database as ready."""
+        """Queues a retry of all clients that are blocked on keys of a flushed or swapped database."""
         for db_key in self._queues:
             if db_key[0] == index:
                 self.ready[db_key] = True
 
     def take_ready(self) -> tuple[DbKey, bool]:
-        """Removes and returns the oldest ready key, and whether it was newly added. Raises KeyError if there
-        is none.
+        """Removes and returns the oldest changed key whose blocked clients must be retried, and whether that
+        key was newly created. Raises KeyError if there is none.
         """
         for db_key in self.ready:
             return db_key, self.ready.pop(db_key)
         raise KeyError
 
     def at(self, db_key: DbKey) -> list[Waiter]:
-        """Returns the waiters blocked on a key, oldest first."""
+        """Returns the clients blocked on a key, longest waiting first."""
         return list(self._queues.get(db_key, ()))
 
     def due(self, now_ms: int) -> list[Waiter]:
-        """Returns the waiters that have timed out, earliest deadline first."""
+        """Returns the blocked clients whose timeout has passed, earliest deadline first."""
         end = self._deadlines.bisect_right((now_ms, self._next_number))
         return [self._deadlines.values()[index] for index in range(end)]

@@ -48,8 +48,8 @@ class Watches:
                 session.watch_broken = True
 
     def touch_database(self, index: int, exists: Callable[[bytes], bool]) -> None:
-        """Handles a flushed or swapped database. A key is unchanged only if it was missing at WATCH and
-        `exists(key)` is still false.
+        """Fails the transactions that watch keys of a flushed or swapped database. A watched key counts as
+        unchanged only if it was missing at WATCH and the `exists` callback still does not find it.
         """
         for db_key, sessions in self.sessions.items():
             if db_key[0] == index:

@@ -13,7 +13,9 @@ from typing import Final
 
 _MERGE_WINDOW_MS: Final = 60_000
 _MERGE_CANDIDATES: Final = 10
-"""The number of recent entries that are searched for a duplicate."""
+"""The number of recent ACL LOG entries that are searched for an identical denial, which is then counted again
+instead of being added.
+"""
 
 
 @dataclass(slots=True)

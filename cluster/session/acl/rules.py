@@ -1,4 +1,5 @@
-"""Applies ACL rules to a selector, and formats a selector as rules.
+"""Applies ACL rules such as "+@read" or "~key*" to a selector (one set of a user's permissions), and formats
+a selector as rules for ACL LIST.
 
 The formatted command rules are not the ones that the user entered. They are a near-minimal equivalent, built
 from categories first and then from single commands.
@@ -20,7 +21,9 @@ CATEGORIES: Final = (
     *("geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection"),
     *("transaction", "scripting"),
 )
-"""The ACL categories, in the order in which ACL CAT lists them and commands_text() tries them."""
+"""The ACL categories, in the order in which ACL CAT lists them. Permissions are formatted as rules by trying
+the categories in this order too.
+"""
 
 SYNTAX: Final = "Syntax error"
 UNKNOWN: Final = "Unknown command or category name in ACL"
@@ -45,8 +48,8 @@ def every_command() -> Iterator[CommandSpec]:
 
 @lru_cache(maxsize=1)
 def _members(_commands: int) -> dict[str, frozenset[str]]:
-    """Returns the command names in each category. The argument is only a cache key: `load-library` can add
-    commands.
+    """Returns the command names in each ACL category. The argument, the number of registered commands, only
+    invalidates the cached result when an extension (`load-library`) adds commands.
     """
     specs = list(every_command())
     return {name: frozenset(spec.name for spec in specs if name in spec.categories) for name in CATEGORIES}
@@ -151,10 +154,10 @@ def channels_text(selector: Selector) -> bytes:
 
 
 def commands_text(selector: Selector) -> bytes:
-    """Formats the selector's command permissions as rules.
+    """Formats the selector's command permissions as ACL rules, such as "-@all +@read -keys".
 
-    Categories are chosen greedily, as long as one fixes more commands than it gets wrong. Rules for single
-    commands correct the rest.
+    Category rules are added greedily, as long as one sets the right permission for more commands than it sets
+    the wrong one. Rules for single commands correct the rest.
     """
     base = selector.by_default
     parts = ["+@all" if base else "-@all"]
@@ -178,7 +181,8 @@ def commands_text(selector: Selector) -> bytes:
 
 
 def _best_category(exceptions: set[str], untried: dict[str, frozenset[str]]) -> str | None:
-    """Returns the ACL category that best covers the commands in `exceptions`, or None if no category helps.
+    """Returns the ACL category that best matches `exceptions`, the commands that still need a rule, or None
+    if no category has most of its commands in that set.
 
     The best category has the fewest commands outside `exceptions`. Ties go to the one with the most inside.
     """

@@ -27,7 +27,9 @@ _CHANNELS: Final = {
     "ssubscribe": (slice(1, None), False),
     "psubscribe": (slice(1, None), True),
 }
-"""For each pub/sub command, which arguments are channels and whether they are patterns."""
+"""Maps each pub/sub command to the slice of argv that holds its channels, and to whether those are patterns.
+Used to check channel permissions.
+"""
 
 
 class Reason(IntEnum):
@@ -41,7 +43,9 @@ class Reason(IntEnum):
 
 
 class Denial(NamedTuple):
-    """A denied request. `position` is the index in argv of the key or channel that is not allowed."""
+    """The result of a failed ACL check: the reason, and the index in argv of the key or channel that is not
+    allowed (0 if the command itself is not).
+    """
 
     reason: Reason
     position: int
@@ -55,12 +59,12 @@ def access_of(flags: Sequence[str]) -> int:
 
 
 class Selector:
-    """The permissions that result from a sequence of ACL rules.
+    """One set of command, key and channel permissions, which results from a sequence of ACL rules.
 
     `by_default` says whether commands are allowed, and `exceptions` lists those for which the opposite holds.
-    Commands added later by `load-library` therefore follow the last +@all or -@all. `first_arguments` lists
-    the first arguments with which an otherwise denied command is allowed. `keys` maps each key pattern to
-    READ and WRITE bits.
+    Custom commands that are loaded later therefore follow the last +@all or -@all. `first_arguments` holds
+    rules such as "+select|0", which allow an otherwise denied command with one first argument. `keys` maps
+    each key pattern to READ and WRITE bits.
     """
 
     __slots__ = (
@@ -126,7 +130,9 @@ class Selector:
         return self.by_default and not self.exceptions and self.all_keys and self.all_channels
 
     def permits(self, name: str) -> bool:
-        """Returns whether the command is allowed with any first argument."""
+        """Returns whether the command is allowed regardless of its arguments. A rule such as "+select|0",
+        which allows only one first argument, does not count.
+        """
         return (name in self.exceptions) != self.by_default
 
     def permits_request(self, spec: CommandSpec, argv: Sequence[bytes]) -> bool:
@@ -139,11 +145,15 @@ class Selector:
         return allowed is not None and len(argv) > 1 and argv[1].lower() in (arg.lower() for arg in allowed)
 
     def permits_key(self, key: bytes, access: int) -> bool:
-        """Returns whether a single key pattern grants all of `access` to the key."""
+        """Returns whether the key may be accessed as `access` (READ and WRITE bits) demands. One key pattern
+        must grant all the bits; patterns are not combined.
+        """
         return self.all_keys or any(each.matches(key) for each in self.key_patterns(access))
 
     def key_patterns(self, access: int) -> list[Glob]:
-        """Returns the key patterns that grant all of `access`. Does not consider `all_keys`."""
+        """Returns the key patterns that grant every permission in `access` (READ and WRITE bits). The "~*"
+        rule is not included; callers must check `all_keys` for it.
+        """
         found = self._key_patterns.get(access)
         if found is None:
             found = [Glob(pattern) for pattern, allowed in self.keys.items() if allowed & access == access]
@@ -167,7 +177,9 @@ class Selector:
         return self.all_keys or self.keys.get(b"*", 0) & READ != 0
 
     def denial(self, spec: CommandSpec, argv: list[bytes]) -> Denial | None:
-        """Returns the first command, key or channel in the request that is not allowed, or None."""
+        """Returns a Denial for the request's command, or for its first key or channel, that this selector
+        does not allow. Returns None if it allows the whole request.
+        """
         if not self.permits_request(spec, argv):
             return Denial(Reason.COMMAND, 0)
         if not self.all_keys:

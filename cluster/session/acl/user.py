@@ -27,10 +27,11 @@ def hash_of(password: bytes) -> bytes:
 
 
 class _CachedCheck:
-    """The cached ACL check for a single-key command.
+    """A precomputed ACL check for one single-key command.
 
-    The key at `position` must match one of `patterns`. None allows every key; if no pattern matches, the full
-    check decides. The entry applies only to requests with `argc` arguments, or to all if `argc` is 0.
+    A request is allowed if its key, argv[position], matches one of `patterns`, or if `patterns` is None.
+    Otherwise the full ACL check decides. If `argc` is not 0, this shortcut applies only to requests with that
+    many arguments.
     """
 
     __slots__ = ("argc", "patterns", "position")
@@ -42,8 +43,9 @@ class _CachedCheck:
 
 
 class User:
-    """An ACL user. `selectors[0]` is the root selector. `sanitizes` is None until a rule sets payload
-    sanitization.
+    """An ACL user. `selectors[0]` holds its root permissions, and further selectors come from parenthesized
+    rules. `sanitizes` reflects the sanitize-payload or skip-sanitize-payload rule, and is None if neither was
+    given.
     """
 
     def __init__(self, name: bytes, *, all_channels: bool) -> None:
@@ -136,8 +138,8 @@ class User:
         return not self.needs_password or any(compare_digest(hashed, each) for each in self.passwords)
 
     def allows(self, spec: CommandSpec, argv: list[bytes]) -> bool:
-        """Returns whether the request is allowed. For the fast path, all but the key match is cached per
-        command.
+        """Returns whether this user may run the request. For speed, a single-key command's permission is
+        cached, so that only its key must be matched against the patterns.
         """
         cached = self._check_cache.get(spec)
         if cached is None:
@@ -173,7 +175,9 @@ class User:
         return closest
 
     def reads_every_key(self, spec: CommandSpec, argv: list[bytes]) -> bool:
-        """Returns whether one selector allows both the request's command and reading every key."""
+        """Returns whether one of the user's selectors allows both the request's command and reading every
+        key. SORT requires this for BY and GET patterns.
+        """
         return any(each.permits_request(spec, argv) and each.reads_every_key() for each in self.selectors)
 
     def flags(self) -> list[bytes]:

@@ -82,8 +82,8 @@ class Users:
     # Config and ACL files
 
     def load(self, lines: Iterable[Sequence[str]]) -> None:
-        """Applies the `user` directives of a config file, which have passed check_line(). Raises
-        UserError.
+        """Creates the users defined by a config file's `user` directives, whose syntax check_line() has
+        already validated. Raises UserError if a rule cannot be applied.
         """
         for name, *args in lines:
             if " " in name:
@@ -152,15 +152,17 @@ class Users:
         self._put(draft)
 
     def lines(self) -> list[str]:
-        """Returns each user's name and rules, as they follow the `user` keyword in a file."""
+        """Returns one line per user with its name and rules, as in an ACL file but without the leading `user`
+        keyword.
+        """
         return [as_text(b" ".join((user.name, *user.rules()))) for user in self]
 
 
 def check_line(args: Sequence[str], names: Iterable[str]) -> str | None:
     """Validates a `user` directive of a config file, and returns an error message or None.
 
-    `names` are the users declared earlier. Unknown commands are accepted, because libraries have not been
-    loaded yet.
+    `names` are the users declared earlier. Rules that name unknown commands are accepted, because custom
+    commands (`load-library`) have not been loaded yet.
     """
     name, *rules = args
     if name in names:

@@ -14,7 +14,9 @@ from tests.support.engine_harness import Client, EngineHarness
 
 
 class FakeCore:
-    """A fake cluster core that serves every slot except 0 to 99, and records the calls to route()."""
+    """A stand-in for the node's cluster state (the Core class). It serves every slot except 0 to 99, and
+    records each call of route(), which decides on redirects.
+    """
 
     def __init__(self) -> None:
         self.serving = bytearray(b"\0" * 100 + b"\1" * 16284)
@@ -144,7 +146,9 @@ def test_a_transactions_keys_must_share_one_slot() -> None:
 
 
 def test_an_exec_that_will_fail_anyway_is_not_routed() -> None:
-    """Clients that use WATCH retry on a null reply, so they must get that instead of CROSSSLOT."""
+    """After a watched key has changed, EXEC must return a null reply even if the queued keys are in different
+    slots. Clients retry on null, but not on CROSSSLOT.
+    """
     harness, _ = clustered()
     for cause, reply in (
         ("SET", NULL_ARRAY),

@@ -73,7 +73,9 @@ def test_the_slot_of_a_request(table: CommandTable, argv: tuple[bytes, ...], slo
 
 
 def test_the_slot_shortcut_agrees_with_the_key_specs(table: CommandTable) -> None:
-    """Tries every command with random arguments, including ones that its handler would reject."""
+    """CommandEntry.slot() must compute the same hash slot as extracting the keys by the command's key specs.
+    Every command is tried with random arguments, including invalid ones.
+    """
     args = (b"a", b"{a}b", b"b", b"2", b"", b"store", b"keys", b"streams")
     rng = random.Random(1)
     for name, spec in table.specs.items():

@@ -16,11 +16,13 @@ from tests.support.local import Local
 OOM = b"OOM command not allowed when used memory > 'maxmemory'."
 VALUE = "v" * 1000
 KEY_BYTES = estimated_bytes(b"k", Slot().add(b"k", VALUE.encode(), 0, 0), 0)
-"""The estimated memory that evicting one key with VALUE frees."""
+"""The estimated bytes freed by evicting one key that holds the test string VALUE."""
 
 
 def limited(policy: str, keys: int = 0) -> Local:
-    """Returns a node on which each key uses KEY_BYTES, and whose `maxmemory` fits `keys` keys."""
+    """Returns a test node with the given eviction policy, whose `maxmemory` fits exactly `keys` keys. Its
+    memory measurement is faked as KEY_BYTES per key.
+    """
     local = Local()
     local.host.measure = lambda: Allocated(
         0, sum(KEY_BYTES * len(each) + each.fixed_bytes() for each in local.server.databases)
@@ -177,8 +179,8 @@ def test_a_large_write_raises_the_next_requests_eviction_limit() -> None:
 
 
 def cache_measurements(local: Local) -> list[int]:
-    """Caches memory measurements for 100 ms, as with many keys. Returns the fake time, which the test can
-    set.
+    """Makes the test node reuse each memory measurement for 100 ms, as a node with many keys does. Returns a
+    one-element list with the fake clock's nanoseconds, which the test can change.
     """
     now_ns, measure = [0], local.host.measure
     local.server.clock.__init__(local.now_ms, lambda: now_ns[0])  # type: ignore[misc]

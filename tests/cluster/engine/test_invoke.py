@@ -1,4 +1,6 @@
-"""Tests invoke() in the current build, pure-Python or compiled."""
+"""Tests that invoke() passes a request's arguments to a command handler, in whichever build is installed
+(pure-Python or compiled).
+"""
 
 from __future__ import annotations
 

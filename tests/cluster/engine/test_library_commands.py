@@ -1,4 +1,6 @@
-"""Tests `load-library` commands that write through ctx.db, on a primary whose replica has no library."""
+"""Tests that the writes of custom Python commands (`load-library`) reach a replica that does not have those
+commands.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +21,8 @@ LATER_MS = NOW_MS + 60_000
 
 
 class Pair:
-    """A primary whose CUSTOM command runs `body(ctx)`, and its replica. Both start with one key of each type:
-    s, h, l, set, z and x.
+    """A primary and its replica. The primary has a custom command named CUSTOM, whose handler is the test's
+    `body(ctx)` function. Both start with one key of each type: s, h, l, set, z and x.
     """
 
     def __init__(self, body, flags="WRITE", size=3):

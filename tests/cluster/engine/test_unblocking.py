@@ -122,7 +122,9 @@ def test_a_woken_command_that_fails_consumes_nothing() -> None:
 
 
 class FakeCore:
-    """A fake cluster core whose route() returns `refusal` for every slot."""
+    """A stand-in for the node's cluster state (the Core class). Its route() returns the attribute `refusal`
+    for every slot: a redirect error, or None to serve the request.
+    """
 
     is_comparing_data = False
 

@@ -1,4 +1,6 @@
-"""Tests `cluster-write-acks` on simulated nodes: which replies clients get, and when."""
+"""Tests on simulated nodes which replies clients get, and when, if `cluster-write-acks` makes replies wait
+for replica acknowledgements.
+"""
 
 from __future__ import annotations
 
@@ -43,8 +45,8 @@ class Raw:
 
 
 def formed(replicas: int = 1, **settings: str) -> SimCluster:
-    """Returns a cluster of three primaries with replicas, once every primary has an in-sync set and a read
-    lease.
+    """Returns a simulated cluster of three primaries with replicas, with `cluster-write-acks` on. Waits until
+    all replicas are in sync and every primary can answer reads.
     """
     settings = {"cluster_write_acks": "1", "cluster_node_timeout": "1000"} | settings
     cluster = SimCluster(5, 3 + 3 * replicas, **settings)

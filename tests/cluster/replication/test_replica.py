@@ -31,7 +31,9 @@ _E = TypeVar("_E", bound=Effect)
 
 
 class Link:
-    """A PrimaryLink that connected at time 1000 ms, and a record of all its effects."""
+    """A test wrapper around PrimaryLink, the replica's replication state machine. It starts connected at time
+    1000 ms, and records every action (send, log, apply) that the state machine requests.
+    """
 
     def __init__(self, **options: object) -> None:
         self.options = ServerOptions()

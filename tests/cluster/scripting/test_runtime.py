@@ -14,7 +14,9 @@ from starling.protocol.resp.types import ErrorReply
 from tests.support.local import Local
 
 PROGRAMS = range(*map(int, os.environ.get("STARLING_LUA_PROGRAMS", "2000").split(":")))
-"""The seeds of the random programs. STARLING_LUA_PROGRAMS is a count, or a range such as 50000:100000."""
+"""The random seeds from which Lua programs are generated to fuzz the sandbox. The environment variable
+STARLING_LUA_PROGRAMS sets them, as a count or as a range such as 50000:100000.
+"""
 
 ESCAPES = {
     "python": "return python.eval('1')",
@@ -185,8 +187,8 @@ def program(seed: int) -> str:
 
 
 def test_random_programs_terminate_and_reach_no_python_object() -> None:
-    """A crash in Lua would abort the test run, so it needs no assertion. Set STARLING_LUA_PROGRAMS to try
-    more programs.
+    """Runs randomly generated Lua programs, which must terminate and never obtain a Python object. A crash in
+    Lua would abort the test run, so it needs no assertion. Set STARLING_LUA_PROGRAMS to try more programs.
     """
     local = Local()
     for seed in PROGRAMS:

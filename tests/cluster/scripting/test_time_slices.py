@@ -15,7 +15,9 @@ class Loop:
         self.done: list[object] = []
 
     def run(self, steps: int) -> object:
-        """Starts a job that uses up `steps` time slices and returns that number."""
+        """Starts a job that uses up `steps` time slices and then returns `steps`. Returns that result, or
+        YIELDED if the job has paused for the event loop.
+        """
 
         def job() -> int:
             for _ in range(steps):

@@ -1,4 +1,6 @@
-"""Tests how handlers report changes through Context, and how pauses and loading affect the server."""
+"""Tests how command handlers report key changes through their `ctx` argument, and how client pauses and data
+loading change the server's state.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ PUBLIC_NAMES = (
     *("argv", "changed", "client", "db", "exchanged", "expect", "flushed", "instead", "noted", "now_ms"),
     *("propagate_instead", "remove", "select", "server", "session"),
 )
-"""The attributes of Context that `load-library` files may use, including those that are now aliases."""
+"""The attributes of Context that users' extension files (`load-library`) may rely on, including old names
+kept as aliases.
+"""
 
 
 def test_the_names_offered_to_extensions_still_exist(context: Context) -> None:

@@ -100,7 +100,10 @@ def test_the_average_small_object_comes_from_the_keys() -> None:
 
 
 def test_objects_that_belong_to_no_key_count_as_average_sized() -> None:
-    """Code imported after startup must not be sized like the large values, or it would cause evictions."""
+    """Python objects that are not part of any key, such as code imported after startup, must be counted at an
+    average size. Counting them at the size of the large stored values would inflate `used_memory` and cause
+    evictions.
+    """
     database = Keyspace(Clock(1))
     for number in range(1000):
         database.put(b"key%d" % number, b"v" * 400)
@@ -114,7 +117,9 @@ def test_objects_that_belong_to_no_key_count_as_average_sized() -> None:
 
 
 def test_a_burst_of_new_keys_outweighs_earlier_samples() -> None:
-    """When many keys of a different size arrive at once, the earlier samples are no longer representative."""
+    """`used_memory` is estimated from the sizes of sampled keys. When many keys of a different size arrive at
+    once, the estimate must follow them rather than the earlier samples.
+    """
     database = Keyspace(Clock(1))
     for number in range(1000):
         database.put(b"old%d" % number, b"v")

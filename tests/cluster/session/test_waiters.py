@@ -1,4 +1,6 @@
-"""Tests the registry of blocked clients: their order, ready keys and deadlines."""
+"""Tests the registry of blocked clients: the order in which they are retried, which key changes trigger a
+retry, and their timeouts.
+"""
 
 from __future__ import annotations
 

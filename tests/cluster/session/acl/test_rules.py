@@ -22,7 +22,9 @@ def empty_selector() -> Selector:
 
 
 def test_formatted_rules_recreate_the_same_permissions() -> None:
-    """Applies random rules, formats the selector, and parses the result into a new one."""
+    """Applies random ACL rules to a selector and formats it as text. Parsing that text must give the same
+    permissions.
+    """
     random = Random(5)
     names = [spec.name for spec in every_command()]
     for _ in range(50):

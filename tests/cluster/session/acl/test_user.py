@@ -16,7 +16,9 @@ def make_user(rules: str) -> User:
 
 
 def allowed(user: User, request: str) -> bool:
-    """Returns whether the request is allowed, and asserts that denial() and the cached allows() agree."""
+    """Returns whether the user may run the request, and asserts that the full ACL check, denial(), and its
+    cached shortcut, allows(), agree.
+    """
     argv = request.encode().split()
     spec = find_command(argv[0])
     assert spec is not None
