@@ -1,5 +1,5 @@
-"""Tests on simulated nodes which replies clients get, and when, if `cluster-write-acks` makes replies wait
-for replica acknowledgements.
+"""Tests `cluster-write-acks`, which delays replies until replicas have acknowledged the writes. Checks on
+simulated nodes which replies clients get, and when.
 """
 
 from __future__ import annotations
