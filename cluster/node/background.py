@@ -12,15 +12,15 @@ from starling.cluster.store.clock import Clock
 
 SLICE_NS = 1_000_000
 REST_MS = 3
-"""The pause between two slices.
-
-It limits all jobs together to 25% of the time, like active expiry in Redis.
+"""The pause between two 1 ms time slices of background work. It limits all background jobs together to 25% of
+the time, like active expiry in Redis.
 """
 
 
 class Background:
-    """Runs background jobs round-robin. A job is an iterator whose steps are short. `after_slice` is called
-    after each time slice to flush the jobs' writes.
+    """Runs background jobs, such as active expiry, round-robin in short time slices. A job is an iterator
+    whose steps are short. The `after_slice` callback runs after each slice, to flush the jobs' writes to the
+    AOF.
     """
 
     def __init__(self, world: World, clock: Clock, after_slice: Callable[[], None]) -> None:

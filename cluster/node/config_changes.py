@@ -19,7 +19,9 @@ from starling.cluster.node.world import TlsError, World
 from starling.cluster.spec.options import ServerOptions
 
 DESCRIPTORS_RESERVED = 32
-"""File descriptors kept back from clients, for files, the cluster bus and outgoing connections."""
+"""The number of file descriptors needed in addition to maxclients, for files, the cluster bus and outgoing
+connections.
+"""
 
 _CLIENT_LIMITS = frozenset(
     (

@@ -27,7 +27,7 @@ class ConfigError(Exception):
 
 
 class UnreadableConfigError(Exception):
-    """A config file cannot be opened. The message is the log line."""
+    """A config file cannot be opened. The exception's message is logged as it is before the process exits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,9 @@ class CommandLine:
 
 
 def read_command_line(arguments: list[str]) -> CommandLine:
-    """Splits the arguments into a path and directives, without validating them."""
+    """Splits redis-server-style command-line arguments into the config file's path and `--name value`
+    directives, without validating them.
+    """
     path, rest = "", list(arguments)
     if rest and not rest[0].startswith("-"):
         path = rest.pop(0)
@@ -126,9 +128,8 @@ def _split_line(line: str) -> list[str]:
 
 
 def _values(args: list[str]) -> list[str]:
-    """Returns a directive's values.
-
-    A directive with several values also accepts them as one quoted argument.
+    """Returns the values on a config line that is split into `args`, without the directive's name. A
+    directive that takes several values also accepts them as one quoted argument, as in `save "60 1"`.
     """
     option = BY_NAME.get(args[0].lower())
     if option is not None and option.shown and option.several and len(args) == 2 and args[1]:

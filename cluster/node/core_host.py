@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 
 
 class NodeCoreHost:
-    """Implements driver.CoreHost: applies the cluster core's decisions, such as role changes and lost slots,
-    to the command engine and to replication.
+    """Applies the decisions of the gossip and failover state machine, such as role changes and lost slots, to
+    command execution and replication.
     """
 
     def __init__(self, node: ServerNode) -> None:
@@ -26,7 +26,9 @@ class NodeCoreHost:
         self._stray_keys = StrayKeys(node.world, node.log, node.server, node.engine)
 
     def receive(self, source: Address, message: Message) -> None:
-        """Passes a bus message on to the cluster core, unless DEBUG DROP-CLUSTER-PACKET-FILTER drops it."""
+        """Passes a cluster bus message to the gossip and failover state machine, unless DEBUG
+        DROP-CLUSTER-PACKET-FILTER drops it or the dataset has not been loaded yet.
+        """
         node = self._node
         dropped = node.server.faults.dropped_packets
         if dropped >= 0 and is_dropped(message, dropped):
@@ -37,8 +39,8 @@ class NodeCoreHost:
             node.driver.receive(source, message)
 
     def replication_status(self) -> ReplicationStatus:
-        """Returns the replication state that the cluster core uses to rank and qualify election
-        candidates.
+        """Returns this node's replication offset and link state, which determine whether it may stand in a
+        failover election and how it ranks among the replicas.
         """
         node = self._node
         replication = node.replication
@@ -75,7 +77,9 @@ class NodeCoreHost:
         node.engine.when_idle(node.data_set.discard_files)
 
     def serving_changed(self) -> None:
-        """Re-routes postponed requests and shard channel subscribers after the cluster state has changed."""
+        """Re-checks delayed requests and sharded Pub/Sub subscribers after slot ownership or the cluster
+        state (ok or fail) has changed, because they may now be served or redirected.
+        """
         node = self._node
         if (
             node.is_loaded
@@ -89,8 +93,8 @@ class NodeCoreHost:
         node.engine.serving_changed()
 
     def in_sync_changed(self) -> None:
-        """Re-checks the replies and requests that wait for replicas (cluster-write-acks, CLUSTER SETSLOT),
-        after the set of in-sync replicas has changed.
+        """Re-checks the replies and requests that wait for replica acks, after a change in the set of
+        replicas that must acknowledge writes under cluster-write-acks.
         """
         node = self._node
         node.write_acks.tick(node.world.now_ms())
@@ -103,7 +107,9 @@ class NodeCoreHost:
         (pubsub.publish_to_shard if sharded else pubsub.publish)(channel, message)
 
     def cluster_event(self, epoch: int, event: ClusterEvent) -> None:
-        """Records an event for CLUSTER EVENTS."""
+        """Records an event, such as a node failure or an election, in the log that Starling's CLUSTER EVENTS
+        command returns.
+        """
         self._node.server.cluster_events.add(self._node.world.unix_ms(), epoch, event)
 
     def pause_writes(self, until_ms: int) -> None:

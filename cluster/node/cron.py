@@ -15,9 +15,9 @@ _TICKS_PER_SECOND = 10
 
 
 class Cron:
-    """Runs ten times a second until the node stops. `lag_ms` is how late the last tick was.
+    """Runs the node's periodic tasks ten times a second. `lag_ms` is how late the last run started.
 
-    A step that raises is reported, and neither skips the other steps nor the next tick.
+    If a task raises, the error is logged, and the other tasks and later runs are unaffected.
     """
 
     def __init__(self, node: ServerNode) -> None:
@@ -48,7 +48,9 @@ class Cron:
                 run_guarded(node.world, f"cron ({name})", step)
 
     def _steps(self) -> Iterator[tuple[str, Callable[[], object]]]:
-        """Yields the steps of one tick. Each condition is evaluated after the steps before it have run."""
+        """Yields (name, function) for each periodic task that is due now. It is a generator, so whether a
+        task is due is decided only after the earlier ones have run.
+        """
         node = self._node
         if node.is_loaded:
             yield from self._data_steps()

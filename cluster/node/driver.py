@@ -36,35 +36,37 @@ from starling.cluster.spec.options import ServerOptions
 from starling.protocol.gossip.messages import Ack, IndirectAck, Message, Probe, ProbeRequest
 
 SYNC_DELAY_MS = 1000
-"""How long a non-durable write of nodes.conf may wait for its fsync.
-
-Resharding changes the file hundreds of times, and an fsync is slow.
+"""The delay before nodes.conf is fsynced after a change that need not be durable at once. Resharding changes
+the file hundreds of times, and an fsync is slow.
 """
 
 RETRY_MS = 100
-"""The delay before a failed tick or a failed write of nodes.conf is tried again."""
+"""The delay before retrying after a failure in a cluster timer, a role change or a write of nodes.conf."""
 
 HELD_MESSAGES_MAX = 4096
-"""The limit on outgoing messages that wait for nodes.conf to be written.
-
-Beyond it the oldest are dropped, as on a congested network.
+"""While nodes.conf cannot be written, outgoing bus messages are held back, up to this many. Beyond it the
+oldest are dropped, as on a congested network.
 """
 
 DEFERRED_MESSAGES_MAX = 16384
-"""During a slow command, further datagrams are dropped once this many messages have been deferred."""
+"""While a slow command blocks the event loop, most incoming bus messages are queued until it ends. Once this
+many are queued, further UDP messages are dropped.
+"""
 
 _MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck)
-"""The failure detector's messages, which are handled even during a slow command. Votes, slot claims and the
-pause request of a manual failover are deferred.
+"""The types of bus messages that are answered even while a slow command blocks the event loop: failure
+detection probes and their acks. All others, such as votes, wait until the command ends.
 """
 _EFFECTS_WHILE_BUSY = (Send, Persist, Trace, ClusterEvent)
-"""The cluster core's effects that may run in the middle of a slow command, because they touch neither the
-data nor the clients.
+"""The actions of the gossip state machine that may run in the middle of a slow command: sending, saving
+nodes.conf and logging. They touch neither the data nor the clients.
 """
 
 
 class CoreHost(Protocol):
-    """The callbacks through which the driver applies the cluster core's decisions to the node."""
+    """The callbacks through which decisions of the gossip and failover state machine, such as role changes
+    and lost slots, are applied to the node.
+    """
 
     def replication_status(self) -> ReplicationStatus: ...
 
@@ -91,8 +93,8 @@ class CoreHost(Protocol):
 
 
 class CoreDriver:
-    """Connects the cluster core to the bus, nodes.conf and the node. After each input, the driver sets a
-    single timer to the core's next deadline.
+    """Does the I/O for `Core`, the gossip and failover state machine: feeds it bus messages and timer ticks,
+    sends its messages and writes nodes.conf. A single timer is kept at its next deadline.
     """
 
     def __init__(self, world: World, core: Core, bus: Bus, host: CoreHost, config_file: str) -> None:
@@ -109,7 +111,9 @@ class CoreDriver:
         self._stopped = False
         self._will_sync = False
         self._unsaved: Persist | None = None
-        """A write of nodes.conf that failed and is being retried. Messages wait in `_held` meanwhile."""
+        """A write of nodes.conf that failed and is being retried, or None. Outgoing bus messages are held
+        back until it succeeds.
+        """
         self._held: deque[Send] = deque(maxlen=HELD_MESSAGES_MAX)
         self._will_retry_save = False
         self._is_busy = self._has_deferred = False
@@ -136,7 +140,9 @@ class CoreDriver:
         return self._unsaved is None
 
     def receive(self, source: Address, message: Message) -> None:
-        """Passes a bus message to the cluster core, or defers it during a slow command."""
+        """Passes a bus message to the gossip and failover state machine. While a slow command is running,
+        messages other than failure detection probes and acks are queued until it ends.
+        """
         if not self._is_busy:
             self.catch_up()
         elif not isinstance(message, _MESSAGES_WHILE_BUSY):
@@ -154,8 +160,9 @@ class CoreDriver:
                 self._input_failed("a cluster bus message", error)
 
     def run_while_busy(self, poll_bus: Callable[[], None]) -> None:
-        """Runs the failure detector in the middle of a slow command and defers everything else; see
-        keepalive.py. `poll_bus` must pass incoming messages to receive() and send queued ones.
+        """Answers and sends failure detection probes in the middle of a slow command, so that the node is not
+        failed over. All other cluster work is deferred; see keepalive.py. The `poll_bus` callback must pass
+        incoming messages to receive() and send queued ones.
         """
         if self._settling or self._stopped:
             return
@@ -172,8 +179,8 @@ class CoreDriver:
             self._is_busy = False
 
     def catch_up(self) -> None:
-        """Handles the work that run_while_busy() deferred. Must run before the next request, because the node
-        may have lost slots in the meantime.
+        """Processes the bus messages and cluster actions that were deferred during a slow command. Must run
+        before the next request, because the node may have lost slots in the meantime.
         """
         if self._has_deferred:
             self.settle()
@@ -188,7 +195,9 @@ class CoreDriver:
             self._execute(effect)
 
     def tick(self) -> None:
-        """Runs the cluster core's timers and executes the resulting effects."""
+        """Runs the due timers of the gossip and failover state machine, and carries out the actions that
+        result, such as sending probes.
+        """
         now_ms = self._world.now_ms()
         try:
             # The core ranks election candidates by replication status, so refresh it first.
@@ -201,10 +210,11 @@ class CoreDriver:
         self.settle()
 
     def _input_failed(self, where: str, error: Exception) -> None:
-        """Reports an exception from the cluster core and forces a save of nodes.conf.
+        """Logs an exception from the gossip and failover state machine, and forces a save of nodes.conf.
 
-        The core normally requests the save when it has finished handling a message or tick. An exception may
-        leave a queued vote without that request, and the vote must not be sent before it is saved.
+        The state machine normally requests the save when it has finished handling a message or timer. An
+        exception may leave an election vote queued without that request, and a vote must not be sent before
+        it is saved.
         """
         self._world.report_error(where, error)
         if not run_guarded(
@@ -213,11 +223,11 @@ class CoreDriver:
             self._host.fatal("Fatal: can't update cluster config file.")
 
     def settle(self) -> None:
-        """Executes all pending effects of the cluster core, such as sending messages and writing nodes.conf,
-        and resets the timer.
+        """Carries out all actions that the gossip and failover state machine has queued, such as sending
+        messages and writing nodes.conf, and sets the timer to its next deadline.
 
-        Call this after anything that may have given the core a command. An effect can call the engine, which
-        can call the core again, so this loops until no effects are left.
+        Call this after anything that may have given the state machine input, such as a CLUSTER command. One
+        action can queue further ones, so this loops until none are left.
         """
         if self._settling or self._stopped or (self._core.is_settled and not self._has_deferred):
             return
@@ -233,7 +243,7 @@ class CoreDriver:
         self._set_timer()
 
     def stop(self) -> None:
-        """Stops processing inputs and effects, at shutdown."""
+        """Stops all gossip and failover activity at shutdown: no further message is handled or sent."""
         self._stopped = True
         if self._timer is not None:
             self._timer.cancel()
@@ -273,7 +283,7 @@ class CoreDriver:
             self._held.append(effect)
 
     def _persist(self, effect: Persist) -> None:
-        """Writes nodes.conf synchronously, so that it precedes any later Send.
+        """Writes nodes.conf synchronously, so that it is saved before any later bus message is sent.
 
         A vote that was sent but not saved could be cast again in the same epoch after a crash, and two
         replicas could win. A node that cannot write the file must therefore stop voting. After a disk error
@@ -331,8 +341,8 @@ class CoreDriver:
         self._apply_role(effect)
 
     def _apply_role(self, effect: RoleChanged) -> None:
-        """Promotes or demotes this node, and retries until that succeeds or a newer role change replaces it.
-        The cluster core announces each role change only once.
+        """Promotes or demotes this node. A failure is retried here until it succeeds or a newer role change
+        replaces it, because the failover state machine requests each change only once.
         """
         if effect is not self._role or self._stopped:
             return
@@ -376,8 +386,8 @@ class CoreDriver:
 
 
 def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -> None:
-    """Copies the cluster directives into the cluster core's settings. `bus_port` is the port that the bus
-    listens on.
+    """Copies the cluster-* directives from `options` into `settings`, which the gossip and failover state
+    machine reads. `bus_port` is the port that the cluster bus listens on.
     """
     settings.node_timeout_ms = options.cluster_node_timeout
     settings.gossip_fanout = options.cluster_gossip_fanout

@@ -1,4 +1,6 @@
-"""The facade through which commands reach the process: files, connections, replication and shutdown."""
+"""The facade through which command handlers use files, connections, replication and shutdown, since they do
+no I/O themselves.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ if TYPE_CHECKING:
 
 
 class NodeEngineHost:
-    """Implements `Host` by delegating to the node's components. server/host.py documents the methods."""
+    """Gives command handlers access to I/O, such as saving, replication and shutdown, by delegating to the
+    node's components. The `Host` protocol in server/host.py documents the methods.
+    """
 
     def __init__(self, node: ServerNode, *, executable: str, config_path: str, os_name: str) -> None:
         self._node = node

@@ -12,7 +12,7 @@ from starling.cluster.node.log import Log
 from starling.cluster.node.world import World
 
 RESOURCE_ERRORS: Final = (OSError, MemoryError)
-"""The exceptions that a World call raises on a disk error or when descriptors or memory run out."""
+"""The exceptions that an I/O call raises on a disk error, or when file descriptors or memory run out."""
 
 LOG_INTERVAL_MS = 10_000
 _FRAMES_MAX = 20
@@ -46,9 +46,9 @@ def run_guarded(world: World, where: str, step: Callable[[], object]) -> bool:
 
 
 class ErrorLog:
-    """Counts every error and logs its traceback, at most once per LOG_INTERVAL_MS for each source and type.
-
-    The limit is per source, so that a step that fails on every tick does not hide a different error.
+    """Counts unexpected exceptions and logs their tracebacks. Each combination of origin (such as one cron
+    task) and exception type is logged at most once per LOG_INTERVAL_MS, so that a recurring error does not
+    hide a different one.
     """
 
     def __init__(self, log: Log, now_ms: Callable[[], int]) -> None:
@@ -56,12 +56,14 @@ class ErrorLog:
         self._now_ms = now_ms
         self.count = 0
         self._logged: dict[tuple[str, type[Exception]], tuple[int, int]] = {}
-        """For each source and exception type, the time of its last log entry and its number of occurrences
-        since.
+        """Maps (where an exception was caught, its type) to the time when it was last logged and the number
+        of repeats suppressed since.
         """
 
     def report(self, where: str, error: Exception) -> None:
-        """Counts an error and logs it, subject to the rate limit. This is the handler for World.on_error."""
+        """Counts an unexpected exception and logs its traceback, subject to the rate limit. `where` names the
+        timer, job or callback that raised it.
+        """
         self.count += 1
         kind, now_ms = (where, type(error)), self._now_ms()
         logged_ms, skipped = self._logged.get(kind, (now_ms - LOG_INTERVAL_MS, 0))

@@ -1,12 +1,13 @@
 """Keeps a node in the cluster while a slow command blocks its event loop.
 
-Python can take many times as long as Redis for the same command, so a command that Redis finishes well
-within the node timeout could get a healthy primary failed over. To prevent that, a CPU timer interrupts the
-command and runs the failure detector: the node answers probes and sends its own, which also renews its lease.
+Python can take many times as long as Redis for the same command, so a command that Redis finishes well within
+the node timeout could get a healthy primary failed over. To prevent that, a CPU timer interrupts the command
+and runs the failure detector: the node answers probes and sends its own, whose acks let it keep serving its
+slots.
 
 The command stays atomic, because no client, cron job or replication stream runs. Other bus messages, and all
-effects on the engine, are deferred until it ends (CoreDriver.run_while_busy). To other nodes this looks like
-a network that delays some messages, which the protocol must tolerate anyway.
+changes to data or clients, are deferred until it ends (CoreDriver.run_while_busy). To other nodes this looks
+like a network that delays some messages, which the protocol must tolerate anyway.
 """
 
 from __future__ import annotations
@@ -18,8 +19,8 @@ from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.server import ServerNode
 
 BUSY_MIN_MS = 30
-"""A command is interrupted only after it has run this long. A shorter delay cannot matter to the failure
-detector.
+"""A slow command is interrupted to answer failure detection probes only after it has run this long. A shorter
+delay cannot get the node suspected.
 """
 
 LIMIT_NODE_TIMEOUTS = 20
@@ -41,7 +42,9 @@ _NOT_INTERRUPTIBLE = (
     # A node that is saving in order to exit should not delay its own failover.
     "starling.cluster.node.shutdown",
 )
-"""A command is not interrupted if any of these modules is on the stack."""
+"""A slow command is not interrupted to answer failure detection probes while any of these modules is on the
+call stack.
+"""
 
 _NODE_LAYER = "starling.cluster.node."
 _INTERRUPTIBLE_IN_NODE_LAYER = (
@@ -49,14 +52,16 @@ _INTERRUPTIBLE_IN_NODE_LAYER = (
     "starling.cluster.node.os.files",
     "starling.cluster.node.replication.primary_connection",
 )
-"""Code in starling.cluster.node is normally not interrupted, because it shares sockets, timers and the log
-with the bus. These modules are exceptions: compiled code has no stack frames, so a slow save, load or
-replicated command appears to run in them.
+"""The modules under starling.cluster.node that may be interrupted to answer failure detection probes. The
+others may not, because they share sockets, timers and the log with the cluster bus. These are allowed because
+compiled code has no stack frames, so a slow save, load or replicated command appears to run in them.
 """
 
 
 class KeepAlive:
-    """The BusyTimer callback that runs the failure detector during a slow command."""
+    """A callback that a CPU timer signal invokes in the middle of a slow command. It answers and sends
+    failure detection probes, so that the node is not failed over.
+    """
 
     def __init__(self, world: OsWorld, node: ServerNode) -> None:
         self._world = world
@@ -95,8 +100,8 @@ class KeepAlive:
 
 
 def is_interruptible(frame: FrameType) -> bool:
-    """Whether it is safe to run the cluster core and the bus from a signal handler that interrupted this call
-    stack.
+    """Whether a signal handler that interrupted the call stack at `frame` may safely process cluster bus
+    messages. It may not if the interrupted code is itself using the cluster state or sockets.
     """
     innermost = frame.f_globals.get("__name__", "")
     if innermost.startswith(_NODE_LAYER) and not innermost.startswith(_INTERRUPTIBLE_IN_NODE_LAYER):

@@ -12,7 +12,9 @@ from starling.cluster.node.log import Log
 
 
 def load_libraries(paths: list[str], log: Log) -> None:
-    """Executes the files before the node starts, which registers their commands. Raises StartError."""
+    """Imports the Python files named by `load-library` directives, which registers the commands that they
+    define. Raises StartError if one fails.
+    """
     for path in paths:
         # Use a private namespace, because the file may have the same name as a standard module.
         name = f"starling_libraries.{Path(path).stem}"

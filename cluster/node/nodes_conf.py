@@ -12,7 +12,9 @@ from starling.cluster.spec.options import ServerOptions
 
 
 def load_core(world: World, log: Log, options: ServerOptions, settings: Settings, bus_port: int) -> Core:
-    """Creates the cluster core from nodes.conf, or as a new node if there is no file. Raises StartError."""
+    """Creates the node's cluster state (`Core`) from nodes.conf, or with a new node id if there is no such
+    file. Raises StartError if the file is locked, unreadable or corrupt.
+    """
     files, name = world.files, options.cluster_config_file
     try:
         # Lock a separate file, because nodes.conf itself is replaced on every change.

@@ -1,5 +1,5 @@
-"""Replicates a primary's MIGRATING and IMPORTING slot states ("marks") to its replicas, and delays the reply
-to CLUSTER SETSLOT until they have them.
+"""Replicates a primary's MIGRATING and IMPORTING slot states to its replicas, so that a migration survives a
+failover. The reply to CLUSTER SETSLOT is delayed until the replicas have them.
 """
 
 from __future__ import annotations
@@ -16,15 +16,19 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import LATER, OK, ErrorReply, Reply
 
 REPLICA_WAIT_MS = 1000
-"""How long SETSLOT waits for replicas before it replies OK anyway, if cluster-write-acks is off."""
+"""How long CLUSTER SETSLOT waits for replicas to acknowledge the new slot state before it replies OK anyway.
+Applies only if cluster-write-acks (synchronous replication) is off.
+"""
 SILENT_REPLICA_MS = 2000
 """Replicas send an ack every second. SETSLOT does not wait for one that has been silent longer than this."""
 CONFIRMATION_WAIT_MS = 2000
-"""The minimum SETSLOT timeout with cluster-write-acks. The command may need several fsyncs on other nodes."""
+"""With cluster-write-acks (synchronous replication), CLUSTER SETSLOT waits at least this long for other nodes
+to confirm the change before it fails. Confirming may take several fsyncs on those nodes.
+"""
 LOST_SLOT_GRACE_MS = 2000
-"""How long keys stay in doubt (possibly copied to the target by a failed MIGRATE) after this node has lost
-their slot. `redis-cli --cluster fix` first assigns an open slot to the target and only then migrates the
-remaining keys.
+"""After losing a slot, this node still remembers for this long which of its keys a failed MIGRATE may have
+copied to the migration target. The delay is needed because `redis-cli --cluster fix` assigns the slot to the
+target first, and migrates the remaining keys afterwards.
 """
 
 UNCONFIRMED = ErrorReply(
@@ -90,8 +94,8 @@ class OpenSlots:
                 state.doubt(slot, database.slot_keys(slot, database.slot_count(slot)))
 
     def _expire_doubts(self) -> None:
-        """Stops treating keys as in doubt (possibly copied by a failed MIGRATE) once another shard serves
-        their slot, because that shard's copies may be newer.
+        """Forgets which keys a failed MIGRATE may have copied to its target, once another shard has owned
+        their slot for LOST_SLOT_GRACE_MS. By then that shard's copies may be newer than ours.
         """
         core, state, now_ms = self._core, self._state, self._world.now_ms()
         lost = [slot for slot in state.in_doubt if core.owners[slot] not in (core.me, None)]
@@ -101,8 +105,8 @@ class OpenSlots:
                 state.resolve(slot, list(state.in_doubt[slot]))
 
     def setslot_done(self, session: Session, slot: int, *, may_wait: bool) -> Reply:
-        """Returns OK for a CLUSTER SETSLOT that the cluster core has executed, or LATER if the reply has to
-        wait for replicas.
+        """Returns the reply to a CLUSTER SETSLOT that has just been applied locally: OK, or LATER (which
+        blocks the client) if replicas must first acknowledge the new slot state.
         """
         core, before = self._core, self._offset
         if self._may_write():
@@ -130,7 +134,9 @@ class OpenSlots:
         return LATER
 
     def check(self) -> None:
-        """Completes the waiting SETSLOT commands that are done. Called on replica acks and by the cron."""
+        """Replies to the blocked CLUSTER SETSLOT commands that have been acknowledged by the replicas or have
+        timed out. Called on replica acks and by the cron.
+        """
         core = self._core
         if (self._state.in_doubt or self._lost_ms) and self._may_write():
             self._expire_doubts()
@@ -150,7 +156,10 @@ class OpenSlots:
                 batch.finish()
 
     def _reply(self, request: Setslot) -> Reply:
-        """Returns a waiting command's reply, or None if it must keep waiting."""
+        """Returns the reply to a CLUSTER SETSLOT that is blocked until replicas acknowledge it, or None if it
+        must keep waiting. On timeout or demotion, the reply is NOREPLICAS with cluster-write-acks and OK
+        without.
+        """
         if not self._core.me.is_replica:
             if self._is_done(request):
                 return OK

@@ -209,7 +209,9 @@ def _allow_clients(world: OsWorld, options: ServerOptions, log: Log) -> None:
 
 
 def _announce(world: OsWorld, options: ServerOptions, log: Log) -> None:
-    """Writes the pid file and the banner. Scripts that wait for either assume that the ports are open."""
+    """Writes the pid file and logs the startup banner. Call this only once the ports are open, because
+    startup scripts take either as the sign that they can connect.
+    """
     _write_pidfile(options, log)
     mode = "cluster" if options.cluster_enabled else "standalone"
     if options.always_show_logo or (not options.logfile and sys.stdout.isatty()):

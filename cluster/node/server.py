@@ -1,7 +1,8 @@
 """Builds a node from its components, and starts and stops it.
 
-The same class runs in the real process (process.py) and in the simulator (tools/sim). The engine calls into
-the node through engine_host.py and the cluster core through core_host.py. Periodic work is in cron.py.
+The same class runs in the real process (process.py) and in the simulator (tools/sim). Command handlers call
+into the node through engine_host.py, and the gossip and failover state machine does so through core_host.py.
+Periodic work is in cron.py.
 """
 
 from __future__ import annotations
@@ -54,7 +55,9 @@ if TYPE_CHECKING:
 
 
 class ServerNode:
-    """Owns a node's components, and provides the hooks that they share, such as after_requests()."""
+    """One running server. It creates and owns the databases, client connections, persistence, replication and
+    cluster bus, and provides the callbacks through which they call each other.
+    """
 
     restart_delay_ms: int | None = None
     """If set, the process restarts this many milliseconds after the node has stopped (DEBUG RESTART)."""
@@ -69,7 +72,9 @@ class ServerNode:
         config_path: str = "",
         os_name: str = "",
     ) -> None:
-        """Creates the components, and loads nodes.conf in cluster mode. Raises StartError."""
+        """Creates the node's databases, persistence and replication state, and loads nodes.conf in cluster
+        mode. No port is opened yet. Raises StartError.
+        """
         self.world = world
         self.options = options
         self.engine_host = NodeEngineHost(
@@ -99,7 +104,9 @@ class ServerNode:
         folder = AofFolder(world.files, self.log, options)
         self.loading = Loading(world, self.log, self.server)
         self.on_restart: Callable[[int], None] = lambda _delay_ms: None
-        """Restarts the process without a shutdown, after a delay in milliseconds."""
+        """A callback that restarts the process without a shutdown (DEBUG CRASH-AND-RECOVER). Its argument is
+        the delay in milliseconds.
+        """
         self.aof = AofWriter(world, self.log, self.server, folder)
         self.aof_rewriter = AofRewriter(world, self.log, self.server, self.aof, self.rdb)
         self.data_set = DataSet(self, folder)
@@ -220,7 +227,8 @@ class ServerNode:
     # Hooks for client and replication connections
 
     def before_requests(self) -> None:
-        """Runs the cluster core's timers if they are overdue by more than the node timeout.
+        """Brings the cluster state up to date before client requests run, if its timers are overdue by more
+        than the node timeout.
 
         A process that was suspended (SIGSTOP) may have lost its slots, and may read client requests before
         its timers fire. It must not serve them based on its old view of the cluster.
@@ -232,8 +240,8 @@ class ServerNode:
                 driver.tick()
 
     def after_requests(self) -> None:
-        """Writes the AOF, and has the cluster core save nodes.conf and send its messages, before the replies
-        to a batch of requests are sent.
+        """Writes the AOF, saves nodes.conf and sends pending cluster bus messages. Runs after a batch of
+        requests, before their replies are sent.
         """
         if self.transfers.begun:
             self.transfers.await_begun()
@@ -249,8 +257,9 @@ class ServerNode:
             self.aof.flush()
 
     def primary_link_changed(self) -> None:
-        """Reports a change of the replication link to the cluster core at once. A primary may die right after
-        the first full sync, and only a replica that has been in sync may replace it.
+        """Updates the failover logic at once when this replica gets in or out of sync with its primary. The
+        primary may die right after the first full sync, and only a replica known to have been in sync may
+        replace it.
         """
         if self.driver is not None:
             self.driver.tick()
@@ -272,7 +281,9 @@ class ServerNode:
         return self.options.protected_mode and not self.server.users.default.needs_password
 
     def replication_advanced(self) -> None:
-        """Completes the CLUSTER SETSLOT commands that the replicas have now acknowledged."""
+        """Replies to the CLUSTER SETSLOT commands that were blocked until replicas acknowledged the new slot
+        state, if they now have.
+        """
         if self.open_slots is not None:
             self.open_slots.check()
 

@@ -21,15 +21,14 @@ from starling.cluster.spec.options import ServerOptions
 
 _POLL_MS = 10
 _OVERDUE_MS = 2000
-"""A handover that is this far past its deadline is abandoned.
-
-That happens only if one of its timers failed.
+"""If a failover to a replica before shutdown is this far past its deadline, the shutdown continues without
+it. That happens only if one of the failover's timer callbacks raised.
 """
 _FOREVER_MS = 1 << 62
 
 
 class ShutdownHost(HandoverHost, Protocol):
-    """The part of the node that shutdown uses."""
+    """The attributes and methods of the server node (ServerNode) that a graceful shutdown needs."""
 
     options: ServerOptions
     server: Server
@@ -46,7 +45,9 @@ class ShutdownHost(HandoverHost, Protocol):
 
 
 class Shutdown:
-    """Implements SHUTDOWN, SIGTERM and SIGINT. A request that arrives during a pending shutdown joins it."""
+    """Shuts the node down gracefully on SHUTDOWN, SIGTERM or SIGINT. A further shutdown request while one is
+    waiting for replicas does not start a second one.
+    """
 
     def __init__(self, node: ShutdownHost) -> None:
         self._node = node

@@ -1,4 +1,6 @@
-"""Handles keys that a node holds in slots that it does not own."""
+"""Cleans up keys that a node holds in slots that it does not own. They are deleted, or, if they may be the
+only copy, their slot is marked as IMPORTING so that cluster tools can find them.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +23,8 @@ _DROP_BATCH = 128
 
 
 class StrayKeys:
-    """Deletes keys in slots that this node does not own, or reports them to the cluster core, which marks
-    their slot as IMPORTING so that cluster tools can find them.
+    """Deletes keys in slots that this node does not own. If they may be the only copy, it has their slot
+    marked as IMPORTING instead, so that `redis-cli --cluster fix` can find them.
     """
 
     def __init__(self, world: World, log: Log, server: Server, engine: Engine) -> None:
@@ -32,9 +34,9 @@ class StrayKeys:
         self._engine = engine
 
     def promoted(self) -> None:
-        """Reports this node's non-empty slots to the cluster core after a promotion. A former primary on an
-        older release did not replicate its IMPORTING slots, so no tool would otherwise find the keys that it
-        was importing.
+        """Called when this replica has become a primary: has each slot marked as IMPORTING that holds keys
+        here but belongs to another node. A former primary on an older Starling release did not replicate its
+        IMPORTING states, so no tool would otherwise find those keys.
         """
         core = self._server.core
         if core is not None:

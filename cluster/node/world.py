@@ -2,7 +2,7 @@
 operating system, and tools/sim simulates it.
 
 All events arrive as callbacks. `unix_ms()` is the wall clock. `now_ms()` is a monotonic clock that starts at
-the Unix time of startup; timers and the cluster core use it.
+the Unix time of startup; timers and gossip use it.
 """
 
 from __future__ import annotations
@@ -83,8 +83,9 @@ class Endpoint(Protocol):
 
 @runtime_checkable
 class HalfCloseEndpoint(Endpoint, Protocol):
-    """An endpoint that may still have data to send after the peer half-closes, and so closes the link itself.
-    For any other endpoint, a half-close closes the link.
+    """A connection handler that may still have data to send after the peer shuts down its sending side. It
+    gets a peer_closed() call and closes the connection itself; other handlers' connections are closed
+    automatically.
     """
 
     def peer_closed(self) -> None: ...
@@ -108,7 +109,9 @@ class DatagramPort(Protocol):
 
 
 class Child(Protocol):
-    """A forked child process. Its `done` callback is called exactly once, however it ends."""
+    """A forked child process. The `done` callback passed to fork_stream() or fork_save() is called exactly
+    once, however the child ends.
+    """
 
     @property
     def pid(self) -> int: ...
@@ -119,8 +122,9 @@ class Child(Protocol):
     def resume_reading(self) -> None: ...
 
     def kill(self) -> None:
-        """Kills the child. When this returns, the child writes nothing more and its partial file is removed.
-        `done` then receives STOPPED, unless the child had already finished.
+        """Kills the child process. When this returns, the child writes nothing more and its partial file is
+        removed. Its completion callback then receives the reason STOPPED, unless the child had already
+        finished.
         """
 
 
@@ -163,14 +167,16 @@ class Files(Protocol):
         """
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
-        """Replaces a file like write_atomically(), but faster unless `durable` is set.
+        """Replaces a file's contents atomically, and fsyncs it only if `durable` is set.
 
-        A non-durable write survives a killed process, but a power cut may leave the file unreadable. The last
-        fsynced version is always kept as `name` + SYNCED. On OSError the old file remains.
+        Without the fsync, the write survives a killed process, but a power cut may leave the file unreadable.
+        The last fsynced version is therefore kept as `<name>.synced`. On OSError the old file remains.
         """
 
     def sync_soon(self, name: str) -> None:
-        """Fsyncs a file in the background. A failure is passed to World.report_error()."""
+        """Fsyncs a file in the background. A failure is logged as a background error instead of being
+        raised.
+        """
 
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         """Reads a file in chunks of `part_bytes`. Raises OSError, including FileNotFoundError."""
@@ -210,14 +216,15 @@ class ProgressCounter(Protocol):
 
 
 class World(Protocol):
-    """A node's access to the network, files, clocks and child processes.
+    """The interface for all of a node's I/O: network, files, clocks and child processes. It has a real and a
+    simulated implementation.
 
     `keepalive_s` is the TCP keepalive time for new connections; 0 disables it. `source_host` is the preferred
     source address for outgoing connections; "" means any.
 
-    An exception that escapes a callback is passed to report_error(), and the World keeps running. If the
-    callback belonged to an Endpoint, the connection is aborted. If it was handling a child's output, the
-    child fails.
+    An exception that escapes a callback is passed to report_error(), and the event loop keeps running. If the
+    callback was handling a connection, that connection is aborted. If it was handling a forked child's
+    output, the child fails.
     """
 
     random: random.Random
@@ -231,8 +238,8 @@ class World(Protocol):
     """
 
     def report_error(self, where: str, error: Exception) -> None:
-        """Passes a caught exception to `on_error`. The simulator re-raises any exception that it did not
-        inject itself, so that error recovery cannot hide a bug from the tests.
+        """Passes a caught exception to the `on_error` callback, which logs it. The simulator re-raises any
+        exception that it did not inject itself, so that error recovery cannot hide a bug from the tests.
         """
 
     @property
@@ -242,7 +249,9 @@ class World(Protocol):
     def pid(self) -> int: ...
 
     def allow_descriptors(self, count: int) -> int:
-        """Tries to raise the open file limit to `count`, and returns how many of them are allowed."""
+        """Tries to raise the open file limit to at least `count`. Returns `count`, or the resulting limit if
+        that is lower.
+        """
 
     def now_ms(self) -> int: ...
 
@@ -282,7 +291,7 @@ class World(Protocol):
 
     def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
         """Registers callbacks that run before and after each batch of socket reads. `after` runs before any
-        data written during the batch is sent. A World that does not batch reads calls neither.
+        data written during the batch is sent. An implementation that does not batch reads calls neither.
         """
 
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> Listener:
@@ -298,13 +307,14 @@ class World(Protocol):
         stall_ms: int = 0,
         by_tls: bool = False,
     ) -> None:
-        """Opens a connection and reports the outcome to `endpoint`. The connection is closed if sent data
-        stays unacknowledged for `stall_ms`; 0 uses the system default.
+        """Starts opening a TCP connection, whose events go to the handler `endpoint`. The connection is
+        closed if sent data stays unacknowledged for `stall_ms`; 0 uses the system default.
         """
 
     def read_soon(self, link: Link, /) -> bytes:
-        """Blocks for up to a millisecond to read from a link, bypassing its endpoint. Returns b"" if nothing
-        arrives or the link does not support this.
+        """Blocks for up to a millisecond to read from a connection, and returns the bytes instead of passing
+        them to its handler. Returns b"" if nothing arrives or the connection does not support this, as with
+        TLS.
         """
 
     def address_towards(self, host: str, /) -> str:
@@ -323,10 +333,11 @@ class World(Protocol):
         done: Callable[[str], None],
         progress: ProgressCounter | None = None,
     ) -> Child:
-        """Runs `produce` in a forked child and passes its output to `chunk` in the parent.
+        """Forks a child that runs the `produce` function, and passes the bytes that it yields to the `chunk`
+        callback in the parent.
 
-        `done` receives "" on success or an error message. `progress` is updated about once a second and at
-        the end. Raises OSError if the fork fails.
+        The `done` callback receives "" on success or an error message. `progress` is updated about once a
+        second and at the end. Raises OSError if the fork fails.
         """
 
     def fork_save(
@@ -336,7 +347,10 @@ class World(Protocol):
         done: Callable[[str], None],
         progress: ProgressCounter | None = None,
     ) -> Child:
-        """Like fork_stream(), but the child writes its output to a file with Files.write_atomically()."""
+        """Forks a child that runs the `produce` function and saves the bytes that it yields atomically as the
+        file `name`. The `done` callback receives "" on success or an error message. Raises OSError if the
+        fork fails.
+        """
 
     def open_append(self, name: str) -> AppendFile:
         """Opens a file for appending, and creates it durably if it does not exist. Raises OSError."""

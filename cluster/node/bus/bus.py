@@ -46,8 +46,8 @@ if TYPE_CHECKING:
 
 LINK_IDLE_MS = 15_000
 LINK_STALL_MS = 2000
-"""A link is closed if sent data stays unacknowledged for this long. TCP backs off exponentially during a
-partition, so a new link recovers faster than the old one.
+"""A TCP connection of the cluster bus is closed if sent data stays unacknowledged for this long. TCP backs
+off exponentially during a partition, so a new connection recovers faster than the old one.
 """
 
 HANDSHAKE_TIMEOUT_MS = 5000
@@ -60,19 +60,24 @@ a real member completes the handshake quickly.
 """
 
 NOTICES_MAX = 10
-"""The limit on "unknown key" notices sent per second. A notice asks a peer to renegotiate its datagram
-encryption key. A peer that gets no notice falls back to a TCP link.
+"""The most "unknown key" notices sent per second. Such a notice answers a UDP datagram encrypted with a key
+that this node does not have, for example after a restart, and makes the sender negotiate a new key. A sender
+that gets no notice falls back to TCP.
 """
 
 MISMATCHES_MAX = 64
 MISMATCH_LOG_PERIOD_MS = 300_000
-"""A secret mismatch is logged once per node, for at most MISMATCHES_MAX nodes within this period."""
+"""A warning that a peer has a different `cluster-secret` is logged once per peer within this period, for at
+most MISMATCHES_MAX peers.
+"""
 
 Receive = Callable[[Address, Message], None]
 
 
 class Bus:
-    """Sends and receives cluster messages. `receive` is called for every message that parses."""
+    """Sends and receives cluster bus messages over UDP and TCP. The `receive` callback gets every valid
+    message and its source address.
+    """
 
     def __init__(self, world: World, log: Log, receive: Receive) -> None:
         self.stats = BusStats()
@@ -80,7 +85,9 @@ class Bus:
         self.sendbuf_limit = 0
         """The value of cluster-link-sendbuf-limit; 0 means no limit."""
         self.keyring: KeyRing | None = None
-        """The cluster secrets and datagram keys, or None if the bus is not encrypted."""
+        """The `cluster-secret` values and the encryption keys for UDP datagrams, or None if the bus is not
+        encrypted.
+        """
         self.now_ms = world.now_ms
         self._world = world
         self._receive = receive
@@ -140,8 +147,9 @@ class Bus:
         self._mismatched.clear()
 
     def reauthenticate(self) -> None:
-        """Drops all links and datagram keys, so that every peer must present its certificate again. Datagram
-        keys never expire, so a node whose CA is no longer trusted would otherwise stay accepted.
+        """Closes all bus connections and discards the UDP encryption keys, so that every peer must present
+        its TLS certificate again. Those keys never expire, so a node whose CA is no longer trusted would
+        otherwise stay accepted.
         """
         for link in self._links():
             link.abort()
@@ -149,7 +157,9 @@ class Bus:
             self.keyring.forget_keys()
 
     def close_links(self, host: str, port: int, *, to: bool, from_: bool) -> None:
-        """Closes the TCP links to a node, from it, or both."""
+        """Closes the TCP connections that this node opened to the given peer (if `to` is set), and those that
+        the peer opened to this node (if `from_` is set).
+        """
         ended: list[OutgoingLink | IncomingLink] = []
         if to:
             ended += [link for peer, link in self._outgoing.items() if peer[:2] == (host, port)]
@@ -214,8 +224,9 @@ class Bus:
         datagrams.send(data, to.host, to.port)
 
     def _send_for_key(self, to: Address, frame: bytes) -> None:
-        """Sends a frame over a new link, whose handshake yields a datagram key. An established link is
-        replaced because its handshake is already over.
+        """Sends a message over a new TCP connection, because there is no key yet to encrypt it for UDP. The
+        connection's handshake negotiates that key, so an existing connection, whose handshake is over, is
+        replaced.
         """
         link = self._outgoing.get(to)
         if link is not None and link.is_ready:
@@ -299,7 +310,9 @@ class Bus:
             self.received(source, message)
 
     def _decrypt(self, keyring: KeyRing, data: bytes, host: str, port: int) -> bytes | None:
-        """Decrypts a datagram and returns its frame, or None if it holds no authentic frame."""
+        """Decrypts a received UDP datagram and returns the encoded message in it. Returns None if it fails
+        authentication, or is a peer's request to negotiate a new encryption key.
+        """
         start = data[: len(ENCRYPTED_DATAGRAM)]
         if start == ENCRYPTED_DATAGRAM:
             keys = keyring.find(data)
@@ -320,7 +333,8 @@ class Bus:
         return None
 
     def _send_unknown_key_notice(self, source: Address, data: bytes) -> None:
-        """Notifies the sender that its datagram key is unknown here.
+        """Notifies a datagram's sender that this node does not have the key that encrypted it, so that the
+        sender negotiates a new one.
 
         The notice quotes the key id, so only a party that saw the datagram can produce it. It is shorter than
         the datagram, so it cannot be used for traffic amplification.

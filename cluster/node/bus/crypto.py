@@ -37,7 +37,9 @@ from starling.protocol.gossip.envelope import (
 )
 
 REPLAY_WINDOW: Final = 256
-"""The size of the replay window. A datagram that is reordered by this many positions or more is dropped."""
+"""The size of the anti-replay window. An encrypted datagram is dropped if its sequence number is this far or
+further behind the highest one received.
+"""
 
 _KEY_BYTES: Final = 32
 _LENGTH: Final = struct.Struct(">I")
@@ -53,7 +55,9 @@ def make_hello(secret: bytes, bus_port: int, nonce: bytes) -> bytes:
 
 
 def verify_hello(secret: bytes, hello: bytes) -> bool:
-    """Whether a link's handshake hello was created with this secret. A valid hello may still be a replay."""
+    """Whether `hello`, the first handshake message on a cluster bus connection, was created with this secret.
+    A valid message may still be a replay.
+    """
     return hmac.compare_digest(_proof(secret, hello[:-TAG_BYTES]), hello[-TAG_BYTES:])
 
 
@@ -68,7 +72,9 @@ def _hello_key(secret: bytes) -> bytes:
 
 
 class DerivedKeys(NamedTuple):
-    """The values that both ends of a link derive from the secret and the two nonces."""
+    """The encryption keys, key id and authentication proof that both ends of a bus connection derive from the
+    cluster secret and the nonces in their handshake.
+    """
 
     proof: bytes
     link_key: bytes
@@ -78,7 +84,9 @@ class DerivedKeys(NamedTuple):
 
 
 def derive_keys(secret: bytes, hello: bytes, nonce: bytes) -> DerivedKeys:
-    """Derives a link's keys from the connecting side's `hello` and the accepting side's `nonce`."""
+    """Derives a bus connection's encryption keys from the cluster secret, the connecting side's first
+    handshake message (`hello`) and the accepting side's `nonce`.
+    """
     sizes = (TAG_BYTES, _KEY_BYTES, KEY_ID_BYTES, _KEY_BYTES, _KEY_BYTES)
     opener_nonce = hello[PREFACE_BYTES : PREFACE_BYTES + NONCE_BYTES]
     material = _derive(secret, opener_nonce + nonce, b"link" + hello[:PREFACE_BYTES], sum(sizes))
@@ -91,21 +99,27 @@ def _derive(secret: bytes, salt: bytes, purpose: bytes, size_bytes: int) -> byte
 
 
 class RecordEncryptor:
-    """Encrypts the frames of an outgoing link."""
+    """Encrypts the messages sent over one TCP connection of the cluster bus, each as a length-prefixed
+    record.
+    """
 
     def __init__(self, key: bytes) -> None:
         self._cipher = ChaCha20Poly1305(key)
         self._count = 0
 
     def encrypt(self, kind: int, frame: bytes) -> bytes:
-        """Encrypts a frame as the link's next record."""
+        """Encrypts an encoded message and its one-byte `kind`, and returns them as the next length-prefixed
+        record of the TCP stream.
+        """
         self._count += 1
         length = _LENGTH.pack(1 + len(frame) + TAG_BYTES)
         return length + self._cipher.encrypt(_nonce(self._count), bytes((kind,)) + frame, length)
 
 
 class RecordDecryptor:
-    """Decrypts the records of an incoming link."""
+    """Splits the input of one TCP connection of the cluster bus into length-prefixed records, and decrypts
+    them.
+    """
 
     def __init__(self, key: bytes) -> None:
         self._cipher = ChaCha20Poly1305(key)
@@ -113,8 +127,9 @@ class RecordDecryptor:
         self._buffer = bytearray()
 
     def feed(self, data: bytes) -> list[tuple[int, bytes]]:
-        """Returns the kind and frame of each record that `data` completes. Raises AuthenticationFailed if a
-        record was altered, omitted or repeated, after which the link is unusable.
+        """Buffers bytes received over TCP, and returns (kind byte, encoded message) for each encrypted record
+        that is now complete. Raises AuthenticationFailed if a record was altered, omitted or repeated, after
+        which the connection is unusable.
         """
         self._buffer += data
         found: list[tuple[int, bytes]] = []
@@ -140,7 +155,7 @@ class RecordDecryptor:
 
 
 class DatagramKeys:
-    """The keys for datagrams to and from one peer.
+    """The encryption keys and sequence numbers for UDP datagrams to and from one peer.
 
     Cipher objects are created per datagram: each takes a kilobyte, and a large cluster has many peers that
     are rarely contacted.
@@ -164,7 +179,9 @@ class DatagramKeys:
         self.peer: tuple[str, int] | None = None
         """The peer's host and bus port, set once the peer is known to use these keys."""
         self.last_frame = b""
-        """The last frame sent, kept for retransmission in case the peer no longer has the key."""
+        """The last message encrypted with these keys. It is sent again if the peer reports that it no longer
+        has them.
+        """
         self._to_peer = to_peer
         self._from_peer = from_peer
         self._sent = 0
@@ -172,14 +189,18 @@ class DatagramKeys:
         self._seen = 1  # Bit n is set if number `_highest - n` has arrived. Number 0 is never valid.
 
     def encrypt(self, frame: bytes) -> bytes:
-        """Encrypts a frame as the next datagram."""
+        """Encrypts an encoded message under the next sequence number, and returns the UDP datagram to
+        send.
+        """
         self._sent += 1
         self.last_frame = frame
         header = ENCRYPTED_DATAGRAM + self.key_id + self._sent.to_bytes(8, "big")
         return header + ChaCha20Poly1305(self._to_peer).encrypt(_nonce(self._sent), frame, header)
 
     def decrypt(self, data: bytes) -> bytes | None:
-        """Decrypts a datagram. Returns None if it was altered, is a replay, or is older than the window."""
+        """Decrypts a UDP datagram. Returns None if it was altered, is a replay, or is too old to be checked
+        for replay (REPLAY_WINDOW).
+        """
         number = int.from_bytes(data[KEY_ID_END:DATAGRAM_HEADER_BYTES], "big")
         ahead = number - self._highest
         if ahead <= -REPLAY_WINDOW or (ahead <= 0 and self._seen >> -ahead & 1):

@@ -1,7 +1,7 @@
-"""The cluster secrets that a node accepts, and the datagram keys that it has agreed with its peers.
+"""The `cluster-secret` values that a node accepts, and the keys that encrypt its UDP datagrams to each peer.
 
-Datagram keys belong to a pair of nodes, and each link handshake between them yields new ones. The last two
-are kept per peer, because both nodes may open a link at the same time and then send with different keys.
+Each TCP handshake between two nodes yields new UDP keys for that pair. The last two sets are kept per peer,
+because both nodes may connect at the same time and then send with different keys.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ Peer = tuple[str, int]
 
 
 class KeyRing:
-    """Holds secrets and datagram keys. The first of `secrets` is used for outgoing links, and incoming links
-    may use any of them. `random_bytes` must be a cryptographically secure source.
+    """Holds the `cluster-secret` values and each peer's encryption keys for UDP. Outgoing connections use the
+    first secret, and incoming ones may use any. The `random_bytes` callback must be cryptographically secure.
     """
 
     def __init__(self, random_bytes: Callable[[int], bytes]) -> None:
@@ -48,20 +48,23 @@ class KeyRing:
         self._by_peer = {peer: peer_keys for peer, peer_keys in kept.items() if peer_keys}
 
     def forget_keys(self) -> None:
-        """Discards all datagram keys, as a restart would."""
+        """Discards the UDP encryption keys of all peers, as a restart would."""
         self._by_id.clear()
         self._by_peer.clear()
 
     def start_handshake(self, bus_port: int) -> OutgoingHandshake:
-        """Starts the handshake of an outgoing link."""
+        """Starts the authentication handshake of an outgoing bus connection, using the first secret. The
+        caller sends the result's `hello` bytes.
+        """
         return OutgoingHandshake(self.secrets[0], bus_port, self._random_bytes(NONCE_BYTES))
 
     def accept(self, hello: bytes) -> IncomingHandshake | None:
-        """Responds to the hello of an incoming link. Returns None if the peer knows none of the secrets.
+        """Verifies the first handshake message (`hello`) of an incoming bus connection, and returns the
+        response and the new encryption keys. Returns None if the peer knows none of the secrets.
 
-        The new datagram keys are accepted at once, because datagrams may arrive before the link's first
-        record. The hello could be a replay, however: only an authentic record proves that the peer is live.
-        The caller must then call install(), or drop() if no such record arrives.
+        The new UDP keys are accepted at once, because datagrams may overtake the connection's first encrypted
+        message. `hello` could be a replay, however, and only that message proves that the peer is live. The
+        caller must call install() when it arrives, or drop() if it never does.
         """
         for secret in self.secrets:
             if verify_hello(secret, hello):
@@ -73,7 +76,9 @@ class KeyRing:
         return None
 
     def install(self, peer: Peer, keys: DatagramKeys) -> None:
-        """Makes `keys` the current keys for sending to a peer."""
+        """Makes `keys` the encryption keys for UDP datagrams to `peer`. The previous keys stay valid for
+        receiving.
+        """
         before = self._by_peer.pop(peer, ())
         self._by_peer[peer] = (*before[-1:], keys)
         self._by_id[keys.key_id] = keys
@@ -92,17 +97,22 @@ class KeyRing:
             self.drop(keys)
 
     def encrypt(self, peer: Peer, frame: bytes) -> bytes | None:
-        """Encrypts a frame as a datagram. Returns None if there is no key for the peer yet."""
+        """Encrypts an encoded message as a UDP datagram for `peer`. Returns None if no key has been
+        negotiated with that peer yet.
+        """
         keys = self._by_peer.get(peer)
         return keys[-1].encrypt(frame) if keys else None
 
     def find(self, datagram: bytes) -> DatagramKeys | None:
-        """Looks up the keys by the key id in a datagram's header."""
+        """Returns the encryption keys named by the key id in a datagram's header, or None if the id is
+        unknown.
+        """
         return self._by_id.get(datagram[len(ENCRYPTED_DATAGRAM) : KEY_ID_END])
 
     def handle_unknown_key(self, notice: bytes) -> tuple[Peer, bytes] | None:
-        """Handles a peer's "unknown key" notice by discarding its keys. Returns the peer's address and the
-        last frame sent, for retransmission, or None if the notice is not about the current key.
+        """Discards a peer's encryption keys after it has sent a notice that it no longer has them, for
+        example after a restart. Returns the peer's address and the last message sent to it, for
+        retransmission, or None if the notice is not about the current keys.
         """
         keys = self.find(notice)
         if keys is None or keys.peer is None or self._by_peer[keys.peer][-1] is not keys:
@@ -112,7 +122,9 @@ class KeyRing:
 
 
 class IncomingHandshake(NamedTuple):
-    """The accepting side of a link handshake: its response, and the keys derived from it."""
+    """The result of accepting a bus connection's authentication handshake: the response to send, the
+    decryptor for the TCP stream, and the encryption keys for UDP.
+    """
 
     answer: bytes
     records: RecordDecryptor
@@ -120,15 +132,17 @@ class IncomingHandshake(NamedTuple):
 
 
 class OutgoingHandshake:
-    """The connecting side of a link handshake."""
+    """The connecting side of the handshake in which two nodes prove that they know the cluster secret and
+    derive encryption keys.
+    """
 
     def __init__(self, secret: bytes, bus_port: int, nonce: bytes) -> None:
         self.secret = secret
         self.hello = make_hello(secret, bus_port, nonce)
 
     def finish(self, answer: bytes) -> tuple[RecordEncryptor, DatagramKeys] | None:
-        """Verifies the peer's response and returns the record encryptor and the datagram keys. Returns None
-        if the response does not prove knowledge of the secret.
+        """Verifies the peer's handshake response, and returns the encryptor for the TCP stream and the
+        encryption keys for UDP. Returns None if the response does not prove knowledge of the cluster secret.
         """
         if len(answer) != RESPONSE_BYTES:
             return None

@@ -1,8 +1,8 @@
-"""The TCP links of the cluster bus. Each carries frames one way; see protocol/gossip/envelope.py for the wire
-format.
+"""The TCP connections (links) of the cluster bus. Each carries messages one way; see
+protocol/gossip/envelope.py for the wire format.
 
-Anyone can open a link. The peer counts as unauthenticated until its hello has arrived and, if a secret is
-set, its first record has been decrypted.
+Anyone can connect. The peer counts as unauthenticated until its handshake message has arrived and, if
+`cluster-secret` is set, its first encrypted message has been decrypted.
 """
 
 from __future__ import annotations
@@ -156,7 +156,9 @@ class OutgoingLink:
             self._write(self._handshake.hello)
 
     def received(self, data: bytes) -> None:
-        """Handles the handshake response, which is the only data that a peer may send on this link."""
+        """Verifies the peer's handshake response and then sends the queued messages. Any other input closes
+        the connection, because it carries messages in one direction only.
+        """
         self._response += data
         if self._response[: len(REFUSAL)] == REFUSAL:
             self._host.secret_mismatch(self.to)
@@ -220,7 +222,7 @@ class IncomingLink:
 
     @property
     def secret(self) -> bytes | None:
-        """The secret that the peer authenticated with, if any."""
+        """The `cluster-secret` value that the peer authenticated with, or None."""
         return self._accepted.keys.secret if self._accepted is not None else None
 
     def connected(self, link: Link) -> None:
@@ -270,9 +272,9 @@ class IncomingLink:
             self._link.abort()
 
     def _parse_hello(self, link: Link) -> bytes:
-        """Parses the peer's hello once it is complete, and returns the bytes that follow it.
-
-        Raises MalformedFrame.
+        """Parses the peer's first handshake message once it is complete, and accepts or refuses the peer.
+        Returns the bytes received after that message. Raises MalformedFrame if the peer does not speak the
+        bus protocol.
         """
         hello = self._hello
         magic = hello[: len(PLAIN_LINK)]

@@ -1,8 +1,8 @@
-"""One client connection: parses its requests, passes them to the engine and writes the replies.
+"""One client connection: parses its requests, passes them to the command engine and writes the replies.
 
-All requests from one read are executed together and answered with one write. A request that blocks (the
-engine returns LATER) delays only the later requests of its own connection. Both the unprocessed input and the
-unsent output of a client are bounded.
+All requests from one read are executed together and answered with one write. A request that blocks, such as
+BLPOP, delays only the later requests of its own connection. Both the unprocessed input and the unsent output
+of a client are bounded.
 """
 
 from __future__ import annotations
@@ -23,24 +23,25 @@ from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
 
 HELD_BYTES_PAUSE = 8 << 20
-"""A client's requests are paused while this many bytes of its replies wait for replica acks."""
+"""With cluster-write-acks, a reply is held back until replicas have acknowledged the write. A client's
+requests are paused while this many bytes of its replies are held.
+"""
 UNSERVED_BYTES_PAUSE = 1 << 20
 """Reading from a blocked client stops once it has sent this many further bytes."""
 SLICE_NS = 2_000_000
-"""A client's time slice.
-
-When it is over, the client finishes its current request and yields to the others.
+"""How long one client's pipelined requests may run before other clients are served. The current request
+always finishes first.
 """
 RECHECK_NS = 1_000_000
-"""The minimum interval between two calls of Node.before_requests(), which checks that this node may still
-serve its slots.
+"""The minimum interval between two checks, made before executing requests, that this node did not lose its
+slots while it was suspended or busy.
 """
 _REPLICA = Kind.REPLICA
 """Cached because looking up an enum member costs as much as looking up a key."""
 
 
 class ClientConnection:
-    """One client's connection. Implements the Endpoint protocol of node/world.py."""
+    """One client's connection: receives its socket events, executes its requests and writes the replies."""
 
     __slots__ = (
         "_acks",
@@ -87,7 +88,9 @@ class ClientConnection:
         self._unsent_before_bytes = 0
         self._held = HeldReplies()
         self._awaiting_stream = bytearray()
-        """Replies held back until the replicas have been sent the replication stream."""
+        """Encoded replies that are held back until all writes executed so far have been sent to the
+        replicas.
+        """
         self._began_offset = 0
         self.last_read_ms = 0
         """The Unix time at which requests were last processed."""
@@ -151,8 +154,9 @@ class ClientConnection:
             self._clients.memory.update_usage(self)
 
     def peer_closed(self) -> None:
-        """Handles a half-close by the client. Replies that wait for replica acks are still sent, unless a
-        request is blocked as well: that request could pop an element that no client would receive.
+        """Closes the connection after the client has shut down its sending side. Replies that wait for
+        replica acks are still sent first, unless a command such as BLPOP is blocked as well: it could pop an
+        element that no client would receive.
         """
         if self._waiting and self._link is not None:
             self._link.close()
@@ -236,7 +240,9 @@ class ClientConnection:
                 self.check_output()
 
     def send_after_stream(self) -> None:
-        """Writes the replies that waited for the replication stream, and completes a pending close."""
+        """Writes the replies that were held back until the preceding writes had been sent to the replicas.
+        Then closes the connection if that was requested meanwhile, as by QUIT.
+        """
         data, self._awaiting_stream = self._awaiting_stream, bytearray()
         self.write(data)
         if self.session.close_after_reply and not self._held.size_bytes:
@@ -336,8 +342,9 @@ class ClientConnection:
             self._process_from_timer()
 
     def _process_from_timer(self) -> None:
-        """An exception leaves requests half served and replies unsent, so the client is disconnected. The
-        World does the same when received() raises."""
+        """Resumes executing this client's buffered requests from a timer. An exception would leave requests
+        half served and replies unsent, so it disconnects the client.
+        """
         try:
             self._process()
         except Exception as error:
@@ -374,7 +381,9 @@ class ClientConnection:
                 return
 
     def _serve_holding(self, out: bytearray) -> None:
-        """Like _serve_all(), but replies may have to wait for replica acks (cluster-write-acks)."""
+        """Executes buffered requests like _serve_all(), but holds back each reply that must wait until
+        replicas have acknowledged a write (cluster-write-acks).
+        """
         session, reader = self.session, self._reader
         is_unauthenticated = not reader.authenticated
         while self._held.size_bytes < HELD_BYTES_PAUSE and (argv := reader.next()) is not None:
@@ -396,8 +405,9 @@ class ClientConnection:
                 return
 
     def _wait(self) -> None:
-        """Marks the connection as blocked. If CLUSTER SETSLOT blocked it, the pipelined SETSLOT commands that
-        follow are executed too, so that they share one wait.
+        """Marks the connection as blocked on its current command. If that is a CLUSTER SETSLOT waiting for
+        replicas to acknowledge it, the SETSLOT commands pipelined behind it are executed too, so that they
+        wait together.
         """
         self._waiting = True
         batch = self.session.waiting
@@ -424,7 +434,9 @@ class ClientConnection:
         acks.wait(self)
 
     def release(self, *, abort: bool = False) -> None:
-        """Sends the held replies that have been acknowledged or have timed out."""
+        """Sends the replies that were waiting for replica acks (cluster-write-acks) and are now acknowledged
+        or timed out. With `abort`, the remaining ones time out at once.
+        """
         acks = self._acks
         now_ms = self._clients.host.world.now_ms()
         was_full = self._held.size_bytes >= HELD_BYTES_PAUSE

@@ -22,7 +22,9 @@ from starling.cluster.spec.options import ServerOptions
 
 EVICTABLE_KINDS = frozenset((Kind.NORMAL, Kind.PUBSUB))
 LIMIT_BYTES_MIN = 128 << 10
-"""The smallest effective limit. With less, no client could connect, not even to raise the limit."""
+"""Lower values of maxmemory-clients are raised to this. With less, no client could connect, not even to raise
+the limit.
+"""
 
 
 class Connection(Protocol):
@@ -38,7 +40,9 @@ class MemoryHost(Protocol):
 
 
 class ClientMemory:
-    """Tracks memory per client. If `limit_bytes` is 0, there is no limit and nothing is tracked."""
+    """Tracks each client's memory to enforce maxmemory-clients. If `limit_bytes` is 0, there is no limit and
+    nothing is tracked.
+    """
 
     def __init__(self, host: MemoryHost) -> None:
         self._host = host
@@ -47,7 +51,9 @@ class ClientMemory:
         self.limit_bytes = 0
 
     def update_limit(self, connections: Iterable[Connection]) -> None:
-        """Recomputes the limit and all clients' usage after CONFIG SET."""
+        """Recomputes the maxmemory-clients limit in bytes, and every client's memory usage, after
+        CONFIG SET.
+        """
         options = self._host.options
         limit = options.maxmemory_clients
         # A percentage is stored as a negative number. It has no effect unless maxmemory is set.
@@ -61,7 +67,7 @@ class ClientMemory:
                 self.track(connection)
 
     def track(self, connection: Connection) -> None:
-        """Starts tracking a new client."""
+        """Starts counting a new client's memory toward maxmemory-clients."""
         self._counted[connection] = 0
         self.update_usage(connection)
 

@@ -23,7 +23,9 @@ class OutputLimit:
 
     def __init__(self) -> None:
         self._soft_since_ms = 0
-        """When the output reached the soft limit, or 0 while it is below that limit."""
+        """The Unix time at which the client's pending output reached the soft limit, or 0 while it is below
+        it.
+        """
 
     def is_exceeded(self, options: ServerOptions, session: Session, pending_bytes: int, now_ms: int) -> bool:
         """Whether the output has reached the hard limit, or has stayed at the soft limit for too long."""

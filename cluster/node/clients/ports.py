@@ -27,7 +27,9 @@ PortProtocol = Literal["TCP", "TLS", "HTTP"]
 
 
 class ListenAddress(NamedTuple):
-    """One listening socket. `address` is an entry of `bind`, including any leading "-"."""
+    """One address and port to listen on. `address` is an entry of the `bind` directive, where a leading "-"
+    marks it as optional.
+    """
 
     address: str
     port: int
@@ -39,7 +41,7 @@ class StartError(Exception):
 
 
 class ClientPorts:
-    """Opens, moves and closes the client listeners."""
+    """Opens and closes the listening sockets for clients, and rebinds them after CONFIG SET."""
 
     def __init__(
         self,
@@ -48,7 +50,9 @@ class ClientPorts:
         log: Log,
         acceptor: Callable[[PortProtocol], Callable[[], Endpoint]],
     ) -> None:
-        """`acceptor(protocol)` returns the factory that creates an endpoint for each connection to a port."""
+        """The `acceptor` callback takes a port's protocol (TCP, TLS or HTTP), and returns a factory that
+        creates the handler for each new connection on that port.
+        """
         self._world = world
         self._options = options
         self._log = log
@@ -91,11 +95,11 @@ class ClientPorts:
         ]
 
     def move(self, directive: str) -> None:
-        """Moves the listeners after CONFIG SET has changed `bind` or a port.
+        """Rebinds the listening sockets after CONFIG SET has changed `directive`, which is `bind` or a port.
 
-        Obsolete listeners are closed first, because a wildcard address conflicts with every specific address
-        on the same port. On failure, restores the old listeners and raises OSError with the message for
-        `directive`.
+        Obsolete sockets are closed first, because a wildcard address conflicts with every specific address on
+        the same port. On failure, restores the old sockets and raises OSError with the error text for CONFIG
+        SET.
         """
         wanted = {target for targets in self._wanted() for target in targets}
         before = self._listeners.keys() - wanted

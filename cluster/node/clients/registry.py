@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class ClientHost(Protocol):
-    """The part of the node that client connections use."""
+    """The attributes and methods of the server node (ServerNode) that client connections need."""
 
     world: World
     log: Log
@@ -34,8 +34,8 @@ class ClientHost(Protocol):
     server: Server
 
     def before_requests(self) -> None:
-        """Checks that this node has not lost its slots while it was suspended or busy. Called before
-        executing the requests of a read, at most once per millisecond.
+        """Checks that this node did not lose its slots while it was suspended or busy. Called before newly
+        read requests are executed, at most once per millisecond.
         """
 
     def after_requests(self) -> None:
@@ -44,7 +44,9 @@ class ClientHost(Protocol):
         """
 
     def before_reply(self) -> None:
-        """Flushes the AOF buffer. Called before a delayed reply is sent."""
+        """Flushes the AOF buffer. Called before sending a reply that was delayed, such as that of a blocked
+        BLPOP.
+        """
 
     def is_protected(self) -> bool: ...
 
@@ -66,11 +68,12 @@ class Clients:
         """
         self._stream_waiters: list[ClientConnection] = []
         self.checked_ns = 0
-        """The World.stopwatch_ns() reading at the last before_requests() call."""
+        """The monotonic time of the last check that this node did not lose its slots while it was suspended
+        or busy.
+        """
         self.is_in_batch = False
-        """True while the poller reads a batch of connections.
-
-        after_requests() then runs once for the whole batch.
+        """True while all sockets that are ready are being read as one batch. The AOF and nodes.conf are then
+        written once for the whole batch, instead of once per client.
         """
         host.world.around_reads(self._begin_reads, self._end_reads)
         host.world.on_rejected = self._rejected
@@ -117,7 +120,9 @@ class Clients:
         return iter(list(self.connections.values()))
 
     def wait_for_stream(self, connection: ClientConnection) -> None:
-        """Registers a connection whose replies wait for the next stream_flushed() call."""
+        """Registers a connection whose replies are held back until pending writes have been sent to the
+        replicas. stream_flushed() releases them.
+        """
         self._stream_waiters.append(connection)
 
     def stream_flushed(self) -> None:

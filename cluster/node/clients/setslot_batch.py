@@ -1,4 +1,6 @@
-"""Pipelined CLUSTER SETSLOT commands share one wait for the replicas, and one write of nodes.conf."""
+"""Batches pipelined CLUSTER SETSLOT commands. A primary replies to SETSLOT only after its replicas have
+acknowledged the new slot state; a batch waits for that once, and writes nodes.conf once.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,9 @@ from starling.protocol.resp.types import Reply
 
 @dataclass(eq=False, slots=True)
 class Setslot:
-    """One executed CLUSTER SETSLOT command. `reply` is None while the command waits for replicas."""
+    """One executed CLUSTER SETSLOT command. `reply` is None until the replicas have acknowledged the new slot
+    state or the wait has timed out.
+    """
 
     slot: int
     offset: int
@@ -20,8 +24,8 @@ class Setslot:
 
 
 class SetslotBatch:
-    """The SETSLOT commands that a client is blocked on (its `Session.waiting`). The connection adds pipelined
-    commands while `is_filling` is set.
+    """One client's pipelined CLUSTER SETSLOT commands, which wait together for replicas to acknowledge them.
+    The connection adds further commands while `is_filling` is set.
     """
 
     def __init__(self, session: Session) -> None:
@@ -39,7 +43,9 @@ class SetslotBatch:
         return argv[:2] == self._first[:2] and argv[3:] == self._first[3:]
 
     def add_reply(self, reply: Reply) -> None:
-        """Queues the reply of a command that did not have to wait."""
+        """Queues the reply of a pipelined SETSLOT that completed at once, so that it is sent in order after
+        the replies that still wait for replicas.
+        """
         self.commands.append(Setslot(0, 0, False, 0, reply))
 
     @property

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import deque
 
 SAMPLES = 3
-"""One sample is taken per second, so rates are averaged over two seconds."""
+"""How many samples of the byte counters are kept for INFO's instantaneous_*_kbps fields. One is taken per
+second, so the rates are averaged over two seconds.
+"""
 RECENT_S = 8
 """INFO reports the largest client buffers of this many recent seconds, as Redis does."""
 
@@ -44,9 +46,9 @@ class Traffic:
         self._samples.append((now_ms, self._counts()))
 
     def note_buffers(self, buffers: list[tuple[int, int]]) -> None:
-        """Records the largest input and output buffer, given both sizes for each client.
-
-        Called once a second.
+        """Records the largest input and output buffer among all clients, for INFO's
+        client_recent_max_*_buffer fields. `buffers` holds (input bytes, output bytes) per client. Called once
+        a second.
         """
         self._inputs.append(max([unserved for unserved, _ in buffers], default=0))
         self._outputs.append(max([unsent for _, unsent in buffers], default=0))

@@ -26,7 +26,9 @@ CONNECTION_MS = 10_000
 """The maximum lifetime of a connection. It equals Prometheus's default scrape timeout."""
 
 CONNECTIONS_MAX = 16
-"""Beyond this limit the oldest connection is closed, so that stalled clients cannot lock out real ones."""
+"""The most simultaneous connections to the metrics port. Beyond it the oldest is closed, so that stalled
+clients cannot lock out real ones.
+"""
 
 PATHS: Final = ("/metrics", "/live", "/ready")
 _REQUEST = re.compile(rb"([!-~]+) ([!-~]+) HTTP/1\.[0-9]")
@@ -35,7 +37,7 @@ _METRICS = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class MetricsHost(Protocol):
-    """The part of the node that the HTTP server uses."""
+    """The attributes and methods of the server node (ServerNode) that the metrics HTTP server needs."""
 
     world: World
     server: Server
@@ -68,7 +70,7 @@ class MetricsServer:
 
 
 class HttpConnection:
-    """Serves one HTTP request. Implements the Endpoint protocol of node/world.py."""
+    """One connection to the metrics port. It reads a single HTTP request, responds and closes."""
 
     def __init__(self, metrics_server: MetricsServer) -> None:
         self._metrics_server = metrics_server

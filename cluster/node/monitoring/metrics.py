@@ -26,7 +26,9 @@ from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandStats
 
 SAMPLES_PER_CHUNK = 50
-"""The number of samples per chunk. Rendering this many takes less than a millisecond."""
+"""The response to a scrape is rendered in chunks of this many samples, so that clients can be served in
+between. One chunk takes less than a millisecond.
+"""
 
 BUCKETS_USEC = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 100_000, 1_000_000)
 
@@ -321,7 +323,9 @@ def _replicas(server: Server) -> Iterator[MetricFamily]:
 
 
 def _commands(server: Server) -> Iterator[MetricFamily]:
-    """Yields the per-command metrics. The table is copied first, because it can grow between two chunks."""
+    """Yields the per-command call and latency metrics. The command statistics are copied first, because
+    clients run while the response is being rendered and may add entries.
+    """
     found = [
         ({"cmd": name}, stats)
         for name, stats in server.statistics.commands.items()

@@ -14,7 +14,9 @@ CACHE_MS = 1000
 
 
 class Scrapes:
-    """Serves a node's metrics scrapes from a shared rendering."""
+    """Answers Prometheus scrapes. Those that arrive within a second of each other share one rendering of the
+    metrics text.
+    """
 
     def __init__(self, world: World, server: Server) -> None:
         self._world = world
@@ -25,7 +27,9 @@ class Scrapes:
         self._began_ms: int | None = None
 
     def request(self, done: Callable[[bytes], None]) -> None:
-        """Passes the metrics text to `done`, possibly before this method returns."""
+        """Calls `done` with the Prometheus metrics text once it is rendered, which may be before this method
+        returns.
+        """
         now_ms = self._world.now_ms()
         self._waiting.append(done)
         if len(self._waiting) > 1:

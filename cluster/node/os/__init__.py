@@ -1,1 +1,3 @@
-"""The production implementation of World, built on uvloop and the operating system."""
+"""A node's real I/O (sockets, files, timers and fork), built on uvloop. It implements the `World` interface,
+which the simulator replaces in tests.
+"""

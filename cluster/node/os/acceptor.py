@@ -17,10 +17,12 @@ _DISCARDED_BYTES = 1 << 16
 
 
 class Acceptor:
-    """Passes each new connection and its peer address to `accepted`. At most `at_once` connections are
-    accepted per loop iteration, so that existing clients are served in between.
+    """Accepts connections on a listening socket, and passes each one with its peer address to the `accepted`
+    callback. At most `at_once` are accepted per event loop iteration, so that existing clients are served in
+    between.
 
-    A connection that would use up reserved descriptors is sent the result of `rejected()` and closed.
+    If file descriptors are running out, a new connection is instead sent the bytes that the `rejected`
+    callback returns, and closed.
     """
 
     def __init__(

@@ -7,10 +7,14 @@ from __future__ import annotations
 
 
 def start_counting() -> bool:
-    """Starts counting if it has not started yet, and returns whether counting is possible."""
+    """Starts counting the bytes that Python allocates with malloc(), and returns whether that is possible.
+    This pure-Python stub always returns False.
+    """
     return False
 
 
 def counted_bytes() -> int:
-    """Returns the bytes allocated minus the bytes freed since counting started, excluding Lua and OpenSSL."""
+    """Returns the net bytes that Python has allocated with malloc() since start_counting(), excluding Lua and
+    OpenSSL. This pure-Python stub always returns 0.
+    """
     return 0

@@ -15,7 +15,9 @@ from starling.cluster.node.os.files import run_in_thread, sync_folder
 
 
 class OsAppendFile:
-    """Implements the AppendFile protocol of node/world.py."""
+    """An open file on disk that supports appending and background fsync, as the AOF needs. Implements
+    `AppendFile` of node/world.py.
+    """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, name: str) -> None:
         """Opens the file, creating it if needed. Raises OSError."""
@@ -25,7 +27,9 @@ class OsAppendFile:
         self._descriptor = open_file(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
         self._is_torn = False
         self._users = 1
-        """A reference count of the owner and the fsync threads. The last of them closes the descriptor."""
+        """A reference count for the file descriptor: one for this object until close(), plus one per running
+        fsync thread. The descriptor is closed when it reaches 0.
+        """
         self._users_lock = threading.Lock()
         try:
             self.size_bytes = os.fstat(self._descriptor).st_size

@@ -17,8 +17,9 @@ INTERVAL_S = 0.02
 
 
 class BusyTimer:
-    """Calls `on_busy(busy_ms, frame)` after every INTERVAL_S of CPU time that passes within one iteration of
-    the loop. `frame` is the interrupted code. The callback must not raise: the exception would surface there.
+    """Interrupts code that blocks the event loop, using a CPU timer signal. The `on_busy(busy_ms, frame)`
+    callback runs after every INTERVAL_S of CPU time within one loop iteration; `frame` is the interrupted
+    stack frame. It must not raise, because the exception would surface in the interrupted code.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, on_busy: Callable[[int, FrameType], None]) -> None:

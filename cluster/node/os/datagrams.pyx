@@ -1,8 +1,8 @@
 # cython: boundscheck=False, wraparound=False
-"""The Cython version of datagrams.py, which reads many datagrams per system call. Anyone can flood the port
-with junk, and receiving it is most of its cost.
+"""The Cython version of datagrams.py. It reads many UDP datagrams per system call, because anyone can flood
+the cluster bus port with junk, and the system calls are most of the cost of such a flood.
 
-A datagram longer than any valid frame is truncated, and then fails to parse.
+A datagram longer than any valid message is truncated, and then fails to parse.
 """
 
 from cpython.bytes cimport PyBytes_FromStringAndSize

@@ -29,13 +29,16 @@ _FLOOR = 4
 switches files.
 """
 _SPARES_REQUIRED: Final = {"bus": SPARES, "outgoing": 8, "metrics": 6}
-"""How many spare descriptors must remain after each kind of connection is opened. A client connection must
-leave all of them. A fork needs 6 for its pipes.
+"""For each kind of connection, how many spare file descriptors must remain for a new one to be kept. Client
+connections are not listed, because they may use no spares at all. The minimum is 6, which a fork needs for
+its pipes.
 """
 
 
 class DescriptorReserve:
-    """A pool of spare descriptors. It is empty until resize() is called."""
+    """A pool of spare file descriptors, held open on /dev/null and closed one by one when the process runs
+    out. It is empty until resize() is called.
+    """
 
     def __init__(self) -> None:
         self._size = 0
@@ -56,7 +59,9 @@ class DescriptorReserve:
         self._size, self._spares = 0, []
 
     def open(self, create: Callable[[], _T]) -> _T:
-        """Calls `create`, releasing one spare and retrying each time that it runs out of descriptors.
+        """Calls `create`, a function that opens a file or socket, and returns its result. Each time it fails
+        for lack of file descriptors, one spare descriptor is closed and the call is retried, until none are
+        left.
 
         May be called from any thread. Other exceptions from `create` propagate.
         """
@@ -93,7 +98,7 @@ class DescriptorReserve:
 
 
 RESERVE: Final = DescriptorReserve()
-"""There is one descriptor table per process, so there is one reserve."""
+"""The process-wide pool of spare file descriptors."""
 
 
 def open_file(path: str | os.PathLike[str], flags: int, mode: int = 0o666) -> int:

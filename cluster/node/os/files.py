@@ -25,12 +25,16 @@ _RENAME = getattr(ctypes.CDLL(None), "renameat2", None)
 
 
 class OsFiles:
-    """Implements the Files protocol of node/world.py in the process's working directory."""
+    """Reads and writes real files in the process's working directory. The `Files` protocol in node/world.py
+    documents the methods.
+    """
 
     def __init__(self) -> None:
         self._locks: list[int] = []
         self.on_sync_error: Callable[[Exception], None] = lambda _error: None
-        """Called, on any thread, when sync_soon() fails."""
+        """A callback that receives the exception when a background fsync fails. It may be called on any
+        thread.
+        """
 
     def read(self, name: str) -> bytes | None:
         try:
@@ -39,10 +43,11 @@ class OsFiles:
             return None
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
-        """Replaces a file. A non-durable write overwrites a spare file in place and swaps the two names.
+        """Replaces a file's contents atomically. Unless `durable` is set, it skips the fsync: it overwrites
+        `<name>.spare` in place and swaps the two file names.
 
-        When a new file is renamed over an old one, ext4 allocates its blocks and starts writing them during
-        the rename. That takes milliseconds on a busy disk, whereas reusing the spare takes 20 us.
+        Reusing that file takes 20 us. Renaming a new file over the old one takes milliseconds on a busy disk,
+        because ext4 allocates its blocks and starts writing them during the rename.
         """
         spare = f"{name}.spare"
         if durable:
@@ -183,9 +188,8 @@ _SYNCING = threading.Lock()
 
 
 def _sync(name: str) -> None:
-    """Fsyncs a file and keeps it as `name` + SYNCED.
-
-    A temporary hard link stops replace() from overwriting the file in the meantime.
+    """Fsyncs a file, and keeps that version as `<name>.synced` for recovery after a power cut. A temporary
+    hard link stops replace() from overwriting the file in the meantime.
     """
     linked = f"{name}.syncing"
     with _SYNCING:

@@ -58,8 +58,9 @@ class ForkedChild:
         progress: ProgressCounter | None,
         clean: Callable[[int], None] = lambda _: None,
     ) -> None:
-        """Forks and runs `write(produce(), descriptor)` in the child. `clean(pid)` removes the child's
-        partial output if a signal kills it. Raises OSError.
+        """Forks a child process, in which the `write` callback outputs the chunks that `produce()` yields. In
+        the parent, `chunk` receives the piped output, `done` receives "" or an error message, and
+        `clean(pid)` removes partial output if a signal kills the child. Raises OSError.
         """
         self._loop = loop
         self._chunk = chunk
@@ -68,7 +69,9 @@ class ForkedChild:
         self._clean = clean
         self._status: int | None = None
         self._chunk_error = ""
-        """The error that prevented a chunk from being delivered. All later chunks are discarded."""
+        """The error text if the parent's callback for the child's output has raised, else "". After such an
+        error, further output is discarded.
+        """
         parent = os.getpid()
         pipes: list[int] = []
         try:
@@ -152,9 +155,8 @@ class ForkedChild:
             self._progress.record_report(*_REPORT.unpack(data[-_REPORT.size :]))
 
     def _ended(self) -> None:
-        """Collects the child's result.
-
-        The data pipe closes only when the child exits, so this blocks only briefly.
+        """Reaps the child once its output pipe has closed, and calls the `done` callback with "" or an error
+        message. The pipe closes only when the child exits, so this blocks only briefly.
         """
         self._take_reports()
         for descriptor in (self._data, self._reports):
@@ -234,7 +236,9 @@ def _exit_with_parent(parent: int) -> None:
 
 
 def _reported(chunks: Iterable[bytes], progress: ProgressCounter, descriptor: int) -> Iterator[bytes]:
-    """Yields the chunks, and reports progress to the parent periodically and after the last chunk."""
+    """Runs in the forked child: yields `chunks` unchanged, and writes a progress report to the parent's pipe
+    once a second and at the end.
+    """
     due_s = time.monotonic() + _REPORT_EVERY_S
     for chunk in chunks:
         yield chunk
@@ -260,13 +264,13 @@ def _unshared_bytes() -> int:
 
 
 def into_pipe(chunks: Iterable[bytes], descriptor: int) -> None:
-    """Writes the chunks to the pipe."""
+    """Writes a forked child's output `chunks` to the pipe `descriptor`, which the parent reads."""
     with os.fdopen(descriptor, "wb", buffering=_CHUNK_BYTES, closefd=False) as pipe:
         pipe.writelines(chunks)
 
 
 def into_file(files: OsFiles, name: str) -> Write:
-    """Returns a writer that saves the chunks atomically as the file `name`."""
+    """Returns a function with which a forked child saves its output atomically as the file `name`."""
     return lambda chunks, _descriptor: files.write_atomically(name, chunks)
 
 

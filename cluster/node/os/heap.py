@@ -17,13 +17,15 @@ from itertools import islice
 from mmap import MADV_DONTNEED, PAGESIZE
 
 STEP_BYTES = 16 << 20
-"""The amount of free memory that is retained, and the amount released per step, which takes 2 ms."""
+"""How much free heap memory is kept for reuse, and also how much of the rest is returned to the operating
+system at a time. Returning this much takes 2 ms.
+"""
 _MMAP_THRESHOLD_BYTES = 1 << 20
 """The mmap threshold: a larger allocation gets its own mapping instead of growing the heap."""
 _BLOCKS_MAX = 2000
-"""The limit on free blocks examined per step. Finding one takes a microsecond or two."""
+"""The most free heap blocks that one release_some() call examines. Finding one takes a microsecond or two."""
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _NEVER = -1, -3, -1
-"""Constants from malloc.h."""
+"""mallopt() parameter numbers from malloc.h, and the value that disables heap trimming."""
 
 _LIBC = ctypes.CDLL(None)
 _LIBC.sbrk.restype = _LIBC.malloc.restype = ctypes.c_size_t
@@ -32,9 +34,8 @@ _LIBC.madvise.argtypes = (ctypes.c_size_t, ctypes.c_size_t, ctypes.c_int)
 
 
 class Heap:
-    """The glibc heap of this process.
-
-    With another allocator, that heap never grows and this class does nothing.
+    """Returns the free memory of glibc's heap to the operating system in small steps. If the process uses
+    another allocator, this class does nothing.
     """
 
     def __init__(self) -> None:
@@ -43,7 +44,9 @@ class Heap:
             _LIBC.mallopt(_M_MMAP_THRESHOLD, _MMAP_THRESHOLD_BYTES)
         self._start = _LIBC.sbrk(0)
         self._passed_bytes = STEP_BYTES
-        """The amount of free memory that is retained or has already been released in the current pass."""
+        """How many bytes of free blocks the next release_some() call skips, because they are kept for reuse
+        or were already returned to the operating system by the preceding calls.
+        """
 
     def release_some(self) -> None:
         """Releases the next STEP_BYTES of free memory. Repeated calls cycle through all free blocks."""

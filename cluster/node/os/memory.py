@@ -21,13 +21,17 @@ from starling.cluster.node.os.heap import Heap
 from starling.cluster.server.memory_accounting import Allocated
 
 CACHE_TIME_FACTOR = 20
-"""A measurement is cached for this multiple of the time that it took."""
+"""A measurement of memory usage is cached for this many times as long as it took, which limits measuring to
+5% of the time.
+"""
 HANDSHAKE_BYTES_MAX = 400 << 10
 """The most memory that a pending TLS handshake can use. It typically needs 60 kB, and this much with the
 largest ClientHello that OpenSSL accepts.
 """
 HANDSHAKE_OWN_BYTES_MAX = 8 << 10
-"""The part of a handshake's memory that Python allocates, rather than OpenSSL."""
+"""The most memory that Python allocates for one pending TLS handshake, not counting what OpenSSL
+allocates.
+"""
 
 
 class _MallInfo(ctypes.Structure):
@@ -51,7 +55,9 @@ class _MallInfo(ctypes.Structure):
 
 
 class OsMemory:
-    """Measures and caches memory usage. `handshakes` returns the number of pending TLS handshakes."""
+    """Measures the process's allocated memory for used_memory, and caches the result. The `handshakes`
+    callback returns the number of pending TLS handshakes, whose memory must not cause eviction.
+    """
 
     def __init__(self, handshakes: Callable[[], int] = lambda: 0) -> None:
         self._handshakes = handshakes
@@ -82,7 +88,9 @@ class OsMemory:
 
 
 def _counter() -> Callable[[], Allocated]:
-    """Returns the best measuring function that this build and C library support."""
+    """Returns the best available function for measuring allocated memory: the compiled build's malloc()
+    counter, else glibc's mallinfo2(), else the resident set size.
+    """
     if start_counting():
         return lambda: Allocated(sys.getallocatedblocks(), counted_bytes(), includes_native_libraries=False)
     try:

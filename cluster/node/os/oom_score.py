@@ -35,7 +35,9 @@ class OomScore:
             self._original = None
 
     def enter_child(self) -> None:
-        """Applies the children's score. Called in a newly forked child. Raises OSError."""
+        """Sets a newly forked child's oom_score_adj to the value configured for background children. Raises
+        OSError.
+        """
         if self._original is not None:
             self._write(self._child_score)
 

@@ -19,11 +19,15 @@ from starling.cluster.node.world import Endpoint, HalfCloseEndpoint
 
 _READING, _WRITING = select.EPOLLIN, select.EPOLLOUT
 _BATCHES_MAX = 4
-"""The number of consecutive batches before the event loop gets to run its timers and other sockets."""
+"""The most rounds of polling and serving all ready connections before the event loop gets to run its timers
+and other sockets.
+"""
 _MERGE_BYTES_MAX = 1 << 16
-"""Small writes are merged up to this size. Outside a batch, more queued output than this is sent at once."""
+"""Small queued writes are merged into one system call, up to this size. Output queued beyond this size is
+also sent at once, unless a batch of ready connections is being served.
+"""
 _SENT_BYTES_MAX = 4 << 20
-"""The most that one flush sends, so that a fast reader cannot starve other connections."""
+"""The most bytes sent to one connection at a time, so that a fast reader cannot starve other connections."""
 _SOON_MS = 1
 _GRACE_S = 1.0
 _RETRY_S = 0.5
@@ -33,19 +37,19 @@ buffer is free, which can be over a megabyte, so a slow reader would look as if 
 
 
 def _nothing() -> None:
-    """The default for the `before` and `after` callbacks."""
+    """Does nothing. It is the default for the Poller's `before` and `after` callbacks."""
 
 
 class Poller:
-    """Polls all stream connections of a node. `before` and `after` are called around each batch of reads;
-    `after` runs before any output of the batch is sent.
+    """Polls all TCP and Unix socket connections of a node, and reads those that are ready as one batch. The
+    `before` and `after` callbacks run around each batch; `after` runs before any of its output is sent.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
         self.epoll = select.epoll()
         self.links: dict[int, SocketLink] = {}
-        """The open links, keyed by descriptor."""
+        """The open connections, keyed by file descriptor."""
         self.is_in_batch = False
         self.before: Callable[[], None] = _nothing
         self.after: Callable[[], None] = _nothing
@@ -61,14 +65,16 @@ class Poller:
             self.epoll.close()
 
     def will_write(self, link: SocketLink) -> None:
-        """Schedules a link to be flushed at the end of the current batch or loop iteration."""
+        """Schedules sending a connection's queued output after the current batch of socket reads, or else in
+        the next event loop iteration.
+        """
         if not self.is_in_batch and not self._writing:
             self.loop.call_soon(self._flush)
         self._writing.append(link)
 
     def poll(self, endpoint_types: tuple[type, ...]) -> None:
-        """Reads and flushes the links with these endpoint types, even in the middle of serving another
-        link.
+        """Reads from and flushes every connection whose handler is an instance of one of `endpoint_types`.
+        This lets the cluster bus be served in the middle of a slow client command.
         """
         for link in list(self.links.values()):
             if isinstance(link._endpoint, endpoint_types):
@@ -112,9 +118,9 @@ class Poller:
 
 
 class SocketLink:
-    """Implements the Link protocol of node/world.py. It takes ownership of a connected, non-blocking socket.
-
-    `reads_max` limits how many times the socket is read per batch.
+    """One TCP or Unix socket connection: it queues output, and passes input to its handler (`endpoint`). It
+    takes ownership of a connected, non-blocking socket. `reads_max` limits the reads each time the socket is
+    ready.
     """
 
     def __init__(
@@ -124,7 +130,7 @@ class SocketLink:
         self._poller = poller
         self._sock = sock
         self._endpoint: Endpoint | None = endpoint
-        """None once the link has ended."""
+        """The handler that receives this connection's events, or None once the connection is closed."""
         self._descriptor = sock.fileno()
         self._reads_max = reads_max
         self._watched = 0
@@ -137,7 +143,7 @@ class SocketLink:
         poller.links[self._descriptor] = self
 
     def begin(self) -> None:
-        """Notifies the endpoint that it is connected."""
+        """Calls connected() on the connection's handler, and aborts the connection if that raises."""
         try:
             if self._endpoint is not None:
                 self._endpoint.connected(self)
@@ -176,13 +182,16 @@ class SocketLink:
             self._watch(self._watched | _READING)
 
     def unsent_bytes(self) -> int:
-        """Returns the output that the socket has refused. Output that only waits for the end of the batch is
-        not counted, because the peer is not responsible for that delay.
+        """Returns the size of the queued output if the socket's send buffer is full, else 0. Output that is
+        queued only because this node has not tried to send it yet is not counted, since the peer is not to
+        blame.
         """
         return self._queued_bytes if self._is_full else 0
 
     def read_soon(self) -> bytes:
-        """Implements World.read_soon(). End of stream and errors are left for the next batch to handle."""
+        """Waits up to a millisecond for input and returns it directly, bypassing the connection's handler.
+        Returns b"" if there is none; end of stream and errors are left for the next regular poll.
+        """
         self.flush()
         if self._is_ending or self._queue:
             return b""
@@ -283,7 +292,9 @@ class SocketLink:
         self._poller.will_write(self)
 
     def _peer_closed(self) -> None:
-        """Handles a half-close, which Redis treats as a disconnect."""
+        """Closes the connection after the peer has shut down its sending side, as Redis does. A handler that
+        implements peer_closed() is notified instead, and closes it itself.
+        """
         self.pause_reading()
         if isinstance(self._endpoint, HalfCloseEndpoint):
             self._endpoint.peer_closed()
@@ -291,8 +302,8 @@ class SocketLink:
             self.close()
 
     def _cannot_send(self, reason: str) -> None:
-        """Handles a failed write. An endpoint that has paused reading is still processing earlier input, so
-        it gets a grace period before the link ends.
+        """Closes the connection after a failed write. If its handler has paused reading, it is still
+        processing earlier input, so the close is delayed by a second.
         """
         if self._is_ending or self._watched & _READING:
             self._end(reason)

@@ -60,7 +60,9 @@ class OsDatagramPort:
             self.poll()
 
     def poll(self) -> None:
-        """Delivers the datagrams that are waiting."""
+        """Reads the waiting UDP datagrams without blocking, and passes each one to the `received`
+        callback.
+        """
         if self._sock.fileno() >= 0:
             found = receive(self._sock, _DATAGRAMS_PER_POLL)
             self._taken += len(found)

@@ -29,7 +29,7 @@ _VERIFY_MODES = {"no": ssl.CERT_NONE, "optional": ssl.CERT_OPTIONAL, "yes": ssl.
 
 @dataclass(frozen=True, slots=True)
 class TlsContexts:
-    """The TLS contexts for new connections."""
+    """The three SSL contexts for new connections: from clients, from other cluster nodes, and outgoing."""
 
     clients: ssl.SSLContext
     members: ssl.SSLContext

@@ -1,4 +1,4 @@
-"""A TLS connection. OpenSSL sits between the socket and the endpoint, using two memory buffers.
+"""A TLS connection. OpenSSL does no socket I/O itself: it encrypts and decrypts through two memory buffers.
 
 Output is encrypted piece by piece as the peer reads it. Otherwise a 100 MB reply would block all other
 clients and be held in memory twice.
@@ -25,10 +25,10 @@ _PIECE_BYTES = 1 << 16
 
 
 class TlsLink(SocketLink):
-    """A SocketLink that speaks TLS. The context determines whether it is the server or the client.
+    """A socket connection that speaks TLS, as server or client depending on the SSL context.
 
-    The endpoint is connected once the handshake succeeds. If the handshake fails or takes longer than
-    `handshake_s`, the endpoint is closed with the reason. `on_settled(link)` is called once, in either case.
+    Its handler (`endpoint`) gets connected() once the handshake succeeds, or closed() with the reason if it
+    fails or takes longer than `handshake_s`. The `on_settled` callback is called once in either case.
     """
 
     def __init__(
@@ -52,7 +52,9 @@ class TlsLink(SocketLink):
         self._failure = ""
         self._encrypted = b""
         self._encrypted_of_bytes = 0
-        """The number of queued plaintext bytes that `_encrypted` contains."""
+        """How many bytes of queued plaintext were encrypted to produce the ciphertext that is now being
+        sent.
+        """
         late = f"SSL handshake is taking longer than {handshake_s:.3g} seconds"
         self._timer = poller.loop.call_later(handshake_s, self._end, late)
 
@@ -106,8 +108,9 @@ class TlsLink(SocketLink):
             self._poller.loop.call_soon(self._close_unless_paused)
 
     def _send_control_records(self) -> None:
-        """Schedules sending the records that OpenSSL itself generated. They are limited, because a peer could
-        trigger them endlessly without reading them.
+        """Schedules sending the TLS control records that OpenSSL has generated, such as handshake messages.
+        Closes the connection if too many pile up, because a peer could trigger them endlessly without reading
+        them.
         """
         if not self._queue and not self._is_ending:
             self._enqueue(b"")
@@ -115,8 +118,8 @@ class TlsLink(SocketLink):
             self._end("the peer is not reading TLS control records")
 
     def _close_unless_paused(self) -> None:
-        """Handles the peer's close, unless the endpoint has paused reading and so is still processing earlier
-        data.
+        """Closes the connection after the peer's TLS close_notify. Does nothing while the connection's
+        handler has paused reading, because it is then still processing earlier data.
         """
         if self._watched & EPOLLIN and not self._is_ending:
             self._peer_closed()

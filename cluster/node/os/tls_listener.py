@@ -46,8 +46,9 @@ class TlsListener:
         self._acceptor.close()
 
     def _reject(self) -> bytes:
-        """Handles a descriptor shortage. No error can be sent before the handshake, so this only aborts the
-        oldest pending handshake to free a descriptor for the peer's next attempt.
+        """Called when a new connection is rejected for lack of file descriptors. Aborts the oldest pending
+        handshake, to free a descriptor for the peer's next attempt. Returns b"", because no error reply can
+        be sent before a TLS handshake.
         """
         self._rejected()
         if self.handshakes:

@@ -1,4 +1,6 @@
-"""`OsWorld`, the production implementation of World, built on uvloop and the operating system."""
+"""`OsWorld`, which does a node's real I/O (sockets, files, timers and fork) with uvloop and the operating
+system.
+"""
 
 from __future__ import annotations
 
@@ -52,10 +54,12 @@ _UNIX_BACKLOG = 511
 _ACCEPTED_AT_ONCE = 100
 _MAINTAIN_EVERY_MS = 100
 _EXTRA_DESCRIPTORS = 4096
-"""Requested beyond maxclients + 32 where the hard limit allows, for bus links and TLS handshakes."""
+"""How many file descriptors are requested beyond maxclients + 32, if the hard limit allows. They are for
+cluster bus connections and pending TLS handshakes.
+"""
 _OUTGOING_READS_MAX = 4
-"""The number of reads per batch on an outgoing connection. The replication stream needs several, because it
-carries the writes of all the primary's clients.
+"""The most reads from an outgoing connection each time it is ready. A replica's connection to its primary
+needs several, because it carries the writes of all the primary's clients.
 """
 
 
@@ -64,7 +68,9 @@ def _ignore(_chunk: bytes) -> None:
 
 
 class OsTimer:
-    """A timer that never fires early: the loop's clock is coarser than ours and may lag behind it."""
+    """A timer that never fires early. uvloop's clock is coarser than now_ms(), so the timer is set again if
+    the loop calls it too soon.
+    """
 
     def __init__(self, world: OsWorld, when_ms: int, callback: Callable[[], None]) -> None:
         self._world = world
@@ -95,7 +101,9 @@ class OsTimer:
 
 
 class OsWorld:
-    """Implements the World protocol of node/world.py on uvloop. run() is the process's main loop."""
+    """Does a node's real I/O (sockets, files, timers and fork) on uvloop. The `World` protocol in
+    node/world.py documents the methods. run() is the process's main loop.
+    """
 
     def __init__(self, *, keepalive_s: int = 300) -> None:
         self.loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
@@ -156,7 +164,7 @@ class OsWorld:
         self._memory.heap.release_some()
 
     def close(self) -> None:
-        """Closes all sockets and the event loop. The World cannot be used afterwards."""
+        """Closes all sockets and the event loop. This object cannot be used afterwards."""
         for task in asyncio.all_tasks(self.loop):
             task.cancel()
         for listener in self._listeners:
@@ -340,12 +348,16 @@ class OsWorld:
         return datagram_port
 
     def poll_datagrams(self) -> None:
-        """Delivers waiting datagrams without the event loop."""
+        """Reads and handles waiting UDP datagrams directly, for use while a slow command blocks the event
+        loop.
+        """
         for port in list(self._datagram_ports):
             port.poll()
 
     def poll_links(self, endpoint_types: tuple[type, ...]) -> None:
-        """Reads and flushes the connections with these endpoint types, without the event loop."""
+        """Reads from and flushes the connections whose handler is an instance of one of `endpoint_types`, for
+        use while a slow command blocks the event loop.
+        """
         self._poller.poll(endpoint_types)
 
     def fork_stream(

@@ -111,13 +111,14 @@ class AofWriter:
 
     @property
     def is_suspended(self) -> bool:
-        """Whether writing is suspended until the running rewrite ends; see begin_increment()."""
+        """Whether AOF writes are kept in memory until the running rewrite ends. That happens if the AOF
+        buffer could not be flushed when the rewrite started, for example on a full disk.
+        """
         return self._suspended_at_bytes is not None
 
     def replace_increment(self, manifest: Manifest) -> None:
-        """Resumes writing after a successful rewrite, in the last incremental file of `manifest`.
-
-        On OSError nothing changes.
+        """Resumes AOF writing, which a write error had suspended, after a successful rewrite. Saves
+        `manifest` and continues in its last incremental file. On OSError nothing changes.
         """
         assert self._suspended_at_bytes is not None
         self._switch(manifest)
@@ -150,7 +151,9 @@ class AofWriter:
         self._log("notice", f"Creating AOF incr file {name} on background rewrite")
 
     def _discard_buffered(self, fed_bytes: int) -> None:
-        """Discards the AOF buffer up to position `fed_bytes`, because a base file covers those writes."""
+        """Discards the buffered AOF data up to `fed_bytes`, a position in all bytes ever buffered, because a
+        new base file contains those writes.
+        """
         aof_buffer = self._aof_buffer
         del aof_buffer.pending[: fed_bytes - aof_buffer.taken_bytes]
         aof_buffer.taken_bytes = fed_bytes
@@ -158,9 +161,8 @@ class AofWriter:
             self._clear_write_error()
 
     def adopt_increment(self, name: str) -> None:
-        """Renames the temporary file to a regular incremental file once the first base exists.
-
-        Raises OSError.
+        """Renames the temporary incremental file, which takes the writes while a newly enabled AOF has no
+        base file yet, to `name` and continues writing to it. Raises OSError.
         """
         self.flush(force=True)
         self._close()
@@ -194,8 +196,8 @@ class AofWriter:
         self._file = None
 
     def wait_for_base(self) -> None:
-        """Enters the WAITING state after CONFIG SET appendonly yes. It lasts until the first base file is
-        written.
+        """Marks the AOF as enabled but still waiting for its first base file, as after CONFIG SET appendonly
+        yes.
         """
         self.state = WAITING
 
@@ -260,9 +262,8 @@ class AofWriter:
             self._publish_error()
 
     def _is_busy(self) -> bool:
-        """Whether to postpone the write under `everysec`.
-
-        It would block behind the running fsync, and stall all clients.
+        """Whether to postpone writing the AOF buffer because an `everysec` fsync is still running. The write
+        would block behind it and stall all clients. It is postponed for at most 2 seconds.
         """
         if self._options.appendfsync != "everysec" or not self._syncing:
             self._postponed_since_ms = None
@@ -313,15 +314,17 @@ class AofWriter:
         self._mark_synced(self._written)
 
     def _mark_synced(self, written: tuple[int, int]) -> None:
-        """Records that the file is fsynced up to this AOF buffer position and replication offset, for
-        WAITAOF.
+        """Records that the AOF is fsynced up to `written`, a pair of (AOF bytes written, replication offset),
+        and wakes the clients blocked in WAITAOF.
         """
         if self.state == ON:
             self._aof_buffer.synced_bytes, self._server.replication.synced_offset = written
             self._server.replication.attachments.wake_waiters()
 
     def _publish_error(self) -> None:
-        """Publishes the current write or fsync error. The server rejects writes while there is one."""
+        """Makes the server reject write commands while there is an AOF write or fsync error, and accept them
+        again once there is none.
+        """
         self._aof_buffer.error = self._write_error or self._sync_error
         self._server.refresh()
 

@@ -31,7 +31,9 @@ class AofFolder:
         self._log = log
         self._options = options
         self._rejected: Manifest | None = None
-        """The manifest that a failed persist() may have left on disk."""
+        """A new manifest whose write failed but which may have reached the disk anyway, or None. repair()
+        undoes that write.
+        """
 
     @property
     def prefix(self) -> str:
@@ -68,8 +70,8 @@ class AofFolder:
             raise AofFolderError(error.reason) from error
 
     def _is_old_style(self) -> bool:
-        """Whether a single-file AOF needs migrating: it exists, and the manifest is missing or was left by a
-        crash during the migration.
+        """Whether a single-file AOF from before Redis 7.0 must be moved into the AOF directory. That is so if
+        the file exists, and the manifest is missing or was left by a crash during an earlier move.
         """
         manifest = self.manifest
         if self.files.size_bytes(self.prefix) is None:
@@ -104,9 +106,10 @@ class AofFolder:
         self.manifest = manifest
 
     def repair(self) -> None:
-        """Restores the manifest on disk after a failed persist(); call it until it has succeeded.
+        """Puts the previous AOF manifest back on disk after writing a new one has failed. Errors are ignored,
+        so the cron keeps calling this.
 
-        If only the final fsync of the folder failed, the rejected manifest is in place. It may not name the
+        If only the final fsync of the directory failed, the new manifest is in place. It may not name the
         file that is still being appended to, and a restart would then lose those writes.
         """
         if self._rejected is None:

@@ -37,7 +37,7 @@ class Truncated(Exception):
 
 
 class AofLoader:
-    """Replays the files of the AOF directory into the engine."""
+    """Loads the AOF by executing the commands of every file that its manifest lists."""
 
     def __init__(self, world: World, log: Log, server: Server, engine: Engine, folder: AofFolder) -> None:
         self._world = world
@@ -49,14 +49,15 @@ class AofLoader:
         self._finished_files_bytes = 0
         self.has_loaded = False
         self.position = Position()
-        """The last replication position recorded in the files. They may contain writes beyond it."""
+        """The last replication id and offset that an annotation in the loaded AOF recorded. The AOF may
+        contain later writes as well.
+        """
         self.total_bytes = 0
         self.loaded_bytes = 0
 
     def load(self) -> Work:
-        """Loads all files in steps.
-
-        Afterwards `has_loaded` says whether there were any. On LoadError the databases are left empty.
+        """A generator that loads all AOF files, yielding often so that clients can be answered in between.
+        Afterwards `has_loaded` says whether there were any files. On LoadError the databases are left empty.
         """
         started_ms = self._world.now_ms()
         self.has_loaded = False
@@ -188,7 +189,9 @@ class AofLoader:
             self.position = parse_position(text)
 
     def _transaction(self, argv: list[bytes], start: int, multi_offset: int | None) -> int | None:
-        """Returns the start offset of the transaction that is open after this command, or None."""
+        """Tracks MULTI/EXEC while the AOF is replayed. Returns the file offset of the MULTI that is still
+        open after the command `argv`, or None if there is none.
+        """
         name = argv[0].upper()
         if name == b"MULTI":
             return start

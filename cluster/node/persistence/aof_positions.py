@@ -1,7 +1,8 @@
-"""Annotations that record in the AOF which replication position it has reached.
+"""Writes annotations (comment lines) into the AOF that record the replication id and offset it has reached.
 
-A restarted primary compares that position with its replicas' positions before it serves. Each annotation
-follows the writes that it covers, so a truncated file never claims more than it holds.
+Before serving clients, a restarted primary compares that offset with its replicas' to see whether they have
+newer data. Each annotation follows the writes that it covers, so a truncated file never claims more than it
+holds.
 """
 
 from __future__ import annotations
@@ -12,7 +13,9 @@ from starling.protocol.position import Position
 
 
 class PositionAnnotations:
-    """Appends annotations to the AOF buffer, on cluster nodes that replicate or have replicas."""
+    """Appends comment lines with the current replication id and offset to the AOF buffer. It does so only on
+    cluster nodes that are replicas or have replicas.
+    """
 
     def __init__(self, server: Server) -> None:
         self._aof_buffer = server.aof_buffer
@@ -22,14 +25,15 @@ class PositionAnnotations:
         self._last = Position()
 
     def files_match_memory(self) -> None:
-        """Notes that a new base file is about to be written, so the AOF again describes the data in
-        memory.
+        """Resumes recording replication offsets in the AOF, because a new base file is about to be written.
+        Recording stops when a full sync replaces the data, since the old AOF files then no longer match the
+        offset.
         """
         self._data_generation = self._replication.data_generation
 
     def file_begins(self) -> None:
-        """Makes the next annotation include the replication id, because a rewrite deletes the earlier
-        files.
+        """Called when a new AOF file starts. Makes its first annotation (comment line) include the
+        replication id as well as the offset, because a rewrite deletes the earlier files that had the id.
         """
         self._last = Position()
 

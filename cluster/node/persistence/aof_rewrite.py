@@ -66,7 +66,9 @@ class AofRewriter:
         self._folder.persist(manifest)
 
     def loaded(self) -> None:
-        """Records the base size for automatic rewrites, once the AOF is loaded or created. Raises OSError."""
+        """Records the size of the AOF base file, against which auto-aof-rewrite-percentage measures growth,
+        and deletes obsolete files. Called once the AOF is loaded or created. Raises OSError.
+        """
         self._folder.delete_history()
         base = self._folder.manifest.base
         self.base_bytes = self._folder.size_bytes(base) if base is not None else 0

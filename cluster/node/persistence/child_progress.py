@@ -27,7 +27,9 @@ class ChildProgress:
         pause(self._world, keys, self._delay_us)
 
     def record_report(self, keys_done: int, cow_bytes: int) -> None:
-        """Stores a report from the child. `cow_bytes` is its copy-on-write memory."""
+        """Stores the progress that the forked child has reported: the keys written so far and its
+        copy-on-write memory.
+        """
         self.keys_done, self.cow_bytes = keys_done, cow_bytes
         self.cow_peak_bytes = max(self.cow_peak_bytes, cow_bytes)
         self._reported_ms = self._world.now_ms()
@@ -57,7 +59,9 @@ class ChildTracker:
         self._last_bytes = {RDB: 0, AOF: 0}
 
     def open(self, keys_total: int, delay_us: int = 0) -> ChildProgress:
-        """Starts tracking a child that is about to be forked. `delay_us` is its delay per key."""
+        """Starts tracking a child process that is about to be forked, and returns its progress object.
+        `delay_us` is rdb-key-save-delay, the time that the child sleeps per key.
+        """
         progress = ChildProgress(self._world, keys_total, delay_us)
         self._open.append(progress)
         return progress

@@ -22,7 +22,7 @@ ID_CHARACTERS = 40
 
 
 class DataHost(Protocol):
-    """The part of the node that loading uses."""
+    """The components of the server node (ServerNode) that are needed to load the dataset from disk."""
 
     world: World
     log: Log
@@ -124,8 +124,8 @@ class DataSet:
             host.engine.propagate(index, [b"DEL", key])
 
     def discard_files(self) -> None:
-        """Empties the AOF and the RDB file after CLUSTER RESET, unless a client has written in the
-        meantime.
+        """Empties the AOF and the RDB file after CLUSTER RESET has flushed the dataset, so that a restart
+        does not bring the keys back. Does nothing if the node has keys again by now.
         """
         host = self._host
         if host.server.loading or any(map(len, host.server.databases)):

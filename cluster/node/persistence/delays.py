@@ -17,7 +17,9 @@ def pause(world: World, keys: int, delay_us: int) -> None:
 
 
 def slowed(loader: Loader, world: World, options: ServerOptions) -> Iterator[None]:
-    """Runs the loader's steps with key-load-delay applied."""
+    """Runs an RDB loader step by step, sleeping key-load-delay microseconds per loaded key and yielding after
+    each step.
+    """
     keys = loader.keys_loaded
     for _ in loader.steps():
         pause(world, loader.keys_loaded - keys, options.key_load_delay)

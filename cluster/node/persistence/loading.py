@@ -18,8 +18,8 @@ SLICE_NS = 5_000_000
 LOG_INTERVAL_MS = 5000
 
 Work: TypeAlias = Iterator[bool]
-"""A job that does part of the loading per step. It yields False when it needs more input, and is then
-suspended until wake() is called.
+"""An iterator that loads a small part of the dataset on each step. It yields True to continue, or False to
+wait for more input until Loading.wake() is called.
 """
 
 
@@ -35,7 +35,9 @@ class Progress(Protocol):
 
 
 class Loading:
-    """Runs at most one loading job at a time."""
+    """Loads a dataset in short time slices on the event loop, so that clients still get replies such as
+    -LOADING. At most one load runs at a time.
+    """
 
     def __init__(self, world: World, log: Log, server: Server) -> None:
         self._world = world
@@ -57,8 +59,9 @@ class Loading:
         *,
         serves_meanwhile: bool = False,
     ) -> None:
-        """Starts a job and runs its first slice. `done` is called once, with None or the error, possibly
-        before this method returns. With `serves_meanwhile`, clients can keep reading the old data.
+        """Starts loading a dataset by stepping through the `work` iterator in time slices. The `done`
+        callback is called once, with None or the error, possibly before this method returns. With
+        `serves_meanwhile`, clients can keep reading the old data.
         """
         self.stop()
         self._work, self._progress, self._done = work, progress, done
@@ -70,13 +73,13 @@ class Loading:
         self._slice()
 
     def wake(self) -> None:
-        """Resumes a job that was waiting for input."""
+        """Resumes a load that was waiting for more of the snapshot to arrive from the primary."""
         if self._work is not None and self._is_starved:
             self._is_starved = False
             self._schedule_slice()
 
     def stop(self) -> None:
-        """Cancels the current job without calling its `done` callback."""
+        """Cancels the load in progress, if any, without calling its completion callback."""
         if self._work is None:
             return
         work, self._work = self._work, None

@@ -33,9 +33,8 @@ def _ignore(_failure: str) -> None:
 
 
 class RdbPersistence:
-    """Loads and saves the RDB file.
-
-    `aux` returns the node's replication id and offset as RDB auxiliary fields.
+    """Loads and saves the RDB file. The `aux` callback returns the node's replication id and offset as RDB
+    auxiliary fields.
     """
 
     def __init__(
@@ -144,9 +143,8 @@ class RdbPersistence:
         self._log("notice", f"DB loaded from disk: {seconds:.3f} seconds")
 
     def full_sync_done(self) -> None:
-        """Finishes a full sync.
-
-        With rdb-del-sync-files, the received file is deleted if persistence is off.
+        """Resets the count of unsaved changes after a replica has loaded a full sync. With rdb-del-sync-files
+        and persistence off, it also deletes the received RDB file.
         """
         options = self._options
         if options.rdb_del_sync_files and not options.save and not options.appendonly:
@@ -173,8 +171,9 @@ class RdbPersistence:
         count: Callable[[int], None] = lambda _: None,
         parts: frozenset[str] = RDB_PARTS,
     ) -> Iterable[bytes]:
-        """Serializes the dataset, or the given `parts` of it, as chunks of an RDB file. `count` is called
-        with the number of newly written keys.
+        """Serializes the dataset as the byte chunks of an RDB file. `parts` selects whether keys, function
+        libraries or both are included. The `count` callback receives the number of keys written since its
+        last call.
         """
         options, now_ms = self._options, self._world.unix_ms()
         aux = {b"redis-ver": b"7.0.15", b"redis-bits": b"64", b"ctime": b"%d" % (now_ms // 1000)}
@@ -191,7 +190,9 @@ class RdbPersistence:
         )
 
     def save(self) -> str | None:
-        """Implements SAVE. It is like write(), but fails while a background save is running."""
+        """Implements SAVE. Returns None, or an error message if writing fails or a background save is
+        running.
+        """
         if self._child is not None:
             return _IN_PROGRESS
         self.saves += 1
@@ -211,9 +212,10 @@ class RdbPersistence:
         return None
 
     def flushed(self, *, saves_now: bool) -> None:
-        """Handles FLUSHALL, so that neither the RDB file nor a running save can bring the old data back.
+        """Called after FLUSHALL: kills a running background save and, if save points are configured,
+        overwrites the RDB file, so that the old data cannot come back.
 
-        Unless `saves_now` is set, the new file is written by the next save_after_flush(). A FLUSHALL replayed
+        Unless `saves_now` is set, the file is written by the next save_after_flush(). A FLUSHALL replayed
         from the AOF is ignored.
         """
         if self._server.loading:
@@ -226,7 +228,9 @@ class RdbPersistence:
             self.save_after_flush()
 
     def save_after_flush(self) -> None:
-        """Writes the RDB file if a FLUSHALL has made that necessary."""
+        """Saves the RDB file if a FLUSHALL has run and the file has not been overwritten for it yet. A
+        replica calls this after each batch of replicated commands.
+        """
         if self._flush_is_due:
             self._flush_is_due = False
             self.write()
@@ -304,7 +308,9 @@ class RdbPersistence:
         self._record_status(ok=True)
 
     def tick(self) -> None:
-        """Runs the work that waited for another child, and checks the save points. Called by the cron."""
+        """Starts a background save if one is scheduled or a save point is reached. Before that, runs the
+        callbacks that were waiting for a save or AOF rewrite to end. Called by the cron.
+        """
         while self._idle_calls and not self.is_busy:
             self._idle_calls.pop(0)()
         if self.is_busy or (not self.last_ok and self._world.now_ms() - self._failed_ms < _RETRY_MS):

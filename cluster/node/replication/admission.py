@@ -15,7 +15,9 @@ from starling.protocol.psync import COMPARING_DATA
 
 
 def wrong_primary(core: Core | None, replica: Replica) -> bytes:
-    """Returns an error if a cluster replica has connected to a node that is not its primary, else b""."""
+    """Checks that a cluster replica that sent PSYNC has reached its own primary, and not another node at that
+    address. Returns the error text if not, else b"".
+    """
     if not replica.node_id:
         return b""
     if core is None:
@@ -34,7 +36,9 @@ def wrong_primary(core: Core | None, replica: Replica) -> bytes:
 
 
 def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset: int) -> bytes:
-    """Returns an error while this restarted primary may have older data than a replica, else b""."""
+    """Returns an error that refuses PSYNC while this primary, after a restart, is still checking whether a
+    replica has newer data, which a full sync would destroy. Returns b"" if the sync may proceed.
+    """
     core = host.server.core
     if core is None:
         return b""
@@ -50,14 +54,16 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
 
 
 def _estimate(psync_id: str, psync_offset: int) -> DataReport:
-    """Estimates the data of a replica on an older release from its PSYNC arguments, assuming the most that it
-    could have.
+    """Estimates how much data a replica has from its PSYNC replication id and offset, assuming the most that
+    it could have. This is for replicas on older Starling releases, which do not report it themselves.
     """
     return DataReport(Position(psync_id, max(0, psync_offset - 1)), Content.KEYS, is_live=True)
 
 
 def describe_data(server: Server) -> DataReport:
-    """Describes this node's copy of its shard's data, for comparison after a primary restarts."""
+    """Returns this node's replication id and offset, and whether it holds any of its shard's data. After a
+    primary restarts, these reports show whether one of its replicas has newer data.
+    """
     core = server.core
     assert core is not None
     slots = server.databases[0].filled_slots()

@@ -22,11 +22,11 @@ from starling.cluster.replication.primary import Replica
 from starling.cluster.replication.replication import FAILING_OVER, NO_FAILOVER, WAITING_FOR_SYNC, Replication
 
 PAUSE_MS = 1 << 40
-"""Effectively forever. Writes are unpaused explicitly when the failover ends."""
+"""How long FAILOVER pauses writes: effectively forever, because it unpauses them explicitly when it ends."""
 
 
 class FailoverHost(Protocol):
-    """The part of the node that the FAILOVER command uses."""
+    """The attributes and methods of the server node (ServerNode) that the FAILOVER command needs."""
 
     world: World
     log: Log
@@ -62,7 +62,9 @@ class FailoverCommand:
         return f"{self._target[0]}:{self._target[1]}" if self._target else "any replica"
 
     def tick(self) -> None:
-        """Hands over the role once the target has caught up, and enforces the timeout. Called by the cron."""
+        """Advances a pending FAILOVER: once the chosen replica has caught up, this primary becomes its
+        replica. Also enforces the TIMEOUT option. Called by the cron.
+        """
         host = self._host
         if host.replication.failover_state != WAITING_FOR_SYNC:
             return
@@ -87,7 +89,9 @@ class FailoverCommand:
         self._host.replicate_from(target)
 
     def answered(self, *, accepted: bool) -> None:
-        """Handles the target's response to PSYNC FAILOVER."""
+        """Completes the FAILOVER command if the chosen replica has accepted `PSYNC ... FAILOVER`. If it
+        refused, aborts the failover and makes this node a primary again.
+        """
         if accepted:
             self._clear()
         else:

@@ -25,11 +25,15 @@ from starling.cluster.replication.replication import Replication
 _POLL_MS = 10
 _RETRY_MS = 100
 _GRACE_MS = 500
-"""How long the node stays up to redirect clients, and how long it waits to learn which replica took over."""
+"""How long a primary that is shutting down stays up after a replica has taken over, to redirect clients. It
+is also how long it waits for news of a takeover after its last replica has disconnected.
+"""
 
 
 class HandoverHost(Protocol):
-    """The part of the node that a handover uses."""
+    """The attributes and methods of the server node (ServerNode) that are needed to fail over to a replica
+    before shutdown.
+    """
 
     world: World
     log: Log
@@ -41,7 +45,9 @@ class HandoverHost(Protocol):
 
 
 class Handover:
-    """Runs one handover at a time. `done()` is called once, unless the handover is cancelled."""
+    """Fails this primary over to one of its replicas before shutdown. The `done` callback given to begin() is
+    called once, on success or failure, unless cancel() is called first.
+    """
 
     def __init__(self, node: HandoverHost) -> None:
         self._node = node
@@ -52,13 +58,17 @@ class Handover:
         self._done: Callable[[], object] = lambda: None
 
     def begin(self, deadline_ms: int, done: Callable[[], object]) -> None:
-        """Starts a handover that gives up at `deadline_ms`."""
+        """Starts failing over to a replica before shutdown. Calls `done` when one has taken over, none can,
+        or `deadline_ms` has passed.
+        """
         self._deadline_ms, self._done = deadline_ms, done
         self._next_attempt_ms = self._attached_ms = 0
         self._call_in(0, self._poll)
 
     def cancel(self) -> None:
-        """Cancels the handover. A replica that has already been asked may still take over."""
+        """Stops trying to fail over to a replica, because the shutdown was aborted. A replica that has
+        already been asked may still take over.
+        """
         if self._timer is not None:
             self._timer.cancel()
             self._node.config_changes.apply("cluster-replica-no-failover")
@@ -85,7 +95,9 @@ class Handover:
             self._end()
 
     def _try_replicas(self, core: Core) -> bool:
-        """Asks a replica to take over if an attempt is due. Returns whether a takeover is still possible."""
+        """Asks the most up-to-date replica to take over as primary, unless a failover is under way or the
+        last attempt was too recent. Returns whether a takeover is still possible.
+        """
         replication, now_ms = self._node.replication, self._node.world.now_ms()
         if not replication.replicas:
             # The replica has either died or taken over and disconnected. If it took over, gossip will report

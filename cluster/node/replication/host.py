@@ -1,4 +1,4 @@
-"""The interface between the replication connections and the node."""
+"""The interface through which replication connections call into the rest of the server node."""
 
 from __future__ import annotations
 
@@ -19,7 +19,9 @@ from starling.cluster.store.clock import Clock
 
 
 class ReplicaHost(Protocol):
-    """The part of the node that replication connections use."""
+    """The attributes and methods of the server node (ServerNode) that connections to its primary and from its
+    replicas need.
+    """
 
     world: World
     log: Log
@@ -37,7 +39,7 @@ class ReplicaHost(Protocol):
     def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
 
     def is_unchanged_since_start(self) -> bool:
-        """Whether the data is still what was loaded from disk."""
+        """Whether the dataset has not been modified since it was loaded from disk at startup."""
 
     def after_requests(self) -> None: ...
 

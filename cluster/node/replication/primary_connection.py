@@ -45,9 +45,8 @@ alive.
 
 
 class PrimaryConnection:
-    """One connection to the primary, as an Endpoint.
-
-    When it ends, it schedules a reconnect unless stop() was called.
+    """One connection from this replica to its primary, which carries the handshake, any full sync and the
+    replication stream. When it ends, it schedules a reconnect unless stop() was called.
     """
 
     def __init__(
@@ -59,8 +58,9 @@ class PrimaryConnection:
         connect_again: Callable[[bool], None],
         drop_replicas: Callable[[], None],
     ) -> None:
-        """Starts connecting. `is_resumed` means that this is an immediate reconnect after a link that was in
-        sync. `connect_again(is_resumed)` opens the next connection.
+        """Starts connecting to the primary. `is_resumed` is True for an immediate reconnect after losing a
+        connection that was in sync. The `connect_again` callback takes that flag and opens the next
+        connection.
         """
         self._host = host
         self._connect_again = connect_again
@@ -137,9 +137,8 @@ class PrimaryConnection:
         self._host.after_requests()
 
     def closed(self, reason: str) -> None:
-        """Handles a closed or failed connection.
-
-        If a snapshot is still loading from disk, reconnecting waits for it.
+        """Schedules a reconnect after the connection to the primary has closed or failed. If a received
+        snapshot is still being loaded from disk, the reconnect waits for that.
         """
         self._link = None
         if self._receiver is not None and self._receiver.is_loading and not self._stopped:
@@ -293,7 +292,9 @@ class PrimaryConnection:
             receiver.abandon()
 
     def _full_sync_done(self, aux: dict[bytes, bytes], failure: str) -> None:
-        """Completes a full sync after the snapshot has been loaded or has failed to load."""
+        """Called when a full sync's snapshot has been loaded: adopts its replication state and starts
+        applying the primary's stream. If `failure` holds an error message, the sync is abandoned instead.
+        """
         host, self._receiver = self._host, None
         if self._link is not None:
             self._link.resume_reading()

@@ -26,7 +26,7 @@ ADDRESS_BYTES_MAX = 255
 
 
 class ReplicaLinks:
-    """All of a node's replication connections."""
+    """Manages a node's replication connections: those from its replicas and the one to its primary."""
 
     def __init__(self, host: ReplicaHost) -> None:
         self._host = host
@@ -57,9 +57,8 @@ class ReplicaLinks:
         self.connect((host, port))
 
     def connect(self, primary: tuple[str, int], *, is_resumed: bool = False) -> None:
-        """Opens a connection to the primary.
-
-        `is_resumed` marks an immediate reconnect after a link that was in sync.
+        """Opens a connection to the primary. `is_resumed` is True for an immediate reconnect after losing a
+        connection that was in sync, and affects only the log message.
         """
         self._primary_connection = PrimaryConnection(
             self._host,
@@ -133,8 +132,8 @@ class ReplicaLinks:
                 self._drop(channel, f"Disconnecting timedout replica (full sync): {replica.address}")
 
     def _synced(self) -> None:
-        """Acknowledges an AOF fsync at once, so that WAITAOF on the primary need not wait for the periodic
-        ack.
+        """Sends REPLCONF ACK as soon as this replica has fsynced its AOF, so that WAITAOF on the primary need
+        not wait for the periodic ack.
         """
         if self._primary_connection is not None:
             self._primary_connection.acknowledge()
@@ -199,7 +198,9 @@ class ReplicaLinks:
     # Connections from replicas
 
     def attach(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
-        """Handles REPLCONF, PSYNC or SYNC on a client connection."""
+        """Executes REPLCONF, PSYNC or SYNC for a client. A successful PSYNC or SYNC turns the connection into
+        a replica's and starts a partial or full sync.
+        """
         channel = self._channel(session)
         if channel is None:
             return NO_REPLY
@@ -271,7 +272,9 @@ class ReplicaLinks:
         return b""
 
     def _channel(self, session: Session) -> ReplicaChannel | None:
-        """Returns the replica state of a connection, and creates it on the first replication command."""
+        """Returns the record that this primary keeps about the replica on a client connection, creating it on
+        the first REPLCONF or PSYNC. Returns None if the session has no connection.
+        """
         channel = self._channels.get(session.id)
         connection = self._host.clients.of(session)
         if channel is None and connection is not None:

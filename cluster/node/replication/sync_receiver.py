@@ -34,11 +34,13 @@ from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.rdb.footer import FooterCheck
 
 UNLOADED_BYTES_PAUSE = 1 << 20
-"""Reading from the link pauses when this many received bytes have not been loaded yet."""
+"""During a diskless load, reading from the primary pauses when this many received bytes of the snapshot have
+not been loaded yet.
+"""
 
 
 class ReceiverHost(Protocol):
-    """The part of the node that receiving a full sync uses."""
+    """The components of the server node (ServerNode) that a replica needs to receive a full sync."""
 
     world: World
     log: Log
@@ -51,14 +53,16 @@ class ReceiverHost(Protocol):
 
 
 SyncCallback = Callable[[dict[bytes, bytes], str], None]
-"""The completion callback. It receives the snapshot's auxiliary fields, and "" or an error message."""
+"""The callback for the end of a full sync. It receives the RDB's auxiliary fields, and "" on success or else
+an error message.
+"""
 
 
 class SyncReceiver(Protocol):
-    """Receives one snapshot. take() passes in its bytes, and end() marks the last of them. `done` is then
-    called once, unless abandon() is called first.
+    """Receives and loads one RDB snapshot from the primary. The caller passes its bytes to take() and then
+    calls end(). The completion callback then runs once, unless abandon() is called first.
 
-    `is_loading` is True once the old data is gone and loading no longer depends on the link.
+    `is_loading` is True once the old data is gone and loading can finish without the connection.
     """
 
     is_loading: bool
@@ -74,7 +78,9 @@ class SyncReceiver(Protocol):
 def begin(
     host: ReceiverHost, link: Link, done: SyncCallback, *, length: int | None, is_our_history: bool
 ) -> SyncReceiver:
-    """Creates the receiver that repl-diskless-load selects. Raises OSError."""
+    """Returns a receiver for a full sync's snapshot. Depending on repl-diskless-load, it loads straight from
+    the socket or through a temporary file. Raises OSError.
+    """
     mode = host.options.repl_diskless_load
     is_empty = not any(len(database) for database in host.server.databases)
     if mode == "swapdb" or (mode == "on-empty-db" and is_empty):

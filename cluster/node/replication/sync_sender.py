@@ -35,7 +35,7 @@ PART_BYTES = 256 * 1024
 
 
 class SenderHost(Protocol):
-    """The part of the node that sending a full sync uses."""
+    """The components of the server node (ServerNode) that a primary needs to send a full sync."""
 
     world: World
     log: Log
@@ -62,8 +62,8 @@ class ReplicaChannel:
 
 
 class SyncJob:
-    """One snapshot in progress: the forked child, the RDB `parts` that it writes, and the replicas that
-    receive it.
+    """One full sync in progress: the forked child that writes the snapshot, what it includes (`parts`: keys,
+    functions or both), and the replicas that receive it.
     """
 
     def __init__(self, channels: list[ReplicaChannel], marker: bytes, parts: frozenset[str]) -> None:
@@ -77,8 +77,8 @@ class SyncJob:
 class SyncSender:
     """Runs the full syncs of a primary, one fork at a time.
 
-    `channels` holds all replica connections. `flush` sends the pending replication stream. `done` is called
-    for a replica that has been sent the whole RDB file, and so can go online without an ack.
+    `channels` holds all replica connections. The `flush` callback sends the pending replication stream. The
+    `done` callback marks a replica as online once the whole RDB file has been sent to it from disk.
     """
 
     def __init__(

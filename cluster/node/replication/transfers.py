@@ -54,7 +54,7 @@ _NOTHING: Final = object()
 
 
 class TransferHost(Protocol):
-    """The part of the node that MIGRATE uses."""
+    """The attributes and methods of the server node (ServerNode) that MIGRATE needs."""
 
     world: World
     options: ServerOptions
@@ -66,9 +66,8 @@ class TransferHost(Protocol):
 
 
 class TargetConnection:
-    """A connection to a MIGRATE target, as an Endpoint.
-
-    It serves one transfer at a time and is cached for reuse.
+    """A connection to the node that MIGRATE sends keys to. It serves one MIGRATE at a time and is cached for
+    reuse.
     """
 
     def __init__(self, address: tuple[str, int]) -> None:
@@ -87,7 +86,9 @@ class TargetConnection:
             link.abort()
 
     def received(self, data: bytes) -> None:
-        """Parses the target's replies and passes them to the current transfer."""
+        """Parses replies from the MIGRATE target node, and passes them to the MIGRATE that is using this
+        connection.
+        """
         if self.transfer is not None:
             self.transfer.note_progress()
         try:
@@ -138,7 +139,9 @@ class Transfer:
 
     @property
     def due_ms(self) -> int:
-        """The time at which the transfer times out unless it makes progress."""
+        """The monotonic time at which this MIGRATE times out, unless more data arrives from its target
+        node.
+        """
         return self._progress_ms + self._request.timeout_ms
 
     @property
@@ -157,7 +160,9 @@ class Transfer:
         return target.fail_holds() or core.migrating.get(self._slot, self._target_id) != self._target_id
 
     def start(self) -> None:
-        """Locks the keys and connects to the target, reusing a cached connection if possible."""
+        """Starts this MIGRATE: makes other requests for its keys wait, and connects to the target node,
+        reusing a cached connection if possible.
+        """
         self._host.server.in_transfer.update(self._request.keys)
         self._take_link(self._transfers.take_cached((self._request.host, self._request.port)))
 
@@ -207,9 +212,9 @@ class Transfer:
             self._host.world.call_at(self._host.world.now_ms(), partial(self._end, keeps_link=True))
 
     def _restore(self, key: bytes, is_in_doubt: bool) -> bytes:
-        """Encodes the RESTORE command for a key, or returns b"" if the key has just expired. If an earlier
-        MIGRATE may have left a copy on the target (`is_in_doubt`), the command for a missing key deletes that
-        copy.
+        """Encodes the RESTORE command that MIGRATE sends for a key, or returns b"" if the key no longer
+        exists. If an earlier, failed MIGRATE may have left a copy of such a missing key on the target node
+        (`is_in_doubt`), returns a command that deletes that copy instead.
         """
         entry = self._database.peek(key)
         if entry is None and is_in_doubt:
@@ -229,7 +234,9 @@ class Transfer:
     # Replies from the target
 
     def take_replies(self, until_ms: int) -> None:
-        """Reads replies synchronously while they keep arriving, until `until_ms` at the latest."""
+        """Blocks the event loop to read the MIGRATE target's replies for as long as they keep arriving, until
+        `until_ms` at the latest.
+        """
         world, target = self._host.world, self._target
         while not self._is_over and target.link is not None and world.now_ms() <= until_ms:
             data = world.read_soon(target.link)
@@ -238,12 +245,14 @@ class Transfer:
             target.received(data)
 
     def note_progress(self) -> None:
-        """Records that data has arrived from the target, which resets the timeout."""
+        """Resets the MIGRATE timeout, because data has arrived from the target node."""
         self._has_received = True
         self._progress_ms = self._host.world.now_ms()
 
     def replied(self, reply: object) -> None:
-        """Handles one reply from the target."""
+        """Records the MIGRATE target's reply to the next AUTH, SELECT or RESTORE in the pipeline, and
+        finishes the MIGRATE after the last one.
+        """
         if not self._awaited:
             self._target.abort()
             return
@@ -262,9 +271,9 @@ class Transfer:
             self._end(keeps_link=self._error is None)
 
     def lost(self, reason: str, *, was_connected: bool) -> None:
-        """Handles a closed connection.
-
-        A cached connection may have been closed long ago, so in that case the transfer retries on a new one.
+        """Fails this MIGRATE with IOERR because the connection to its target node has closed. If it was a
+        cached connection that has not answered yet, it may just have been stale, so the MIGRATE retries on a
+        new one.
         """
         if self._is_over:
             return
@@ -298,7 +307,10 @@ class Transfer:
     # Completion
 
     def _doubt_unclear(self) -> None:
-        """Marks as in doubt the keys that stay here although the target may now have a copy."""
+        """Marks as "in doubt" the keys that this MIGRATE leaves here although its target node may have stored
+        a copy, for example because a reply was lost. This node keeps serving such keys, so that the stale
+        copy is never used.
+        """
         unclear = self._unclear + [key for key in self._awaited if key is not None]
         if self._was_demoted or (self._request.copy and self._fence and self._target_id):
             unclear += self._moved
@@ -341,7 +353,9 @@ class Transfer:
         self._host.after_requests()
 
     def _delete_moved(self) -> Reply:
-        """Deletes the keys that the target has confirmed, and returns the reply to MIGRATE."""
+        """Deletes the local keys that the MIGRATE target has confirmed, unless COPY was given or this node
+        was demoted, and returns the reply to MIGRATE.
+        """
         reply = OK if self._error is None else self._error
         if self._request.copy:
             return reply
@@ -365,20 +379,25 @@ class Transfer:
 
 
 class Transfers:
-    """Tracks a node's running transfers and its cached target connections.
+    """Tracks a node's running MIGRATE commands and its cached connections to their target nodes.
 
-    All of them share one timer, because resharding runs thousands of transfers and hardly any time out.
+    All of them share one timer, because resharding runs thousands of MIGRATEs and hardly any time out.
     """
 
     def __init__(self, host: TransferHost) -> None:
         self.host = host
         self.running: list[Transfer] = []
         self.begun: list[Transfer] = []
-        """The transfers started in the current loop iteration."""
+        """The MIGRATE commands started in the current event loop iteration, whose replies await_begun()
+        briefly waits for.
+        """
         self.demotions = 0
         """The number of times that this node has been made a replica."""
         self.failed = 0
-        """The number of transfers that have left keys in doubt. It is part of the fencing token."""
+        """The number of MIGRATEs that failed but may have left a key copy on their target node. It is part of
+        the fencing token sent with each RESTORE, which lets the target reject a late RESTORE from such a
+        MIGRATE.
+        """
         self._incarnation = host.server.core.me.incarnation if host.server.core is not None else 0
         self._is_awaiting = False
         self._cached: list[TargetConnection] = []
@@ -386,7 +405,7 @@ class Transfers:
         self._wakes_ms = 0
 
     def start(self, session: Session, request: Migration) -> None:
-        """Starts a transfer. The session stays blocked until it ends."""
+        """Starts a MIGRATE command. The calling client stays blocked until it ends."""
         transfer = Transfer(self, session, request)
         session.waiting = transfer
         self.running.append(transfer)
@@ -395,9 +414,9 @@ class Transfers:
         self.begun.append(transfer)
 
     def fence(self, slot: int, request: Migration) -> list[bytes]:
-        """Returns the FENCE option for RESTORE-ASKING, which lets the target reject a delayed RESTORE from an
-        abandoned MIGRATE. It is used only towards the other node of a slot migration, and only if that node
-        supports it.
+        """Returns the `FENCE <token>` arguments that Starling adds to RESTORE-ASKING, so that the receiving
+        node can reject a delayed RESTORE from an abandoned MIGRATE. Returns [] unless the receiver is the
+        other node in the migration of `slot` and supports the option.
         """
         core = self.host.server.core
         if core is None:
@@ -412,15 +431,16 @@ class Transfers:
         return [FENCE, RETURNING]
 
     def tick(self) -> None:
-        """Fails transfers whose target has failed or been replaced. Their keys would otherwise stay locked
-        until the timeout, often a minute.
+        """Fails each MIGRATE whose target node has failed or been replaced. Requests for its keys would
+        otherwise stay blocked until its timeout, often a minute.
         """
         for transfer in [each for each in self.running if each.has_lost_target()]:
             transfer.time_out()
 
     def await_begun(self) -> None:
-        """Waits briefly for newly started transfers, because a few keys move faster than one event loop
-        iteration. Redis blocks for the whole transfer.
+        """Blocks for about a millisecond to read the replies to newly started MIGRATEs. Moving a few keys
+        takes less time than one event loop iteration, so this is faster than returning to the loop. Redis
+        blocks for the whole MIGRATE.
         """
         if self._is_awaiting:
             # A finished transfer unblocked other MIGRATE commands. The outer call will find them in the list.
@@ -434,7 +454,7 @@ class Transfers:
             self._is_awaiting = False
 
     def take_cached(self, address: tuple[str, int]) -> TargetConnection | None:
-        """Takes a cached connection to this address, if there is one."""
+        """Removes an idle MIGRATE connection to `address` from the cache and returns it, or returns None."""
         for target in self._cached:
             if target.address == address and target.link is not None:
                 self._cached.remove(target)
@@ -472,7 +492,9 @@ class Transfers:
 
 
 def _are_different(host: str, other: str) -> bool:
-    """Whether these are certainly two hosts. A name or a loopback address may be an alias."""
+    """Whether two host strings certainly denote different machines. It returns False if either is a host name
+    or `host` is a loopback address, because those may be aliases.
+    """
     if host == other:
         return False
     try:

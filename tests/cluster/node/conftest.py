@@ -11,9 +11,8 @@ from starling.cluster.node.os.world import OsWorld
 
 @pytest.fixture
 def world() -> Iterator[OsWorld]:
-    """An OsWorld that is closed after the test.
-
-    An exception in a callback fails the test, unless the test sets its own `on_error`.
+    """Provides a real event loop and I/O layer (OsWorld), which is closed after the test. An exception in one
+    of its callbacks fails the test, unless the test sets its own `on_error` handler.
     """
     made = OsWorld()
     errors = []

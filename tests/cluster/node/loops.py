@@ -24,7 +24,9 @@ def run_until(world: OsWorld, condition: Callable[[], bool], timeout_ms: int = 5
 
 
 class Recorder:
-    """An endpoint that records the data it receives and its close reasons, and optionally echoes the data."""
+    """A connection handler that records the data it receives and why it was closed, and optionally echoes the
+    data.
+    """
 
     def __init__(self, echo: bool = False) -> None:
         self.link: Link | None = None

@@ -18,9 +18,8 @@ def is_primary(host):
 
 
 class Migrating:
-    """A three-shard cluster that is ready to migrate slot 0.
-
-    With `new_shard`, the target is a fourth shard that has no slots yet.
+    """A simulated three-shard cluster that is ready to migrate slot 0 to another shard. With `new_shard`, the
+    slot moves to an added fourth shard that has no slots yet.
     """
 
     def __init__(self, acks, *, replicas=1, new_shard=False, seed=7, **settings):
@@ -77,7 +76,9 @@ class Migrating:
         return source.call("MIGRATE", target.host, str(PORT), "", "0", str(timeout_ms), "KEYS", *keys)
 
     def finish(self, source=None, target=None):
-        """Completes the migration as redis-cli does."""
+        """Completes the migration of slot 0 as redis-cli does: MIGRATEs the remaining keys, then sends
+        CLUSTER SETSLOT NODE to both primaries.
+        """
         source, target = source or self.source, target or self.target
         while keys := source.call("CLUSTER", "GETKEYSINSLOT", "0", "10"):
             assert self.migrate(*keys, source=source, target=target) == b"OK"

@@ -60,7 +60,9 @@ class SingleNode:
         self._client_world = SimWorld(self.simulation, self.network, "10.9.9.9", SimDisk(), 0)
         self._runs = 0
         self.stopwatch_ns: Callable[[], int] | None = None
-        """A stopwatch to use from the next start on. The default one does not advance while code runs."""
+        """If set, replaces the clock with which the node measures durations, from its next start on. The
+        simulator's default does not advance while code runs.
+        """
         self.start()
 
     def start(self, **settings: str) -> None:
@@ -80,7 +82,9 @@ class SingleNode:
         self.node.start()
 
     def restart_slow(self, step_ns: int) -> None:
-        """Restarts the node with a stopwatch that advances by `step_ns` each time it is read."""
+        """Restarts the node with a duration clock that advances by `step_ns` each time it is read, so that
+        code appears to take time in the simulator.
+        """
         readings = count()
         self.stopwatch_ns = lambda: next(readings) * step_ns
         self.world.kill()
@@ -104,7 +108,9 @@ class SingleNode:
 
 
 def slow(**settings: str) -> tuple[SingleNode, RawClient]:
-    """Returns a node whose stopwatch advances 1 ms per reading, and a client connected to it."""
+    """Returns a simulated node on which code appears slow, because its duration clock advances 1 ms per
+    reading, and a client connected to it.
+    """
     single = SingleNode(**settings)
     single.restart_slow(1_000_000)
     return single, single.connect()

@@ -121,7 +121,9 @@ def test_loadmodule_is_refused() -> None:
 @pytest.mark.usefixtures("oracle")
 @pytest.mark.parametrize("password", ["", "a secret"])
 def test_a_file_that_redis_has_rewritten_is_read(tmp_path: Path, password: str) -> None:
-    """Redis writes a `user default` line, which must be dropped once a changed password makes it stale."""
+    """redis-server's CONFIG REWRITE writes a `user default` line with the current password. Starling must
+    load that file, and drop the line once a changed password makes it stale.
+    """
     server = ServerProcess("redis-server", tmp_path / "node", "--requirepass", password, config="")
     if password:
         server.ok("AUTH", password)

@@ -129,7 +129,9 @@ def pairs(flat):
 
 
 def sample_arguments(arguments):
-    """Yields the shortest argument list that COMMAND DOCS allows."""
+    """Yields a sample value for each required argument of a command, given its argument descriptions from
+    COMMAND DOCS.
+    """
     for argument in map(pairs, arguments):
         if b"optional" in argument.get(b"flags", ()):
             continue

@@ -31,9 +31,8 @@ MESSAGE = PauseRequest("a" * 40, 1)
 
 
 class Script:
-    """A fake core, bus and node for the driver.
-
-    It records all calls in `events`, and each tick emits the next list of effects.
+    """Fakes everything around a CoreDriver: the gossip state machine, the cluster bus and the node. It
+    records all calls in `events`, and each timer tick hands the driver the next scripted list of actions.
     """
 
     def __init__(self, *ticks: list[Effect]) -> None:

@@ -18,7 +18,9 @@ def broken(*_):
 
 
 class Broken:
-    """A proxy for an object that makes one method raise. Compiled classes cannot be patched in place."""
+    """A proxy that forwards to the object `real`, except that the named method raises. It is needed because
+    Cython-compiled classes cannot be monkeypatched.
+    """
 
     def __init__(self, real, method):
         self._real = real

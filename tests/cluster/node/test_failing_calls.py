@@ -1,5 +1,5 @@
-"""Injects a failure into each I/O call (World method) of a workload, one at a time. Afterwards the node must
-work and must have lost no acknowledged write.
+"""Runs a workload on simulated nodes many times, each time making a different I/O call fail. Afterwards the
+node must work and must have lost no acknowledged write.
 """
 
 from __future__ import annotations
@@ -16,10 +16,14 @@ from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
 from starling.tools.sim.nodes.injection import ALL_CALLS, CALLS_BY_ERROR, ERRORS
 
 REPEATS_MAX = 4
-"""A frequent call, such as a socket read, is failed at only this many evenly spaced occurrences."""
+"""A failure is injected into at most this many evenly spaced occurrences of a frequent I/O call, such as a
+socket read.
+"""
 FREQUENT = {"link.read", "datagram.send", "accept", "file.write", "allocated"}
 NEVER_RAISE = {"link.read", "datagram.send", "accept", "connect", "child", "file.sync_soon"}
-"""These calls report a failure as text, so the type of the error makes no difference."""
+"""The I/O calls that never raise: they pass a failure to a callback as text, or ignore it. Injecting
+different exception types into them would make no difference.
+"""
 IDLE = {
     "loading": 0,
     "rdb_bgsave_in_progress": 0,
@@ -61,8 +65,8 @@ class Workload:
         self.write(writer)
 
     def check(self, primary, replica):
-        """Asserts that, after the faults end, nothing is stuck, the cron runs and both disks have the
-        data.
+        """Asserts that, once fault injection has ended, no node is stuck, the cron runs, and the primary and
+        the replica both have the acknowledged writes on disk.
         """
         for host in self.hosts:
             self.cluster.until(lambda host=host: is_idle(host), 130_000)
@@ -160,7 +164,9 @@ class Clustered(Workload):
 
 
 def injection_points(make, victim):
-    """Yields (call name, occurrence) for each World call that the victim makes in a run without errors."""
+    """Yields (call name, occurrence number) for the I/O calls to inject failures into. They are found by
+    tracing the node with index `victim` through a fault-free run of the workload.
+    """
     workload = make()
     workload.hosts[victim].disk.errors.trace = trace = []
     workload.run()

@@ -156,7 +156,9 @@ def test_a_malformed_token_is_a_syntax_error(token):
 
 
 def test_a_migrate_that_ends_during_a_manual_failover_loses_nothing():
-    """The replica takes over at a fixed offset, so it would never receive the DEL of the migrated key."""
+    """A manual failover fixes the replication offset at which the replica takes over. If MIGRATE deleted its
+    key after that point, the replica would never receive the DEL.
+    """
     run = opened(0)
     run.target.world.pause()
     run.cluster.send(run.source.host, "MIGRATE", run.target.host, str(PORT), KEY, "0", "5000")
@@ -195,7 +197,9 @@ def test_a_key_is_no_longer_in_doubt_once_another_shard_serves_its_slot():
 
 
 def test_a_stale_copy_that_is_moved_back_is_discarded():
-    """`redis-cli --cluster fix` moves keys back if the source has more keys than the target."""
+    """`redis-cli --cluster fix` reverses a half-done migration if the source has more keys than the target. A
+    stale copy that a failed MIGRATE left on the target must not revive a key that was deleted since.
+    """
     run = timed_out(0)
     assert run.call("SET", OTHER, "only at the target") == b"OK"
     assert run.call("DEL", KEY) == 1

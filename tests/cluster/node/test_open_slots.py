@@ -135,7 +135,9 @@ def test_a_replaced_primary_without_slots_serves_no_stale_read():
 
 
 def test_a_target_that_missed_the_importing_state_learns_it_from_the_source():
-    """Asynchronous replication may lose the IMPORTING state. Clients must not end up in a redirect loop."""
+    """The migration target fails over before its replica has received the IMPORTING state. The new primary
+    must learn it from the source node, or clients would be redirected in a loop.
+    """
     run = Migrating(0)
     run.cluster.network.cut([run.target.host], [run.target_replica.host])
     run.open()
@@ -184,8 +186,9 @@ def test_a_replica_redirects_a_read_of_a_moved_key():
 
 
 def test_no_ask_until_the_replica_knows_that_the_key_is_gone():
-    """Otherwise the client would write to the target, and a failover to the replica would restore the old
-    key.
+    """The source of a migration must not answer ASK for a moved key until its replica has received the DEL.
+    Otherwise a client could update the key on the target, and a failover of the source would bring back the
+    old value.
     """
     run = half_moved(1)
     run.cluster.network.cut([run.source.host], [run.source_replica.host])
@@ -252,7 +255,9 @@ def test_a_primary_that_loses_its_last_slot_keeps_the_keys_that_it_imports(acks)
 
 
 def test_the_aof_reopens_a_slot_that_is_missing_in_nodes_conf():
-    """Without write acks, nodes.conf is fsynced a second later than an AOF with appendfsync always."""
+    """With `appendfsync always` and cluster-write-acks off, nodes.conf is fsynced up to a second later than
+    the AOF. After a power cut, only the AOF may have the MIGRATING state.
+    """
     run = half_moved(0, appendonly="yes", appendfsync="always")
     run.source_replica.crash()
     run.source.crash()

@@ -262,7 +262,9 @@ def test_debug_subcommands_restart_or_crash_the_process(start: Start) -> None:
     process, client = ready(start, "--enable-debug-command", "yes", "--save", "900 1")
 
     def debug(subcommand: str) -> str:
-        """Runs a DEBUG subcommand that ends the process, and returns the run id from before it."""
+        """Runs a DEBUG subcommand that restarts the server, and returns the `run_id` that INFO reported
+        before the restart.
+        """
         run_id = str(client.info("server")["run_id"])
         with contextlib.suppress(redis.exceptions.ConnectionError):
             client.execute_command("DEBUG", subcommand)  # type: ignore[no-untyped-call]

@@ -1,4 +1,6 @@
-"""Tests that CLUSTER RESET is durable, and that a reset replica does not confuse a restarted primary."""
+"""Tests that a replica's old keys stay gone after CLUSTER RESET and a restart, and that a reset replica does
+not confuse its former primary when that restarts.
+"""
 
 from __future__ import annotations
 

@@ -42,11 +42,13 @@ class BusPair:
     """Two buses on one simulated network. `got` lists the messages that each has received."""
 
     def __init__(self, *secrets: tuple[str, ...]) -> None:
-        """`secrets`, if given, holds one tuple of cluster secrets per bus."""
+        """Starts both cluster buses. `secrets`, if given, holds one tuple of `cluster-secret` values for
+        each.
+        """
         self.simulation = Simulation(5)
         self.network = Network(self.simulation)
         self.datagrams: list[bytes] = []
-        """The raw datagrams that the second bus has received."""
+        """The raw UDP datagrams received by the second of the two cluster buses under test."""
         self.got: list[list[tuple[Address, Message]]] = [[], []]
         self.buses: list[Bus] = []
         self.worlds: list[SimWorld] = []
@@ -75,12 +77,16 @@ class BusPair:
         receive(data, host, port)
 
     def inject(self, data: bytes, source: tuple[str, int] = ("10.9.9.9", 5)) -> None:
-        """Sends a raw datagram with the given source address to the second bus."""
+        """Sends a raw UDP datagram with the given source address to the second of the two cluster buses under
+        test.
+        """
         self.network.send_datagram(data, source, SECOND[:2])
         self.simulation.run_for(5)
 
     def connect_outsider(self, data: bytes = b"", wait_ms: int = 20) -> OutsidePeer:
-        """Connects to the second bus from outside the cluster and sends `data`."""
+        """Connects from a host outside the cluster to the second of the two buses under test, sends `data`
+        and returns the connection.
+        """
         outsider = OutsidePeer(data)
         self._outside_world.connect(*SECOND[:2], outsider)
         self.simulation.run_for(wait_ms)

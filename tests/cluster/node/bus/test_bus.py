@@ -73,7 +73,9 @@ def test_both_ends_count_the_same_bytes() -> None:
 
 
 class ManyAddresses(SimWorld):
-    """A host with several addresses, each of which routes to one other host."""
+    """A simulated machine with several IP addresses, which sends to each peer 10.0.x.y from its local address
+    10.1.x.y.
+    """
 
     def _bind_address(self, host: str) -> str:
         return host

@@ -15,7 +15,9 @@ ONE, OTHER = "one" * 6, "other" * 4
 
 @pytest.mark.parametrize("secret", [ONE, ""])
 def test_messages_arrive_as_they_do_without_a_secret(secret: str) -> None:
-    """The empty secret is the one used on links that TLS already encrypts."""
+    """Also runs with an empty secret, which the cluster bus uses when `tls-cluster` is on and no
+    `cluster-secret` is set.
+    """
     pair = BusPair((secret,), (secret,))
     assert pair.send(probe(1)) == [(FIRST, probe(1))]
     assert count_links(pair.buses[0]) == 1

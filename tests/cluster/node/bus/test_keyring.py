@@ -20,7 +20,9 @@ def ring(seed: int, *secrets: bytes) -> KeyRing:
 
 
 def handshake(one: KeyRing, other: KeyRing) -> DatagramKeys:
-    """Performs a link handshake from A to B, including the first record, and returns B's datagram keys."""
+    """Performs a complete bus handshake from the key ring `one` to `other`, including the first encrypted
+    message, and returns the UDP encryption keys that `other` derived.
+    """
     outgoing = one.start_handshake(A[1])
     accepted = other.accept(outgoing.hello)
     assert accepted is not None

@@ -1,4 +1,4 @@
-"""Send queues and hellos of bus links.
+"""Tests the send queue limit and the opening handshake of the cluster bus's TCP connections.
 
 Message delivery is tested in test_bus.py and test_encrypted_bus.py.
 """

@@ -218,7 +218,9 @@ def test_info_reports_a_large_input_buffer_for_a_few_seconds() -> None:
 
 
 def test_the_reader_passes_pipelines_to_the_store_for_prefetching() -> None:
-    """Prefetching is invisible in replies, so this test checks the callback directly."""
+    """Prefetching a pipeline's keys changes only speed, not replies, so this test checks directly that the
+    request parser is wired to the prefetch function.
+    """
     single = SingleNode()
     single.connect().send(b"PING\r\n")
     (connection,) = single.node.clients

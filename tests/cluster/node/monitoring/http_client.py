@@ -41,5 +41,7 @@ def values(text: str) -> dict[Key, float]:
 
 
 def key(name: str, **labels: str) -> Key:
-    """Returns the key of a sample in the result of values()."""
+    """Builds the dict key under which values() stores the Prometheus sample with this metric name and these
+    labels.
+    """
     return name, frozenset(labels.items())

@@ -59,7 +59,7 @@ def queries(value: Any) -> Iterator[str]:
 
 
 def unknown(found: list[str]) -> set[str]:
-    """Returns the metric names that the queries use but no node exports."""
+    """Returns the metric names that the PromQL queries in `found` use but no node exports."""
     samples = {
         sample.name
         for text in texts()

@@ -11,8 +11,8 @@ from tests.cluster.node.single import SingleNode
 
 @pytest.fixture
 def renderings(monkeypatch: pytest.MonkeyPatch) -> list[int]:
-    """Replaces the metrics with three numbered chunks, and returns the list of renderings that were
-    started.
+    """Replaces the metrics renderer with a fake that outputs its call number three times. Returns a list that
+    gains an entry on each call.
     """
     begun: list[int] = []
 

@@ -105,7 +105,7 @@ def test_a_child_reports_its_progress_before_it_finishes(world: OsWorld, tmp_pat
 
 
 class Progress:
-    """A progress counter that counts each chunk as one key."""
+    """A fake progress counter for a forked child, which counts each chunk of output as one saved key."""
 
     def __init__(self) -> None:
         self.keys_done = 0

@@ -11,7 +11,7 @@ from tests.cluster.node.loops import Recorder, run_until
 
 
 def connected(world: OsWorld, stack: ExitStack, ends: list[Recorder]) -> list[socket.socket]:
-    """Connects one client socket to each endpoint, and returns the sockets."""
+    """Opens one client socket for each server-side connection handler in `ends`, and returns the sockets."""
     port = world.listen("127.0.0.1", 0, iter(ends).__next__).port
     clients = [stack.enter_context(socket.create_connection(("127.0.0.1", port), 5)) for _ in ends]
     run_until(world, lambda: all(end.link for end in ends))

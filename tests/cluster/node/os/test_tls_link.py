@@ -20,7 +20,9 @@ LARGE = b"0123456789abcdef" * (1 << 20)
 
 @pytest.fixture
 def pair(world: OsWorld, certificates: Certificates) -> tuple[Recorder, Recorder]:
-    """Returns the server and client endpoints of an established TLS connection."""
+    """Establishes a TLS connection over loopback, and returns the objects that record what its server side
+    and its client side receive.
+    """
     world.use_tls(options(certificates))
     server, client = Recorder(), Recorder()
     listener = world.listen("127.0.0.1", 0, lambda: server, tls="clients")

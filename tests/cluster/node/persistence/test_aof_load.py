@@ -68,8 +68,8 @@ def test_each_prefix_is_loaded_up_to_its_last_whole_command(files: dict[str, byt
 
 
 def _key_offsets(ends: list[int]) -> list[int]:
-    """Returns the offset from which each of the keys a, b, c, l and d exists. `ends` holds 0 and the end
-    offsets of SELECT, SET, the transaction, RPUSH and SET.
+    """Returns, for each of the test AOF's five keys (a, b, c, l, d), the shortest file length that still
+    contains it. `ends` holds 0 and the end offsets of the AOF's SELECT, SET, transaction, RPUSH and SET.
     """
     _, _, first, both, pushed, last = ends
     return [first, both, both, pushed, last]

@@ -167,7 +167,9 @@ class Child:
 
 
 def fake_children(monkeypatch: pytest.MonkeyPatch) -> list[Child]:
-    """Replaces fork_save() with fake children, and returns the list to which they are added."""
+    """Makes AOF rewrites start fake child processes, which run until the test ends them. Returns the list to
+    which each one is added.
+    """
     children: list[Child] = []
 
     def fork_save(

@@ -1,6 +1,5 @@
-"""Tests loading in time slices.
-
-The simulated stopwatch does not advance while code runs, so these tests advance it themselves.
+"""Tests that a dataset is loaded in short time slices, between which clients are answered. Code takes no time
+in the simulator, so these tests advance its duration clock themselves.
 """
 
 from __future__ import annotations
@@ -14,7 +13,9 @@ LOADING = b"-LOADING Redis is loading the dataset in memory\r\n"
 
 
 class Slow:
-    """A loading job in which each step takes a whole time slice."""
+    """A fake dataset load in which each step uses up a whole time slice, so that the event loop runs between
+    steps.
+    """
 
     total_bytes = 200
 

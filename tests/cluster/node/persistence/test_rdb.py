@@ -131,7 +131,9 @@ def test_info_shows_a_childs_progress(command: bytes, preamble: str) -> None:
 
 
 def test_a_replica_saves_after_the_whole_batch_that_contains_flushall() -> None:
-    """The RDB file records the offset at the end of the batch, so it must contain the whole batch."""
+    """A replica applies replicated commands in batches, and its offset already counts the whole batch. The
+    RDB file that FLUSHALL triggers records that offset, so it must contain the batch's later commands too.
+    """
     cluster = SimCluster(3, 2, cluster_enabled="no")
     one, two = cluster.hosts
     assert two.call("CONFIG", "SET", "save", "3600 1000") == b"OK"

@@ -11,9 +11,8 @@ AOF = {"appendonly": "yes", "appendfsync": "always"}
 
 
 class Shard(SimCluster):
-    """A simulated cluster.
-
-    `primary` and `replicas` are the first shard's hosts, named by their initial roles.
+    """A simulated cluster for failover tests. `primary` and `replicas` are the nodes that start in those
+    roles in its first shard; the attributes do not change on failover.
     """
 
     def __init__(self, shards=3, replicas=1, seed=1, **settings):
@@ -59,7 +58,9 @@ class Shard(SimCluster):
         return max(owners, key=lambda host: host.node.core.me.config_epoch)
 
     def restart(self, *hosts, files=None):
-        """Kills the hosts (kill -9) and starts them again. `files` replaces the first host's data files."""
+        """Kills the given simulated nodes (kill -9) and starts them again. `files`, if given, replaces the
+        RDB and AOF files of the first of them.
+        """
         for host in hosts:
             host.crash()
         if files is not None:

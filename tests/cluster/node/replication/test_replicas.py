@@ -79,7 +79,9 @@ def test_a_write_is_sent_to_replicas_before_any_reply(monkeypatch: pytest.Monkey
 
 
 def test_replies_are_sent_before_quit_closes_the_connection() -> None:
-    """The replies are held back until the write has been sent to the replicas, and must not be dropped."""
+    """Replies are held back until the preceding write has been sent to the replicas. A pipelined QUIT must
+    not close the connection before they go out.
+    """
     cluster, (one, two) = standalone(2)
     start_replica(cluster, two, one)
     assert Raw(cluster, one).send("SET key 1", "QUIT") == b"+OK\r\n+OK\r\n"

@@ -212,7 +212,10 @@ def test_with_acks_a_restarted_primary_waits_for_its_replica_until_a_takeover():
 @with_and_without_acks
 @pytest.mark.parametrize("keep", ["primary", "replica"])
 def test_no_failover_leaves_the_choice_to_the_operator(acks, keep):
-    """With keep="primary", this is the documented way to restore an older snapshot."""
+    """A primary restarts from an old backup while its replica, which has newer data, has
+    cluster-replica-no-failover set. The operator chooses whose data to keep; keeping the primary's is the
+    documented way to restore a backup.
+    """
     shard = Shard(cluster_write_acks=acks)
     shard.write()
     shard.primary.call("SAVE")
