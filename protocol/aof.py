@@ -34,8 +34,8 @@ class CorruptAof(Exception):
 class Annotation:
     """An AOF line that starts with `#` instead of holding a command.
 
-    `unix_s` is the time of a timestamp annotation, and otherwise None. `position` is the text of a
-    replication position annotation (see position_line()).
+    `unix_s` is the time in a `#TS:` line, and otherwise None. `position` is the text of a `#REPL:` line,
+    which gives the replication id and offset that the file has reached, and otherwise empty.
     """
 
     unix_s: int | None
@@ -52,10 +52,11 @@ def timestamp_line(unix_s: int) -> bytes:
 
 
 def position_line(text: bytes) -> bytes:
-    """Returns the annotation that says the file is complete up to a replication position.
+    """Returns the `#REPL:` AOF annotation, which says that the file has every write up to a replication
+    offset.
 
-    `text` is an encoded Position, or only an offset under the replication id that was last written. Redis
-    skips annotations when it loads a file.
+    `text` is `id:offset,...`, or only an offset if the replication id is that of the previous annotation.
+    Redis skips annotations when it loads a file.
     """
     return b"%s%s\r\n" % (_POSITION, text)
 
@@ -72,7 +73,7 @@ class AofReader:
         self._parsed: list[list[bytes]] = []
         self._args: list[bytes] = []
         self._args_bytes = 0
-        """The bytes of an incomplete command that are already parsed, so that they are not parsed again."""
+        """How many bytes of an incomplete command are already parsed, so that they are not parsed again."""
 
     def feed(self, data: bytes) -> None:
         """Appends the next bytes of the file."""
@@ -84,7 +85,7 @@ class AofReader:
             self._args, self._wanted_bytes = [], 0
 
     def next(self) -> AofRecord | None:
-        """Returns the next record, or None if it is incomplete. Raises CorruptAof."""
+        """Returns the next command or `#` annotation, or None if it is incomplete. Raises CorruptAof."""
         if self._parsed:
             size = len(encode_command(self._parsed[-1]))
             self._at += size

@@ -66,7 +66,9 @@ class Manifest:
         )
 
     def set_base(self, prefix: str, *, is_rdb: bool) -> AofFile:
-        """Adds and returns the next base file. The current base moves to the history."""
+        """Names, lists and returns a new base file. The previous one becomes a history file, to be
+        deleted.
+        """
         if self.base is not None:
             self.history.insert(0, AofFile(self.base.name, self.base.sequence, HISTORY))
         self.base_sequence += 1
@@ -75,14 +77,16 @@ class Manifest:
         return self.base
 
     def add_increment(self, prefix: str) -> AofFile:
-        """Adds and returns the next incremental file."""
+        """Names, lists and returns a new incremental AOF file. It creates nothing on disk."""
         self.increment_sequence += 1
         added = AofFile(f"{prefix}.{self.increment_sequence}.incr.aof", self.increment_sequence, INCREMENT)
         self.increments.append(added)
         return added
 
     def retire_increments(self, *, keep_last: bool) -> None:
-        """Moves the incremental files to the history once a new base contains their data."""
+        """Marks the incremental files as history (to be deleted) after a rewrite, except the last if
+        `keep_last`.
+        """
         kept = self.increments[-1:] if keep_last else []
         for each in self.increments[: len(self.increments) - len(kept)]:
             self.history.insert(0, AofFile(each.name, each.sequence, HISTORY))

@@ -19,7 +19,7 @@ from functools import lru_cache
 _ANY = b"[\\x00-\\xff]"
 _NONE = b"(?!)"
 _SINGLE = re.compile(rb"\[\^?(?:\\.|[^\]\\]-.|[^\]])*\]?|\\.", re.DOTALL)
-"""Finds the multi-byte constructs that match a single byte: character classes and escapes."""
+"""Matches the parts of a glob pattern that stand for one byte but are longer: `[...]` classes and escapes."""
 _MARKS = re.compile(rb"\?+")
 _ESCAPE = re.compile(rb"\\(.)", re.DOTALL)
 _SPECIAL = frozenset(b"*?[\\")
@@ -105,7 +105,7 @@ def _prefix_of(pattern: bytes) -> bytes | None:
 
 
 def _segments(pattern: bytes) -> list[_Segment]:
-    """Splits a pattern at its stars."""
+    """Splits a glob pattern at each `*`, and returns the pieces translated to regular expressions."""
     segments = [_Segment()]
     at = 0
     while at < len(pattern):

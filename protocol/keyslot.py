@@ -12,7 +12,9 @@ from binascii import crc_hqx
 
 SLOTS = 16384
 _BRACE = ord("{")
-"""The brace as an integer, because `int in bytes` is several times faster than `bytes in bytes`."""
+"""The `{` of a hash tag as an integer, because `int in bytes` is several times faster than `bytes in
+bytes`.
+"""
 
 
 def hash_tag(key: bytes) -> bytes:

@@ -55,7 +55,7 @@ def _is_incompressible(data: bytes) -> bool:
 
 
 class _Compressor:
-    """The state of one compress() call. Input from `flushed` on is literals not yet written to `out`."""
+    """The state of one LZF compression. Input before offset `flushed` has been encoded into `out`."""
 
     __slots__ = ("data", "flushed", "out", "size_max")
 
@@ -97,7 +97,10 @@ class _Compressor:
         return len(self.out) + literals + literals // _LITERALS_MAX + 1
 
     def _add_match(self, position: int, distance: int, length: int) -> bool:
-        """Writes the pending literals and a back reference. Returns False if they exceed `size_max`."""
+        """Writes the unmatched input before `position`, and then a back reference to an earlier match.
+
+        Returns False, writing nothing, if the output would exceed `size_max`.
+        """
         literals = position - self.flushed
         is_run_empty = literals % _LITERALS_MAX == 0
         if not self._fits(literals) or self._size(literals) - is_run_empty + 4 >= self.size_max:
@@ -131,10 +134,10 @@ class _Compressor:
 
 
 def _match_length(data: bytes, earlier: int, position: int) -> int:
-    """Returns the length of the match.
+    """Returns for how many bytes the input at `position` repeats the input at `earlier`.
 
     When more than 16 bytes remain, liblzf compares 16 without a bounds check and so can match two bytes
-    further. This does the same.
+    further. This does the same, so that the output equals Redis's.
     """
     limit = min(len(data) - position - 2, _MATCH_MAX)
     end = max(limit, 19) if limit > 16 else limit

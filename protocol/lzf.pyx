@@ -15,7 +15,10 @@ cdef enum:
 
 cdef unsigned int[SLOTS] seen
 cdef unsigned int position_base = 0
-"""The base added to positions in `seen`, so that the table need not be cleared between calls."""
+"""An offset added to the input positions stored in the match-finding hash table `seen`.
+
+It grows after each compression, which invalidates the old positions without clearing the table.
+"""
 
 
 class CorruptLzf(ValueError):
@@ -45,7 +48,7 @@ cdef Py_ssize_t flush(
 
 
 cdef Py_ssize_t pack(const byte* data, Py_ssize_t length, Py_ssize_t size_max, byte* out) noexcept:
-    """Compresses like lzf._Compressor. Returns the output size, or 0 if it would exceed `size_max`."""
+    """LZF-compresses `data` into `out`. Returns the output size, or 0 if it would exceed `size_max`."""
     cdef Py_ssize_t position = 0, last = length - 2, flushed = 0
     cdef Py_ssize_t written = 0, earlier, match, end, literals, passed
     cdef unsigned int value = data[0] << 8 | data[1], slot

@@ -14,11 +14,12 @@ from starling.protocol.values import value
 
 ANCESTORS_MAX = 8
 UNCOUNTED = -1
-"""The offset recorded for an earlier replication id under which the node had no backlog. Without a backlog,
-writes do not advance the offset, so the real one would be misleading.
+"""The offset recorded for an earlier replication id under which the node had no replication backlog.
+
+Without a backlog, writes do not advance the offset, so the real one would be misleading.
 """
 AUX_FIELD = b"repl-position"
-"""The RDB auxiliary field that holds a position. Redis ignores fields that it does not know."""
+"""The RDB auxiliary field that holds the data's replication ids and offsets. Redis ignores unknown fields."""
 
 Ancestors: TypeAlias = tuple[tuple[str, int], ...]
 """Earlier replication ids, newest first, each with the offset at which the next id replaced it."""
@@ -39,7 +40,9 @@ class Position:
 
     @property
     def lineage(self) -> Ancestors:
-        """The (id, offset) pair of this position, followed by its ancestors."""
+        """All (replication id, offset) pairs of this history, newest first, or () if the position is
+        unknown.
+        """
         return ((self.id, self.offset), *self.ancestors) if self.id else ()
 
     def encode(self) -> bytes:
@@ -47,7 +50,9 @@ class Position:
 
 
 def parse_position(text: bytes) -> Position:
-    """Parses the output of Position.encode(). Malformed text gives the unknown position."""
+    """Parses `id:offset,id:offset,...` into a replication position. Malformed text gives an empty
+    Position.
+    """
     parts = []
     for part in text.split(b",")[: 1 + ANCESTORS_MAX]:
         match = _PART.fullmatch(part)
@@ -59,7 +64,10 @@ def parse_position(text: bytes) -> Position:
 
 
 class Content(IntEnum):
-    """The kind of data that a copy holds. It breaks ties between copies with unrelated positions."""
+    """Whether a node's dataset has nothing, only function libraries, or keys.
+
+    When two nodes' replication histories cannot be compared, the dataset with the higher value is kept.
+    """
 
     NOTHING = 0
     FUNCTIONS = 1
@@ -68,11 +76,11 @@ class Content(IntEnum):
 
 @value
 class DataReport:
-    """Describes one node's copy of a shard's data.
+    """Describes one node's copy of a shard's data, so that a restarted primary can find the newest copy.
 
-    `is_live` is True for a replica that has been in sync and has not restarted since, and False for a node
-    that has only what it loaded from disk. `is_diverged` is True if the node failed to apply some writes
-    before its position.
+    `position` has its replication ids and offsets. `is_live` is True for a replica that has been in sync and
+    has not restarted since, and False for a node that has only what it loaded from disk. `is_diverged` is
+    True if the node failed to apply some of the writes before that offset.
     """
 
     position: Position
@@ -85,7 +93,10 @@ class DataReport:
 
 
 def parse_report(text: bytes) -> DataReport | None:
-    """Parses the output of DataReport.encode(). Extra fields are ignored, for forward compatibility."""
+    """Parses a node's description of its data, as written by DataReport.encode(). Returns None if malformed.
+
+    Extra fields are ignored, for forward compatibility.
+    """
     fields = text.split(b" ")
     if len(fields) < 4 or fields[1] not in (b"0", b"1", b"2"):
         return None
@@ -104,7 +115,10 @@ class Relation(Enum):
 
 
 def relation(one: Position, other: Position) -> Relation:
-    """Compares `one` with `other`. Equal positions give INCLUDES in both directions."""
+    """Returns whether replication history `one` includes, supersedes, is behind or is unrelated to `other`.
+
+    Equal positions give INCLUDES in both directions.
+    """
     if any(reached >= other_reached for reached, other_reached in _shared(one.lineage, _aliases(other))):
         return Relation.INCLUDES
     if any(_shared(_aliases(one), other.lineage)):
@@ -113,9 +127,9 @@ def relation(one: Position, other: Position) -> Relation:
 
 
 def _aliases(position: Position) -> Ancestors:
-    """Returns the (id, offset) pairs that identify the same data as this position.
+    """Returns the (replication id, offset) pairs that identify the same data as `position`.
 
-    They are the position itself and the ancestors since which nothing has been written.
+    They are its current pair, and those of earlier ids if nothing has been written since they were replaced.
     """
     lineage, count = position.lineage, 0
     while count < len(lineage) and lineage[count][1] == position.offset:
@@ -130,7 +144,11 @@ def _shared(one: Ancestors, other: Ancestors) -> list[tuple[int, int]]:
 
 
 def is_newer(one: DataReport, other: DataReport) -> bool:
-    """Returns whether `one` is strictly preferable to `other` as the copy to keep."""
+    """Returns whether the copy of a shard's data that `one` describes should be kept rather than `other`.
+
+    The replication histories decide. If they are unrelated, it prefers a copy with keys, then a replica that
+    has not restarted, then the higher offset. A tie gives False.
+    """
     if one.content is other.content is Content.NOTHING:
         return False
     forward = relation(one.position, other.position)

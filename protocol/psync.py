@@ -29,10 +29,10 @@ class PsyncError(Exception):
 
 @value
 class FullResync:
-    """The +FULLRESYNC reply: a snapshot of replication id `id` at `offset` follows.
+    """The +FULLRESYNC reply to PSYNC: a snapshot of replication id `id` at `offset` follows.
 
-    `diverged_at` is the offset up to which the replica's data shared this history, or -1 if unknown. It is an
-    extra field that is sent only to Starling replicas.
+    `diverged_at` is the last offset at which the replica's old data matched the primary's history, or -1 if
+    unknown. It is an extra field that is sent only to Starling replicas.
     """
 
     id: str
@@ -46,10 +46,10 @@ class FullResync:
 
 @value
 class Continue:
-    """The +CONTINUE reply: the stream resumes at the requested offset. `id` is "" if it is unchanged.
+    """The +CONTINUE reply to PSYNC: the replication stream resumes at the requested offset.
 
-    `primary_offset` is the primary's current offset, or -1 if unknown. It is an extra field that is sent only
-    to Starling replicas.
+    `id` is the primary's new replication id, or "" if it is unchanged. `primary_offset` is the primary's
+    current offset, or -1 if unknown. It is an extra field that is sent only to Starling replicas.
     """
 
     id: str = ""
@@ -134,7 +134,9 @@ class Payload:
 
 
 class CommandStream:
-    """Splits the replication stream into commands, with their raw bytes, which replication offsets count."""
+    """Splits the replication stream into commands. It keeps each one's raw bytes, which advance the
+    offset.
+    """
 
     def __init__(self) -> None:
         self._data = bytearray()
@@ -142,10 +144,10 @@ class CommandStream:
         self._parsed: list[list[bytes]] = []
         self._args: list[bytes] = []
         self._args_bytes = 0
-        """The bytes of an incomplete command that are already parsed, so that they are not parsed again."""
+        """How many bytes of an incomplete command are already parsed, so that they are not parsed again."""
 
     def feed(self, data: bytes) -> None:
-        """Appends received bytes."""
+        """Buffers bytes received from the primary, for next() to parse."""
         if self._at:
             del self._data[: self._at]
             self._at = 0

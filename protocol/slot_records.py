@@ -1,4 +1,4 @@
-"""Records about migrating and importing slots, for the replication stream, the AOF and RDB files.
+"""Records that replicate and persist slot migration state, in the replication stream, the AOF and RDB files.
 
 A record travels as `REPLCONF capa slot-state:<JSON>`. Redis, Valkey and older releases of Starling ignore a
 capability that they do not know, so they can still replicate from this node and load its files. An RDB file
@@ -6,11 +6,12 @@ has one record with the whole state in the auxiliary field `slot-state`, which t
 
 The JSON object may have these members; unknown ones are ignored:
 
-    marks      {slot: [kind, node id]}; null closes the slot
-    doubt      {slot: [key, ...]}: the target may have a stale copy of these keys (bytes as Latin-1)
-    resolved   {slot: [key, ...]}: the target no longer has a stale copy of these keys
-    fences     {slot: token}: the newest fencing token that the source has sent
-    claim      [node id, version, config epoch, shard id, slots]: the primary's claim; slots as ranges or hex
+- marks, {slot: [kind, node id]}: the slot is migrating to or importing from that node; null makes it stable.
+- doubt, {slot: [key, ...]}: the migration's target may have a stale copy of these keys (bytes as Latin-1).
+- resolved, {slot: [key, ...]}: the target no longer has a stale copy of these keys.
+- fences, {slot: token}: the newest fencing token from the migration's source, used to reject delayed
+  RESTOREs.
+- claim, [node id, version, config epoch, shard id, slots]: the slots that the primary owns, as ranges or hex.
 """
 
 from __future__ import annotations
@@ -28,7 +29,11 @@ RDB_FIELD: Final = b"slot-state"
 
 @dataclass(slots=True)
 class SlotRecord:
-    """A change to the slot migration state. A full state is sent as a change to an empty one."""
+    """A change to a primary's slot migration state, such as MIGRATING and IMPORTING flags, for replicas and
+    files.
+
+    The module docstring describes the fields. The whole state is sent as a change to an empty state.
+    """
 
     marks: dict[int, tuple[str, str] | None] = field(default_factory=dict)
     doubt: dict[int, list[bytes]] = field(default_factory=dict)
@@ -38,7 +43,7 @@ class SlotRecord:
 
 
 def is_record(argv: list[bytes]) -> bool:
-    """Returns whether this REPLCONF command carries a slot record."""
+    """Returns whether a REPLCONF command carries slot migration state: `REPLCONF capa slot-state:<JSON>`."""
     return len(argv) == 3 and argv[2].startswith(PREFIX)
 
 
@@ -59,7 +64,7 @@ def encode(record: SlotRecord) -> bytes:
 
 
 def decode(data: bytes) -> SlotRecord:
-    """Parses the output of encode(). Raises ValueError if it is malformed."""
+    """Parses a `slot-state:<JSON>` record of slot migration state. Raises ValueError if it is malformed."""
     try:
         members = json.loads(data.removeprefix(PREFIX))
         marks = members.get("marks", {}).items()

@@ -23,7 +23,9 @@ def make_id(ms: int, seq: int) -> int:
 
 
 def next_id(top_id: int, now_ms: int) -> int:
-    """Returns the id that `XADD *` generates: the current time, or `top_id` + 1 if that is greater."""
+    """Returns the id that `XADD *` generates: `<now_ms>-0`, or the stream's last id `top_id` + 1 if
+    greater.
+    """
     return top_id + 1 if top_id >> HALF_BITS >= now_ms else make_id(now_ms, 0)
 
 
@@ -47,7 +49,10 @@ def parse_id(text: bytes, missing_seq: int = 0, strict: bool = True) -> int:
 
 
 def _unsigned(text: bytes) -> int:
-    """Parses like C's strtoull (spaces, signs and leading zeros are allowed), but rejects "-5"."""
+    """Parses one half of a stream id like C's strtoull, which allows spaces, signs and leading zeros.
+
+    As in Redis, an ordinary negative number such as "-5" is invalid. Raises ValueError for invalid text.
+    """
     match = _C_UNSIGNED.match(text)
     if match is None or _CANONICAL_NEGATIVE.match(text):
         raise ValueError(text)

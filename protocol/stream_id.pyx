@@ -41,7 +41,11 @@ cpdef bytes format_id(Id id_):
 
 
 cdef bint reads_as_unsigned(const char* text, Py_ssize_t size, unsigned long long* value) noexcept:
-    """Parses like C's strtoull (spaces, signs and leading zeros are allowed), but rejects "-5"."""
+    """Parses one half of a stream id into `value`, and returns whether it is valid.
+
+    Like C's strtoull it allows spaces, signs and leading zeros, but it rejects an ordinary negative such as
+    "-5".
+    """
     cdef Py_ssize_t at = 0
     cdef unsigned long long found = 0
     cdef int digit

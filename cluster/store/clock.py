@@ -1,4 +1,6 @@
-"""The clock that the engine and the layers below it use instead of the system time."""
+"""The cached clock that commands and the data store read instead of the system time, so tests can
+replace it.
+"""
 
 from __future__ import annotations
 

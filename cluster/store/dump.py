@@ -32,13 +32,16 @@ from starling.protocol.rdb.records import (
 KEYS_PER_STEP = 32
 
 Uses = Callable[[KeyEntry], tuple[int | None, int | None]]
-"""Returns a key's eviction metadata for an RDB file: (idle seconds, LFU counter), each possibly None."""
+"""The type of a function that returns a key's (LRU idle seconds, LFU counter) for an RDB file.
+
+Either may be None.
+"""
 
 
 def dump(value: Value, *, compress: bool = True, plain_bytes: int = PLAIN_BYTES) -> bytes:
-    """Returns the DUMP payload of a value.
+    """Returns the DUMP payload of a value. `compress` allows LZF compression, as rdbcompression does.
 
-    `compress` is rdbcompression. List elements of at least `plain_bytes` get a quicklist node of their own.
+    A list element of at least `plain_bytes` bytes gets a quicklist node of its own.
     """
     record = _record(value)
     if isinstance(record, ListRecord):
@@ -75,7 +78,10 @@ def snapshot(
 
 
 def eviction_metadata_getter(policy: str, now_ms: int, lfu_decay_minutes: int) -> Uses | None:
-    """Returns a function that gives a key's LRU or LFU data for saving, or None if the policy has none."""
+    """Returns a function that gives a key's (idle seconds, LFU counter) for an RDB file.
+
+    Returns None if the maxmemory-policy `policy` is neither LRU nor LFU.
+    """
     if is_lfu_policy(policy):
         return lambda entry: (None, frequency(entry, now_ms, lfu_decay_minutes))
     if policy.endswith("-lru"):
@@ -176,7 +182,10 @@ def _database(database: Keyspace, uses: Uses | None, count: Callable[[int], None
 
 
 def _keys(database: Keyspace, uses: Uses | None, count: Callable[[int], None]) -> Iterator[KeyRecord]:
-    """Yields all keys, including expired ones still stored, because their DEL has not been propagated yet."""
+    """Yields an RDB record for each key of a database.
+
+    Expired keys that are still stored are included, because their DEL has not been propagated yet.
+    """
     for slot in filter(None, database.slots):
         for key, entry in slot.read_items():
             result = KeyRecord(database.index, key, _record(entry.value), entry.expire_ms)

@@ -23,8 +23,10 @@ from starling.cluster.store.keyspace import END_OF_TIME_MS, Keyspace
 from starling.cluster.store.table import KeyEntry
 
 ROUND_KEYS = 120
-"""Keys sampled per round. One round serves several evictions in the same millisecond, because finding a
-random position in the keyspace costs more than reading a few keys there.
+"""How many keys of a database are sampled at once as eviction candidates.
+
+One sample serves several evictions in the same millisecond, because finding a random position in the keyspace
+costs more than reading a few keys there.
 """
 POOL_MAX = 128
 """The maximum number of eviction candidates kept between sampling rounds."""
@@ -48,7 +50,9 @@ class Evictor:
         self._now_ms = self._choices_left = 0
 
     def begin(self, now_ms: int) -> None:
-        """Sets the time for the next choose() calls. A changed maxmemory-policy also clears the pool."""
+        """Prepares for a series of choose() calls at `now_ms`. Drops all candidates if maxmemory-policy has
+        changed.
+        """
         if self._policy != self._options.maxmemory_policy:
             self._policy = self._options.maxmemory_policy
             scope, _, order = self._policy.partition("-")
@@ -78,7 +82,9 @@ class Evictor:
         return None
 
     def _random_victim(self) -> Victim | None:
-        """Returns a random key, visiting the databases round-robin."""
+        """Returns a random (database, key) to evict, taking the databases in turn, or None if no key is
+        eligible.
+        """
         for _ in self._databases:
             self._next_database = (self._next_database + 1) % len(self._databases)
             database = self._databases[self._next_database]
@@ -88,7 +94,10 @@ class Evictor:
         return None
 
     def _add_candidates(self) -> bool:
-        """Samples one round of keys into the pool. Returns False if the pool is still empty."""
+        """Samples keys from every database and keeps the best in the pool of eviction candidates.
+
+        Returns False if the pool is still empty.
+        """
         pool, samples = self._pool, self._options.maxmemory_samples
         self._choices_left = max(1, ROUND_KEYS // samples)
         # Once the pool is half full, a key that scores below all of it would be displaced before it was

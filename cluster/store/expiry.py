@@ -12,19 +12,30 @@ from zlib import crc32
 from starling.cluster.store.values.large import shrink_dict
 
 SLACK = 4
-"""How many stale heap items a partition tolerates in addition to one per key."""
+"""A heap of key expiry times is rebuilt once it has more than twice as many items as keys, plus this many.
+
+The surplus items are left by keys that were deleted or whose TTL changed.
+"""
 
 PARTS = 256
 PART_KEYS_MAX = 1024
-"""Above this many keys the index is split into `PARTS` partitions. Rebuilding a single heap of a million keys
-takes a second, and splitting as late as 4096 keys took 10 ms.
+"""Above this many keys with a TTL, the expiry index is split from one heap into `PARTS` heaps.
+
+Rebuilding a single heap of a million keys takes a second. The limit is low because splitting blocks too: 10
+ms at 4096 keys.
 """
 
 FREED_KEYS_PER_STEP = 200
-"""Keys freed per step of free_in_steps(). It is small because a request may wait for several steps."""
+"""Keys removed per step when the expiry index of a flushed database is freed lazily.
+
+It is small because a client request may have to wait for several steps.
+"""
 
 SAMPLE_TRIES = 4
-"""Random draws per requested key, because about half of the heap items may be stale."""
+"""Random picks from the expiry heaps per key that sample() must return.
+
+About half of the heap items may be out of date, left by keys that were deleted or whose TTL changed.
+"""
 
 
 class HasExpiry(Protocol):
@@ -32,10 +43,11 @@ class HasExpiry(Protocol):
 
 
 class Part:
-    """One partition of the index: a min-heap of keys by expiry time.
+    """One partition of a database's index of keys with a TTL: a min-heap by expiry time.
 
-    The heap has an item (expiry, key) for each key's current expiry. It may also hold stale items, which are
-    skipped when they reach the top. The heap is rebuilt when most items are stale, so its size stays O(keys).
+    The heap has an item (expiry, key) for each key's current expiry. Deleting a key or changing its TTL
+    leaves a stale item, which is skipped when it reaches the top. The heap is rebuilt when most items are
+    stale, so its size stays O(keys).
     """
 
     __slots__ = ("entries", "heap")
@@ -58,13 +70,18 @@ class Part:
             self._rebuild()
 
     def _rebuild(self) -> None:
-        """Rebuilds the dict and the heap to drop stale items and release unused memory."""
+        """Rebuilds the expiry heap and key dict from the current keys, dropping outdated items and unused
+        memory.
+        """
         self.entries = dict(self.entries)
         self.heap = [(entry.expire_ms, key) for key, entry in self.entries.items()]
         heapify(self.heap)
 
     def due(self, now_ms: int, budget: int, found: list[bytes]) -> int:
-        """Appends expired keys to `found`, popping at most `budget` items. Returns the unused budget."""
+        """Pops at most `budget` items off the expiry heap, appending the expired keys to `found`.
+
+        Returns the unused budget.
+        """
         heap, entries = self.heap, self.entries
         while heap and heap[0][0] < now_ms and budget > 0:
             at_ms, key = heappop(heap)
@@ -109,7 +126,10 @@ class ExpiryIndex:
                 self._part(each).add(each, its_entry)
 
     def add_local(self, key: bytes, entry: HasExpiry) -> None:
-        """Like add(), and also records the key in the `local` index."""
+        """Records a key's expiry that a client of a writable replica has set.
+
+        The key also goes into the separate `local` index, because the replica itself must expire it.
+        """
         self.add(key, entry)
         if self.local is None:
             self.local = ExpiryIndex()
@@ -137,7 +157,9 @@ class ExpiryIndex:
             part.entries.clear()
 
     def is_due(self, now_ms: int) -> bool:
-        """Returns whether due() has any heap item to examine, even a stale one."""
+        """Returns whether any indexed expiry time has passed, even one of a key since deleted or given a new
+        TTL.
+        """
         return any(part.heap and part.heap[0][0] < now_ms for part in self.parts)
 
     def due(self, now_ms: int, budget: int) -> list[bytes]:
@@ -155,9 +177,10 @@ class ExpiryIndex:
         return found
 
     def sample(self, random: Random, count: int) -> list[bytes]:
-        """Returns up to `count` random keys, picked from the heaps because lists can be indexed in O(1).
+        """Returns up to `count` random keys that have a TTL, for the volatile-* eviction policies.
 
-        The choice is nearly uniform, except for keys whose expiry has just changed.
+        They are picked from the expiry heaps, because lists can be indexed in O(1). The choice is nearly
+        uniform, except for keys whose expiry has just changed.
         """
         if len(self.parts) == 1 and len(self) <= count:
             return list(self)

@@ -13,10 +13,10 @@ from heapq import heapify, heappop, heappush
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 
 SLACK = 1024
-"""The smallest heap size at which it is worth removing stale items."""
+"""The heap of hashes with field TTLs is not cleaned of outdated items until it is larger than this."""
 
 Find = Callable[[bytes], object]
-"""Returns the value stored at a key, or None."""
+"""The type of a callback that returns the value stored at a key, or None if the key is missing."""
 
 
 class FieldExpiry:
@@ -56,7 +56,9 @@ class FieldExpiry:
         )
 
     def is_due(self, now_ms: int) -> bool:
-        """Returns whether due() has any heap item to examine, even a stale one."""
+        """Returns whether any indexed field expiry time has passed, even if that field was since deleted or
+        changed.
+        """
         return bool(self._heap) and self._heap[0][0] <= now_ms
 
     def due(self, find: Find, now_ms: int, budget: int) -> list[tuple[bytes, ExpiringHash]]:
@@ -78,7 +80,7 @@ class FieldExpiry:
         return found
 
     def swap(self, other: FieldExpiry) -> None:
-        """Exchanges the indexes of two databases."""
+        """Exchanges this index of hashes with field TTLs with another database's, as SWAPDB requires."""
         self._heap, other._heap = other._heap, self._heap
 
     def clear(self) -> None:

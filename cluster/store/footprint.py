@@ -1,7 +1,8 @@
 """Estimates the memory that keys and values occupy, for MEMORY USAGE and for eviction.
 
 Python's allocator serves objects of up to 512 bytes from pools, rounded up to 16 bytes. Larger objects come
-from the C library. The two are counted separately here because the process measures them separately.
+from malloc. The two are counted separately here because the node's used_memory accounting also measures them
+separately.
 """
 
 from __future__ import annotations
@@ -25,43 +26,59 @@ POOLED_BYTES_MAX = 512
 STEP_BYTES = 16
 CHUNK_HEADER_BYTES = 8
 DEPTH_MAX = 8
-"""The recursion limit. No real value is nested this deeply, so anything deeper is a reference cycle."""
+"""How many levels of references are followed to measure a value. Anything deeper must be a reference
+cycle.
+"""
 
 TABLE_SHARE_BYTES: Final = 24 if IS_PACKED else 40
 """One key's share of its slot's hash table at a typical load factor."""
 
 SEEN_MAX = 4096
-"""At most this many objects are remembered to avoid counting them twice. Later ones rarely repeat."""
+"""While one value is measured, at most this many of its objects are remembered to avoid counting them
+twice.
+"""
 
 EXPIRY_TUPLE_BYTES = 56
 EXPIRY_CELLS_BYTES = 70
-"""The cost of a key in the expiry index: one tuple, plus its cells in a list and a dict."""
+"""The bytes that a key with a TTL adds to the list and the dict of the expiry index, excluding its tuple."""
 
 _LEAVES = (bytes, bytearray, int, float, str, bool, type(None), type)
 _SEQUENCES = (list, tuple, set, frozenset, deque)
 _SHARED_INTEGERS = range(-5, 257)
 _OWN_REFERENCES: Final = (lambda obj: getrefcount(obj))(object())
-"""The references that getrefcount() reports for an argument held by nothing else. It varies by version."""
+"""What getrefcount() reports for a function argument that nothing else refers to. It varies by Python
+version.
+"""
 
 _EMPTY_SIZES: Final = {kind: getsizeof(kind()) for kind in (dict, list, set, bytearray, EditableSketch, Slot)}
-"""The size of an empty container of each type. Its contents are a separate allocation."""
+"""The size in bytes of an empty container of each type. Any size beyond that is a second allocation."""
 
 _DEQUE_BLOCK_BYTES: Final = getsizeof(deque(range(65))) - getsizeof(deque())
 _DEQUE_HEAD_BYTES: Final = getsizeof(deque()) - _DEQUE_BLOCK_BYTES
 
 _SORTED_LIST_BYTES: Final = 64
-"""The size of a SortedList's attribute storage. It is a constant because reading __dict__ would grow it."""
+"""The bytes that a sortedcontainers.SortedList uses for its instance attributes.
+
+They are not measured, because reading the object's __dict__ would make Python allocate more.
+"""
 
 _OWNED_ATTRIBUTES: Final[dict[type, tuple[str, ...]]] = {
     PendingEntry: ("delivered_ms",),
     ExpiringHash: ("expiries", "_heap"),
     Ranking: (),
 }
-"""The attributes to descend into, for types whose other attributes refer to objects they do not own."""
+"""For these types, the only attributes that count toward an object's memory size.
+
+Their other attributes refer to objects that are counted elsewhere.
+"""
 
 
 class Footprint:
-    """A running total of allocations: the number and bytes of pooled blocks, and the bytes of larger ones."""
+    """Adds up the memory that objects use.
+
+    `small_blocks` and `small_bytes` count the allocations of up to 512 bytes, which Python serves from its
+    own pools. `large_bytes` counts the rest.
+    """
 
     __slots__ = ("_seen", "large_bytes", "small_blocks", "small_bytes")
 
@@ -76,7 +93,7 @@ class Footprint:
         return int(self.small_bytes + self.large_bytes)
 
     def add(self, obj: Any, samples: int, weight: float = 1.0, depth: int = DEPTH_MAX) -> None:
-        """Adds an object and everything it contains, `weight` times.
+        """Adds the memory of an object and everything it contains to the total, multiplied by `weight`.
 
         For a collection, only the first `samples` elements (0 for all) are measured and the rest is
         extrapolated.
@@ -103,7 +120,7 @@ class Footprint:
                 self.add(attribute, samples, weight, depth - 1)
 
     def add_shallow(self, obj: Any, weight: float) -> None:
-        """Adds the allocations of the object itself, without the objects that it refers to."""
+        """Adds the object's own memory, multiplied by `weight`, without the objects that it refers to."""
         size = getsizeof(obj)
         if isinstance(obj, deque):
             self.count(_DEQUE_HEAD_BYTES, weight)
@@ -115,7 +132,7 @@ class Footprint:
             self.count(size - head, weight)
 
     def _sorted_list(self, obj: SortedList, weight: float) -> None:
-        """Adds a SortedList's internal lists and tuples, but not its elements, which a dict also holds."""
+        """Adds the memory of a SortedList's internal lists and tuples. Its elements are counted elsewhere."""
         self.count(_SORTED_LIST_BYTES, weight)
         for container in (obj._lists, obj._maxes, obj._index, *obj._lists):
             self.add_shallow(container, weight)
@@ -141,7 +158,9 @@ class Footprint:
                 self.add(part, samples, each, depth - 1)
 
     def count(self, size: int, weight: float = 1.0) -> None:
-        """Adds one allocation of `size` bytes, `weight` times."""
+        """Adds `weight` allocations of `size` bytes to the total, rounding the size up as the allocator
+        does.
+        """
         if size <= POOLED_BYTES_MAX:
             self.small_blocks += weight
             self.small_bytes += weight * (-(-size // STEP_BYTES) * STEP_BYTES)
@@ -150,14 +169,18 @@ class Footprint:
 
 
 def footprint(key: bytes, entry: KeyEntry, samples: int) -> Footprint:
-    """Returns the memory used by a key, its value and its index entries."""
+    """Returns the memory used by a key and its value, including its share of the key table and the expiry
+    index.
+    """
     found = _without_table_share(key, entry, samples)
     found.large_bytes += TABLE_SHARE_BYTES
     return found
 
 
 def estimated_bytes(key: bytes, entry: KeyEntry, samples: int) -> int:
-    """Approximates footprint().total_bytes. For a string it is ten times faster."""
+    """Returns the approximate memory of a key and its value. For a string it is ten times as fast as
+    footprint().
+    """
     value = value_in(entry)
     if type(value) is not bytes:
         return footprint(key, entry, samples).total_bytes
@@ -165,7 +188,11 @@ def estimated_bytes(key: bytes, entry: KeyEntry, samples: int) -> int:
 
 
 def footprint_in(slot: Slot, key: bytes, samples: int) -> Footprint:
-    """Like footprint(), but uses the key's actual share of its slot's table instead of a typical one."""
+    """Returns the memory used by a key and its value, including an equal share of its slot's actual hash
+    table.
+
+    footprint() assumes a table with a typical load factor instead.
+    """
     found = _without_table_share(key, slot[key], samples)
     found.add_shallow(slot, 1 / len(slot))
     return found
@@ -198,9 +225,10 @@ def _without_table_share(key: bytes, entry: KeyEntry, samples: int) -> Footprint
 
 
 def reference_count(obj: object) -> int:
-    """Returns how many references an object has, not counting the argument.
+    """Returns how many references an object has, not counting those made by this call, and at least 1.
 
-    Keys written in the same millisecond share one access time object, so its size is divided among them.
+    It is used to divide the size of a shared object among its users. For example, keys written in the same
+    millisecond share one access time object.
     """
     return max(1, getrefcount(obj) - _OWN_REFERENCES)
 

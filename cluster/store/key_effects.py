@@ -1,9 +1,10 @@
 """Turns a custom Python command's changes to one key into ordinary commands for replicas and the AOF.
 
-Values are changed in place, so there is no single call to intercept. A small value is compared with a
-snapshot taken at its lookup and, if it differs, propagated whole. That would make every lookup of a large
-collection O(N), so the command's handler gets a proxy for it, which logs each change as a command. The proxy
-falls back to the snapshot when the handler uses an attribute that the proxy does not know.
+A custom command (one that a user has added to the server) changes values in place, so there is no single call
+to intercept. A small value is compared with a snapshot taken at its lookup and, if it differs, propagated
+whole. That would make every lookup of a large collection O(N), so the command gets a proxy for it, which logs
+each change as a command such as HSET. The proxy falls back to a snapshot when the command uses an attribute
+that the proxy does not know.
 """
 
 # ruff: noqa: ARG005 - the lambdas in _WRITES must take the same keywords as the methods
@@ -44,14 +45,16 @@ _WRITES: Final[dict[tuple[bytes, str], Callable[..., list[bytes]]]] = {
     (b"list", "replace"): lambda place, element: [b"LSET", b"%d" % place, element],
     (b"stream", "append"): lambda id_, items, limits: [b"XADD", format_id(id_), *items],
 }
-"""Maps (type, method) to a function that builds the equivalent command, without its key argument."""
+"""Maps (value type, mutating method name) to a function that builds the equivalent command, without its
+key.
+"""
 
 
 class KeyEffects:
-    """Tracks the changes to one key that a custom Python command has looked up or written.
+    """Tracks how a user-defined Python command changes one key, so that the changes can be replicated.
 
-    `refusal()` returns the error to raise if this node must not accept a write to the key now, and otherwise
-    None.
+    The `refusal()` callback returns the error to raise if this node must not accept a write to the key now,
+    and otherwise None.
     """
 
     def __init__(self, database: Keyspace, key: bytes, refusal: Callable[[], Exception | None]) -> None:
@@ -62,7 +65,7 @@ class KeyEffects:
         self.reset()
 
     def reset(self) -> None:
-        """Makes the key's current state the baseline, which replicas are assumed to have."""
+        """Forgets the changes recorded for the key so far. Replicas are assumed to have its current state."""
         entry = self.database.stored(self.key)
         self._expire_ms = 0 if entry is None else entry.expire_ms
         self._log: list[list[bytes]] = []
@@ -87,22 +90,33 @@ class KeyEffects:
         return type(stored) is type(value) and stored == value  # collections compare by identity
 
     def check_writable(self) -> None:
-        """Raises the write error if this node must not accept a write to the key."""
+        """Raises the error that the `refusal` callback returns if this node must not accept a write to the
+        key now.
+        """
         if (error := self._refusal()) is not None:
             raise error
 
     def replaced(self) -> None:
-        """Records that the key was overwritten or deleted as a whole."""
+        """Records that the key was overwritten or deleted, so that it is replicated whole: by SET, RESTORE or
+        DEL.
+        """
         self._is_replaced = self._is_exposed = True
 
     def expose(self) -> None:
-        """Takes a snapshot because the handler is about to get the real value and may change it untracked."""
+        """Snapshots the key's value before a user-defined command gets direct access to it.
+
+        The command's changes are found afterwards by comparing the value with the snapshot.
+        """
         if not self._is_exposed:
             self._is_exposed = True
             self._take_snapshot()
 
     def wrap(self, found: Value | KeyEntry) -> Any:
-        """Returns the lookup result for the handler: a proxy for a large collection, otherwise the object."""
+        """Returns what a user-defined command gets when its lookup finds `found`, a value or a KeyEntry.
+
+        A large collection gets a proxy that logs changes. Anything else is snapshotted for later comparison
+        and returned as it is.
+        """
         value = found.value if isinstance(found, KeyEntry) else found
         is_large = not isinstance(value, (bytes, bytearray)) and len(value) > SNAPSHOT_ELEMENTS_MAX
         if self._is_exposed or not is_large:
@@ -111,7 +125,11 @@ class KeyEffects:
         return EntryProxy(found, self) if isinstance(found, KeyEntry) else CollectionProxy(found, self)
 
     def write(self, value: Any, method: str, *args: Any, **kwargs: Any) -> Any:
-        """Calls one of the mutating methods in _WRITES and logs the equivalent command."""
+        """Calls the mutating `method` of a collection and records the equivalent command, such as HSET, for
+        replicas.
+
+        Returns the method's result. Raises an error first if this node must not accept a write to the key.
+        """
         name, *arguments = _WRITES[type_name(value), method](*args, **kwargs)
         if not all(isinstance(each, bytes) for each in arguments):
             raise TypeError("the elements of a collection must be bytes")
@@ -126,9 +144,11 @@ class KeyEffects:
         return result
 
     def effects(self) -> list[tuple[bytes, list[bytes]]]:
-        """Returns (keyspace event, command) pairs that reproduce the changes since reset().
+        """Returns (keyspace event name, command) pairs that reproduce the key's changes on replicas and in
+        the AOF.
 
-        If the key is not writable on this node, it undoes the changes and raises the write error instead.
+        If the key changed although this node must not accept writes to it, this undoes the change and raises
+        the error from the `refusal` callback instead.
         """
         entry = self.database.stored(self.key)
         value, expire_ms = (None, 0) if entry is None else (entry.value, entry.expire_ms)
@@ -163,9 +183,10 @@ class KeyEffects:
             self.database.set_expire(self.key, self._expire_ms)
 
     def finish(self, seen: dict[int, Value]) -> None:
-        """Deletes the key if its collection is empty, or copies its value if another key shares the object.
+        """Cleans up the key after a user-defined command has run.
 
-        It runs after the command. `seen` holds the values of the command's other keys, by id().
+        It deletes the key if its collection is empty, and copies the value if the command stored the same
+        object under another key too. `seen` holds the values of the command's other keys, by id().
         """
         entry = self.database.stored(self.key)
         if entry is None or isinstance(value := entry.value, bytes):
@@ -179,8 +200,9 @@ class KeyEffects:
 
 
 class CollectionProxy:
-    """A proxy that logs the changes to a large collection. It passes isinstance() checks for the real
-    type.
+    """Stands in for a large collection in a user-defined command, and records each change as a Redis command.
+
+    It passes isinstance() checks for the real type.
     """
 
     def __init__(self, value: Any, effects: KeyEffects) -> None:
@@ -217,7 +239,10 @@ class CollectionProxy:
 
 
 class EntryProxy:
-    """A proxy for the KeyEntry of a large collection, which wraps the value in a CollectionProxy."""
+    """Stands in for the KeyEntry (value and TTL) of a large collection in a user-defined command.
+
+    Its `value` is a CollectionProxy, so that changes to the collection are recorded for replication.
+    """
 
     def __init__(self, entry: KeyEntry, effects: KeyEffects) -> None:
         vars(self).update(_entry=entry, _effects=effects)
@@ -236,7 +261,7 @@ class EntryProxy:
 
 
 def unwrapped(value: Any) -> Any:
-    """Returns the real collection if `value` is a proxy, and otherwise `value` itself."""
+    """Returns the real collection if `value` is a change-recording CollectionProxy, and otherwise `value`."""
     return value.unwrap() if type(value) is CollectionProxy else value
 
 

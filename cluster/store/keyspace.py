@@ -54,11 +54,17 @@ _V = TypeVar("_V", Hash, List, Set, SortedSet, Stream)
 SLOTS = 16384
 SLOT_BITS = 14
 SCAN_WHOLE_SLOT_MAX = 16
-"""SCAN returns a slot with at most this many keys in a single call."""
+"""SCAN returns all keys of a hash slot in one call, even beyond COUNT, if it has at most this many."""
 SLOT_BIG = 4096
-"""SCAN does not sort a slot with more keys than this. It lists them once and keeps the list up to date."""
+"""SCAN visits a slot's keys in CRC-32 order, unless it has more keys than this and sorting would be too slow.
+
+Such a slot gets a list of its keys on the first scan, which is then kept up to date.
+"""
 LISTED = 1 << CURSOR_BITS
-"""A SCAN cursor flag: the position within the slot is an index into a big slot's key list, not a CRC-32."""
+"""A SCAN cursor bit that is set while scanning a slot with too many keys to sort.
+
+The cursor then holds an index into a list of the slot's keys, instead of the CRC-32 of the next key.
+"""
 END_OF_TIME_MS = (1 << 63) - 1
 
 
@@ -70,12 +76,14 @@ def type_name(value: Value) -> bytes:
 _EMPTY_SLOT = Slot()
 """The table shared by all empty slots. A separate dict for each would take a megabyte."""
 _EMPTY_SLOTS = [_EMPTY_SLOT] * SLOTS
-"""The slot list shared by all empty databases."""
+"""The list of 16384 empty per-slot tables that all empty databases share, to save memory."""
 _NONE_FILLED = bytearray(SLOTS)
 
 
 class LazyFree(Protocol):
-    """The part of LazyFreeQueue that a database uses."""
+    """The interface of the queue that frees a database's large deleted values in small steps (see
+    lazy_free.py).
+    """
 
     def add(self, value: Freeable) -> None: ...
 
@@ -146,7 +154,10 @@ class Keyspace:
         return value
 
     def entry(self, key: bytes) -> KeyEntry | None:
-        """Like get(), but returns the entry, which also has the expiry and access time."""
+        """Returns the key's KeyEntry (value, expiry and access time), or None if it is missing or expired.
+
+        Like get(), it updates the access time and counts a keyspace hit or miss.
+        """
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
         if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._expire_if_needed(key)):
@@ -159,7 +170,10 @@ class Keyspace:
         return entry
 
     def lookup_for_write(self, key: bytes) -> KeyEntry | None:
-        """Like entry(), but counts neither a hit nor a miss, as in Redis's lookupKeyWrite()."""
+        """Returns the key's KeyEntry (value, expiry and access time), or None if it is missing or expired.
+
+        Like Redis's lookupKeyWrite(), it updates the access time but counts no keyspace hit or miss.
+        """
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
         if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._expire_if_needed(key)):
@@ -170,7 +184,9 @@ class Keyspace:
         return entry
 
     def peek(self, key: bytes) -> KeyEntry | None:
-        """Returns the entry, or None if missing or expired, without updating access time or statistics."""
+        """Returns the key's KeyEntry, or None if missing or expired, without updating access time or hit
+        counters.
+        """
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
         if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._expire_if_needed(key)):
@@ -178,7 +194,9 @@ class Keyspace:
         return entry
 
     def stored(self, key: bytes) -> KeyEntry | None:
-        """Returns the entry even if the key has expired, or None if the key is not stored."""
+        """Returns the key's KeyEntry (value and expiry) even if it has expired, or None if the key is not
+        stored.
+        """
         slot = self.slots[key_slot(key)]
         return slot.get(key)
 
@@ -188,14 +206,18 @@ class Keyspace:
         return entry is not None and not (self.hides_expired and 0 < entry.expire_ms < self.clock.now_ms)
 
     def typed(self, key: bytes, kind: type[_V]) -> _V | None:
-        """Like get(), but raises a WRONGTYPE CommandError unless the value is of type `kind`."""
+        """Returns the key's value for reading, or None if missing. Raises WRONGTYPE unless it is of class
+        `kind`.
+        """
         value = self.get(key)
         if value is None or type(value) is kind:
             return value
         return self._narrowed(key, value, kind, writes=False)
 
     def string(self, key: bytes) -> bytes | bytearray | None:
-        """Like get(), but raises a WRONGTYPE CommandError unless the value is a string."""
+        """Returns the key's string value for reading, or None if missing. Raises WRONGTYPE for any other
+        type.
+        """
         value = self.get(key)
         if value is None or isinstance(value, (bytes, bytearray)):
             return value
@@ -221,7 +243,11 @@ class Keyspace:
         return narrowed
 
     def typed_for_write(self, key: bytes, kind: type[_V]) -> _V | None:
-        """Like typed(), but counts neither a hit nor a miss, for commands that write."""
+        """Returns the key's value for writing, or None if missing. Raises WRONGTYPE unless it is of class
+        `kind`.
+
+        It counts no keyspace hit or miss.
+        """
         entry = self.lookup_for_write(key)
         if entry is None:
             return None
@@ -231,8 +257,10 @@ class Keyspace:
         return self._narrowed(key, value, kind, writes=True)
 
     def _narrowed(self, key: bytes, value: Value, kind: type[_V], *, writes: bool) -> _V | None:
-        """Returns a hash with field TTLs as a Hash without its expired fields. Other values raise
-        WRONGTYPE.
+        """Finishes a lookup that found a value whose class is not exactly the expected `kind`.
+
+        If a hash was expected and the value is a hash with field TTLs, it returns that without its expired
+        fields, or None if none remain. Otherwise it raises WRONGTYPE.
         """
         if isinstance(value, ExpiringHash) and isinstance(value, kind):
             return self._without_expired_fields(key, value, writes=writes)
@@ -294,9 +322,9 @@ class Keyspace:
             self._index_expiry(key, entry)
 
     def load(self, key: bytes, value: Value, expire_ms: int = 0) -> bool:
-        """A faster put() for loading snapshots, which skips callbacks where it can.
+        """Stores a key that is being loaded from an RDB snapshot, and returns whether the key was new.
 
-        Returns whether the key was new.
+        It is faster than put() because it usually skips the `on_new` callback.
         """
         slot = self.slots[key_slot(key)]
         is_new = slot.get(key) is None
@@ -331,14 +359,16 @@ class Keyspace:
         return True
 
     def discard(self, key: bytes) -> bool:
-        """Deletes a key, even an expired one, without calling `on_expired`. Returns whether it was stored."""
+        """Deletes a key, even an expired one, without reporting an expiry. Returns whether the key was
+        stored.
+        """
         if self.stored(key) is None:
             return False
         self.delete_stored(key)
         return True
 
     def delete_stored(self, key: bytes) -> KeyEntry:
-        """Deletes a key that must be stored, expired or not, and returns its entry."""
+        """Deletes a key without checking its TTL, and returns its KeyEntry. The key must be present."""
         number = key_slot(key)
         slot = self.slots[number]
         entry = slot.pop(key)
@@ -355,7 +385,9 @@ class Keyspace:
         return entry
 
     def _free_lazily(self, value: Freeable) -> None:
-        """Hands a deleted or overwritten collection to the lazy-free queue."""
+        """Queues a deleted or overwritten collection to be freed in small steps, if this database has such a
+        queue.
+        """
         if self.lazy_free is not None:
             self.lazy_free.add(value)
 
@@ -410,7 +442,9 @@ class Keyspace:
         return self.slots is not _EMPTY_SLOTS
 
     def fixed_bytes(self) -> int:
-        """Returns the memory of the per-slot arrays, which does not depend on the number of keys."""
+        """Returns the bytes used by the database's arrays of 16384 slots, which do not grow with the number
+        of keys.
+        """
         tables = getsizeof(self.slots) + getsizeof(self._filled) if self.may_have_keys() else 0
         return tables + self._random.fixed_bytes()
 
@@ -437,8 +471,8 @@ class Keyspace:
     def random_key(self, random: Random) -> bytes | None:
         """Returns a random unexpired key, or None if there is none.
 
-        The choice is uniform among the keys that existed when the pool of random keys was last filled. A
-        replica cannot delete expired keys, so it returns one if it finds nothing else.
+        Random keys are drawn in batches, so a key added since the last batch cannot be chosen yet. A replica
+        cannot delete expired keys, so it returns one if it finds nothing else.
         """
         tries = 0
         while (key := self._random.one(self.slots, self._filled, self._count, random)) is not None:
@@ -477,10 +511,12 @@ class Keyspace:
         return (slot if slot < SLOTS else 0), found
 
     def _scan_slot(self, slot: int, position: int, count: int) -> tuple[int, list[bytes]]:
-        """Performs one SCAN step within a non-empty slot.
+        """Performs one SCAN step within a non-empty slot. Returns the next position (0 at the end) and some
+        keys.
 
-        `position` is the CRC-32 of the next key (see scan.py) or, with the LISTED flag, an index into a big
-        slot's key list. A scan keeps the same kind of position until it has finished the slot.
+        `position` is the CRC-32 of the next key, since keys are visited in that order. For a slot too large
+        to sort, it has the LISTED bit and is an index into a list of the slot's keys. A scan keeps the same
+        kind of position until it has finished the slot.
         """
         keys, listed = self.slots[slot], self._lists.get(slot)
         if position & LISTED == 0 and (position or (listed is None and len(keys) <= SLOT_BIG)):
@@ -538,7 +574,9 @@ class Keyspace:
         return len(dropped)
 
     def expire_some(self, budget: int) -> int:
-        """Runs active expiry on up to `budget` index items. Returns the number of keys deleted."""
+        """Deletes up to `budget` expired keys (active expiry) and returns how many. It does nothing on a
+        replica.
+        """
         if not self.deletes_expired:
             return 0
         removed = 0
@@ -550,7 +588,10 @@ class Keyspace:
         return removed
 
     def has_expired(self) -> bool:
-        """Returns whether active expiry has more work. On a replica only locally set TTLs count."""
+        """Returns whether active expiry may have keys or hash fields to delete now.
+
+        On a replica, only keys whose TTL was set by the replica's own clients count.
+        """
         now_ms = self.clock.now_ms
         if not self.deletes_expired:
             return self.expiry.local is not None and self.expiry.local.is_due(now_ms)
@@ -563,7 +604,9 @@ class Keyspace:
                 self._remove_expired(key)
 
     def record_miss(self, key: bytes) -> None:
-        """Counts a keyspace miss and calls `on_miss`."""
+        """Counts a read of a missing key (keyspace_misses) and calls the `on_miss` callback, if there
+        is one.
+        """
         self.misses += 1
         if self.on_miss is not None:
             self.on_miss(key)

@@ -21,10 +21,10 @@ REMAINING_DIVISOR = 32
 
 
 class LazyFreeQueue:
-    """A node's queue of values to free.
+    """A queue of large deleted values and flushed databases, which are freed in small steps between requests.
 
-    `begin(steps)` is called when the queue gets work after being idle. The callee must eventually exhaust the
-    `steps` iterator.
+    When the idle queue gets work, it calls the `begin` callback with an iterator that frees one batch per
+    item. The callback must arrange for that iterator to be exhausted.
     """
 
     def __init__(self, begin: Callable[[Iterator[bool]], None]) -> None:
@@ -41,7 +41,7 @@ class LazyFreeQueue:
             self._enqueue(_free_if_unshared(value))
 
     def add_databases(self, databases: Iterable[Keyspace]) -> None:
-        """Queues databases that no client can see any more.
+        """Queues the contents of flushed databases, which no client can see any more, to be freed in steps.
 
         Small databases are freed immediately, so that a thousand flushes in a row do not keep a thousand
         databases alive.
@@ -80,7 +80,7 @@ class LazyFreeQueue:
 
 
 def free_database(database: Keyspace) -> Iterator[bool]:
-    """Frees a detached database, yielding after each batch."""
+    """Frees the keys of a flushed database that no client can see any more, yielding after each batch."""
     yield from database.expiry.free_in_steps()  # first, because the index refers to the entries
     remaining = len(database)
     for number in database.filled_slots():
@@ -110,7 +110,10 @@ def _references(value: object) -> Iterator[int]:
 
 
 _UNSHARED_REFERENCES: Final = next(_references(object()))
-"""The reference count of an object held only by a generator. It differs between Python versions."""
+"""What getrefcount() reports for a generator's argument that nothing else refers to.
+
+A higher count means that a deleted value is still in use. The number differs between Python versions.
+"""
 
 
 def _free_if_unshared(value: Freeable) -> Iterator[bool]:

@@ -12,7 +12,8 @@ from starling.cluster.store.table import Slot
 
 
 def prefetch(slots: list[Slot], requests: list[list[bytes]]) -> None:
-    """Prefetches each request's argv[1] as a key and argv[2] as a member. A wrong guess is harmless.
+    """Loads into the CPU cache the keys and collection members that pipelined requests will probably look up.
 
-    It does nothing in the pure-Python build, which cannot issue prefetch instructions.
+    It guesses that argv[1] is a key and argv[2] a member, and a wrong guess is harmless. It does nothing in
+    the pure-Python build, which cannot issue prefetch instructions.
     """

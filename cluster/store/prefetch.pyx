@@ -77,7 +77,10 @@ cdef inline bytes argument_at(list argv, int index):
 
 
 cdef fetch_keys(list slots, list requests, Py_ssize_t start, int count, void** entries):
-    """Sets `entries[i]` to the likely entry of request i's key, or to NULL."""
+    """Prefetches the keys (argv[1]) of `count` pipelined requests from index `start` into the CPU cache.
+
+    It sets `entries[i]` to the KeyEntry that probably belongs to the i-th key, or to NULL.
+    """
     cdef void* tables[BATCH]
     cdef unsigned int hashes[BATCH]
     cdef bytes key, previous_key = None

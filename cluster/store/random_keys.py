@@ -13,23 +13,30 @@ from starling.cluster.store.table import DRAWN_SLOT_MAX, KeyEntry, Slot, gather
 from starling.protocol.keyslot import key_slot
 
 RANDOM_POOL = 256
-"""How many random keys are drawn at once to refill the pool."""
+"""How many random keys are drawn in one batch. Later requests for a random key use up the batch first."""
 SIZES_KEYS = 64 * RANDOM_POOL
-"""The cached key counts of the slots serve this many random draws, because recounting takes milliseconds."""
-NEIGHBOURS = 4
-"""sample() counts this many keys as one draw, because it uses the cached counts only to pick a start slot."""
-CROWDED_KEYS, CROWDED_TIMES = 64, 8
-"""A slot is crowded if it has more than CROWDED_KEYS + CROWDED_TIMES * the average number of keys.
+"""How many random keys are drawn before the cached per-slot key counts, which weight the draws, are renewed.
 
-Such keys share a hash tag and tend to have similar access patterns, so they are not a representative sample.
+Recounting all slots takes milliseconds.
+"""
+NEIGHBOURS = 4
+"""For renewing the cached per-slot key counts, this many keys of an eviction sample count as one random draw.
+
+A sample takes keys from adjacent slots, and needs the counts only to pick the first slot.
+"""
+CROWDED_KEYS, CROWDED_TIMES = 64, 8
+"""A slot is crowded if it has more than CROWDED_KEYS + CROWDED_TIMES * the average number of keys per slot.
+
+Its keys share a hash tag and tend to have similar access patterns, so eviction must not sample them together.
 """
 
 
 class RandomKeys:
     """Draws random keys from a database.
 
-    The methods take the database's `slots`, its `filled` array (nonzero for slots with keys) and its key
-    count `size`. Unused draws are pooled, so the database must call reset() when its keys are replaced.
+    The methods take the database's per-slot tables `slots`, its `filled` array (nonzero for slots with keys)
+    and its key count `size`. Keys are drawn in batches and kept in a pool until used, so the database must
+    call reset() when its keys are replaced.
     """
 
     __slots__ = ("_cumulative", "_has_crowded_slots", "_keys_left", "_pool")
@@ -41,18 +48,20 @@ class RandomKeys:
         self._keys_left = 0
 
     def reset(self) -> None:
-        """Drops the pool and the cached slot sizes after the database was cleared or swapped."""
+        """Forgets the random keys drawn in advance and the cached key counts, after the database is cleared
+        or swapped.
+        """
         self._pool, self._cumulative = [], ()
         self._keys_left = 0
 
     def fixed_bytes(self) -> int:
-        """Returns the memory used by the cached slot sizes."""
+        """Returns the bytes used by the cached key counts of the 16384 slots."""
         return getsizeof(self._cumulative) if self._cumulative else 0
 
     def one(self, slots: list[Slot], filled: bytearray, size: int, random: Random) -> bytes | None:
         """Returns a random key, which may have expired, or None if the database is empty.
 
-        The choice is uniform among the keys that existed when the pool was last filled.
+        Keys are drawn uniformly in batches, so a key added since the last batch cannot be chosen yet.
         """
         while self._pool or self._fill_pool(slots, filled, size, random):
             key = self._pool.pop()
@@ -63,10 +72,12 @@ class RandomKeys:
     def sample(
         self, slots: list[Slot], filled: bytearray, size: int, random: Random, count: int, before_ms: int
     ) -> list[tuple[bytes, KeyEntry]]:
-        """Returns up to `count` roughly uniform (key, entry) pairs, and at least one if there are any keys.
+        """Returns up to `count` roughly uniform (key, KeyEntry) pairs for eviction, and at least one if any
+        key exists.
 
-        Unless some slots are crowded, the keys come from adjacent slots, because a cache miss per key would
-        dominate the cost. Keys accessed at or after `before_ms` may be left out.
+        The keys come from adjacent slots, because a cache miss per key would dominate the cost. If some slot
+        has far more keys than average, they are drawn independently instead. Keys accessed at or after
+        `before_ms` may be left out.
         """
         found: list[tuple[bytes, KeyEntry]] = []
         if size > RANDOM_POOL:
@@ -83,7 +94,7 @@ class RandomKeys:
         return found
 
     def _fill_pool(self, slots: list[Slot], filled: bytearray, size: int, random: Random) -> bool:
-        """Refills the pool of random keys. Returns False if the database is empty."""
+        """Draws a new batch of random keys for one() to return. Returns False if the database is empty."""
         if size > RANDOM_POOL:
             while not self._draw(slots, random):
                 self._keys_left = 0  # the cached slot sizes are stale, so recompute them
@@ -97,7 +108,10 @@ class RandomKeys:
         return bool(self._pool)
 
     def _draw(self, slots: list[Slot], random: Random) -> bool:
-        """Fills the pool with random keys, possibly repeated. Returns False if all chosen slots are empty."""
+        """Draws a batch of random keys, possibly repeated, choosing slots by their cached key counts.
+
+        Returns False if all chosen slots have become empty since they were counted.
+        """
         cumulative = self._cumulative_sizes(slots, RANDOM_POOL)
         drawn: dict[int, int] = {}
         for _ in range(RANDOM_POOL):
@@ -110,9 +124,10 @@ class RandomKeys:
         return bool(self._pool)
 
     def _cumulative_sizes(self, slots: list[Slot], count: int) -> Sequence[int]:
-        """Returns the running total of keys by slot. It is cached, and recomputed every SIZES_KEYS draws.
+        """Returns, for each slot, the number of keys in it and all lower slots, for picking a slot by weight.
 
-        `count` is the number of draws that the caller will make.
+        The result is cached, and recomputed after every SIZES_KEYS random draws. `count` is the number of
+        draws that the caller will make.
         """
         self._keys_left -= count
         if self._keys_left < 0:

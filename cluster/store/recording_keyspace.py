@@ -1,4 +1,4 @@
-"""The `ctx.db` of a custom Python command. It forwards to the real database and records the keys used.
+"""The database proxy that a user-defined Python command gets as `ctx.db`. It records the keys that are used.
 
 The changes to those keys are then propagated to replicas and the AOF (see key_effects.py). Built-in commands
 get the real database, so they pay nothing for this.
@@ -17,9 +17,9 @@ from starling.cluster.store.values.stream import Stream
 
 
 class RecordingKeyspace(Keyspace):
-    """A proxy for a Keyspace. It is a subclass only because compiled code requires that type for `ctx.db`.
+    """A proxy for a database (Keyspace) that records which keys a user-defined command uses.
 
-    Its own tables stay empty.
+    It subclasses Keyspace only because Cython-compiled code requires that type, and it stores no keys itself.
     """
 
     def __init__(self, recorder: Recorder) -> None:
@@ -40,9 +40,11 @@ class RecordingKeyspace(Keyspace):
 
 
 class Recorder:
-    """Records the keys that one command uses in one database.
+    """Records the keys that one user-defined command uses in one database, so that its changes can be
+    replicated.
 
-    `refusal(key)` returns the error to raise for a write to the key, or None if the write is allowed.
+    The `refusal(key)` callback returns the error to raise for a write to the key, or None if the write is
+    allowed.
     """
 
     def __init__(self, database: Keyspace, refusal: Callable[[bytes], Exception | None]) -> None:

@@ -1,7 +1,8 @@
-"""Cursor-based iteration over a slot's keys for SCAN. (Collections are scanned through their Sampler.)
+"""Cursor-based iteration over a slot's keys for SCAN. (HSCAN, SSCAN and ZSCAN use values/sampler.py.)
 
-It gives Redis's guarantee: a member present from the first call to the last is returned at least once.
-Members are visited in the order of their CRC-32, which other insertions and removals do not change, and the
+It gives Redis's guarantee: a key present from the first call to the last is returned at least once.
+
+Keys are visited in the order of their CRC-32, which other insertions and removals do not change, and the
 cursor is the CRC to continue from. Any sorted snapshot taken after a scan began is therefore valid for all
 its calls, and one snapshot can serve several scans. A new scan (cursor 0) takes a new snapshot.
 
@@ -17,13 +18,15 @@ from collections.abc import Collection
 from zlib import crc32
 
 VIEWS_MAX = 8
-"""How many sorted snapshots are cached, and so how many slots can be scanned concurrently at full speed."""
+"""How many slots have a sorted copy of their keys cached for SCAN. Scanning more at once repeats the
+sorting.
+"""
 
 CURSOR_BITS = 32
 
 
 class _View:
-    """A snapshot of a collection's members, sorted by CRC-32."""
+    """A snapshot of a slot's keys for SCAN, sorted by their CRC-32, which serves as the cursor."""
 
     __slots__ = ("hashes", "members")
 
@@ -32,7 +35,12 @@ class _View:
         self.hashes = array("L", map(crc32, self.members))
 
     def batch(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Returns the next cursor and `count` members, plus any that have the same CRC as the last one."""
+        """Returns the next cursor (0 at the end) and the first `count` keys whose CRC-32 is at least
+        `cursor`.
+
+        Further keys with the same CRC as the last one are included, because a cursor cannot point between
+        them.
+        """
         hashes = self.hashes
         start = bisect_left(hashes, cursor)
         end = start + count

@@ -1,7 +1,7 @@
-"""The hash table of one slot, which maps keys to entries. Here it is a dict.
+"""The hash table of one slot, which maps each key to a KeyEntry (its value, expiry and access time).
 
-The compiled build has a custom table with the same interface (table.pyx), in which one allocation holds an
-entry, its key and a short string value.
+In this pure-Python version it is a dict. The compiled build has a custom table with the same interface
+(table.pyx), in which one allocation holds a KeyEntry, its key and a short string value.
 """
 
 from __future__ import annotations
@@ -13,18 +13,24 @@ from typing import Any, Final, TypeAlias
 from starling.cluster.store.values.large import Freeable, LargeCollection, shrink_dict
 
 _Value: TypeAlias = Any
-"""The type of a value read from an entry. It is always a keyspace.Value, but naming that union here would be
-an import cycle, because the collection types subclass CollectionView.
+"""The type of a stored value: a string or a collection.
+
+It is declared as Any because importing the real union, keyspace.Value, would create an import cycle.
 """
 
 INITIAL_FREQUENCY = 5
 """The LFU counter of a new key. It is above 0 so that the key is not evicted before it can be accessed."""
 
 IS_PACKED = False
-"""Whether the key and timestamps are stored inside the entry (compiled build) or as separate objects."""
+"""True in the compiled build, where a key's name and timestamps are stored inside its KeyEntry allocation.
+
+Here they are separate Python objects. Memory estimates depend on this.
+"""
 
 DRAWN_SLOT_MAX = 4096
-"""gather() does not draw from a slot with more keys than this, because drawing from a dict is O(N)."""
+"""Eviction sampling (gather()) skips a slot with more keys than this, because a random pick from it is
+O(N).
+"""
 
 KIND_MASK: Final = 0x7F
 
@@ -40,23 +46,31 @@ _new: Final = object.__new__
 
 
 def register_packed_type(kind: type[CollectionView]) -> None:
-    """Registers a collection class so that its small instances are stored packed in their entry."""
+    """Registers a collection class, such as Hash, whose small instances are stored as one serialized buffer.
+
+    The class gets a number, which is stored with the buffer to identify its type.
+    """
     kind.kind_number = len(_KINDS)
     _KINDS.append(kind)
 
 
 class PackedData(bytes):
-    """The serialized elements of a small collection. The first byte has its type and `is_converted` flag."""
+    """The serialized elements of a small hash, list, set or sorted set.
+
+    The first byte holds the type, and a flag that is set once OBJECT ENCODING no longer reports listpack or
+    intset.
+    """
 
     __slots__ = ()
 
 
 class CollectionView:
-    """A handle to a collection that is stored in a KeyEntry. Its only state is `_home`, that entry.
+    """A handle to a hash, list, set or sorted set whose data is stored in a KeyEntry (a key's table record).
 
-    A small collection is stored as packed bytes, which saves one object per key. Several views may therefore
-    refer to one collection, and storing a view in another entry moves the collection there. A view reads as
-    empty once its entry holds another value.
+    The handle's only state is `_home`, that KeyEntry. A small collection is stored there as serialized bytes,
+    and handles are created on lookup, which saves one object per key. Several handles may therefore refer to
+    one collection, and storing a handle under another key moves the collection there. A handle reads as empty
+    once its KeyEntry holds another value.
     """
 
     __slots__ = ("_home",)
@@ -64,12 +78,12 @@ class CollectionView:
     kind_number = 0
 
     def __init__(self) -> None:
-        """Creates an empty collection in a private entry."""
+        """Creates an empty collection, held by a KeyEntry of its own until it is stored under a key."""
         self._home = KeyEntry(None, 0, 0)
         self._home.held = PackedData((self.kind_number, 0))
 
     def __eq__(self, other: object) -> bool:
-        """Returns whether both views refer to the same stored collection. Contents are not compared."""
+        """Returns whether both handles refer to the same stored collection. Contents are not compared."""
         return isinstance(other, CollectionView) and other._home is self._home
 
     __hash__ = None  # type: ignore[assignment]
@@ -82,13 +96,13 @@ class CollectionView:
 
 
 Storable: TypeAlias = bytes | bytearray | CollectionView | Freeable
-"""The type of a value written to an entry: a string, a view of a collection, or a stream."""
+"""The type of a value that can be stored under a key: a string, a handle to a collection, or a stream."""
 
 
 class KeyEntry:
-    """A key's value, expiry (0 for none) and last access time, both in unix milliseconds.
+    """The record stored for one key: its value, expiry time (0 for none) and last access time.
 
-    `frequency` is the LFU counter (see frequency.py). Create entries with Slot.add().
+    Both times are in unix milliseconds. `frequency` is the LFU counter. Create instances with Slot.add().
     """
 
     __slots__ = ("access_ms", "expire_ms", "frequency", "held")
@@ -110,7 +124,9 @@ class KeyEntry:
 
 
 def value_in(entry: KeyEntry) -> _Value:
-    """Returns `entry.value`. A function call is faster than the property."""
+    """Returns a key's value, like `entry.value` but faster. A collection is returned as a new handle to its
+    data.
+    """
     held = entry.held
     if type(held) is LargeCollection:
         kind = held.kind
@@ -124,7 +140,11 @@ def value_in(entry: KeyEntry) -> _Value:
 
 
 def put_in(entry: KeyEntry, value: Storable | None) -> Freeable | None:
-    """Sets `entry.value`. Returns the replaced value if it is a large collection, for lazy freeing."""
+    """Stores a key's new value. Returns what collection_in() gave for the old value, so it can be freed
+    lazily.
+
+    That is the object that held a large collection, or None for a string or a small serialized collection.
+    """
     old = None if type(entry.held) is bytes else collection_in(entry)
     if type(value) is bytes:
         entry.held = value if len(value) > _SHARED_BYTES_MAX else _shared.get(value) or _share(value)
@@ -143,7 +163,10 @@ def _share(value: bytes) -> bytes:
 
 
 def collection_in(entry: KeyEntry) -> Freeable | None:
-    """Returns the entry's collection storage, or None for a string or a packed collection."""
+    """Returns the object that holds a key's collection, for lazy freeing.
+
+    Returns None for a string, and for a small collection that is stored as serialized bytes.
+    """
     return None if isinstance(entry.held, (bytes, bytearray)) else entry.held
 
 
@@ -158,10 +181,10 @@ class Slot(dict[bytes, KeyEntry]):
         return entry
 
     def read_items(self) -> Iterable[tuple[bytes, KeyEntry]]:
-        """Like items(), but for a forked child that only reads.
+        """Returns (key, KeyEntry) pairs for a forked child process that only reads, as in BGSAVE.
 
-        The compiled build yields copies. Changing an entry's reference count would write to its page and
-        force a copy-on-write.
+        The compiled build yields copies, because changing an entry's reference count would force a
+        copy-on-write of its memory page.
         """
         return self.items()
 
@@ -170,7 +193,10 @@ class Slot(dict[bytes, KeyEntry]):
         return random.choices(list(self), k=count)
 
     def free_some(self, count: int) -> list[KeyEntry]:
-        """Removes and returns up to `count` entries. Keys must not be looked up in the slot afterwards."""
+        """Removes and returns up to `count` KeyEntry objects, as one step of freeing a flushed database.
+
+        Keys must not be looked up in the slot afterwards.
+        """
         return [self.popitem()[1] for _ in range(min(count, len(self)))]
 
     def shrink(self) -> None:

@@ -1,13 +1,13 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""Cython version of table.py. It needs half the memory of a dict and has fewer cache misses.
+"""Cython version of table.py, the hash table of one slot. It needs half the memory of a dict.
 
-An entry is a single allocation: its numeric fields, the key, and then the value. A short string is stored
-inline and anything else as a pointer. For a small collection the pointer leads to packed elements; no Python
-object exists, and readers get a view.
+A KeyEntry is a single allocation: its numeric fields, the key, and then the value. A short string is stored
+inline and anything else as a pointer. For a small collection the pointer leads to serialized elements; no
+Python object exists, and each lookup creates a handle (CollectionView).
 
-Like a dict, a slot keeps an array of cells (entry and key hash) in insertion order. A short array is searched
-linearly, which costs one cache miss, and a longer one has a hash index. A large slot is split into
-sub-tables, because resizing a single table takes 40 ms at 700,000 keys.
+Like a dict, a slot keeps an array of cells (KeyEntry pointer and key hash) in insertion order. A short array
+is searched linearly, which costs one cache miss, and a longer one has a hash index. A large slot is split
+into sub-tables, because resizing a single table takes 40 ms at 700,000 keys.
 """
 
 cimport cython
@@ -52,7 +52,10 @@ def register_packed_type(kind):
 
 
 cdef short code_of(kind) noexcept:
-    """Returns the KeyEntry._text_bytes code of a packed collection type, or AN_OBJECT if not registered."""
+    """Returns the negative type tag that marks a KeyEntry as holding a serialized collection of class `kind`.
+
+    Returns the tag AN_OBJECT if the class was not registered with register_packed_type().
+    """
     cdef short at
     for at in range(PyList_GET_SIZE(kinds)):
         if PyList_GET_ITEM(kinds, at) == <PyObject*>kind:
@@ -93,14 +96,16 @@ cdef CollectionView view_of(KeyEntry entry, kind, short code):
 
 
 cdef void empty(KeyEntry entry, short code) noexcept:
-    """Stores an empty packed collection, without releasing the previous value."""
+    """Sets a key's value to an empty collection with the type tag `code`, without freeing the previous
+    value.
+    """
     cdef void* nothing = NULL
     entry._text_bytes = code
     memcpy(value_of(entry), &nothing, POINTER_BYTES)
 
 
 cdef int keep(KeyEntry entry, value) except -1:
-    """Stores a value in the entry, without releasing the previous value."""
+    """Stores a key's value, inline if it is a string that fits, without freeing the previous value."""
     cdef void* kept = <void*>value
     if type(value) is bytes and PyBytes_GET_SIZE(value) <= entry._capacity * STEP_BYTES:
         entry._text_bytes = PyBytes_GET_SIZE(value)
@@ -115,7 +120,9 @@ cdef int keep(KeyEntry entry, value) except -1:
 
 
 cdef void release(short code, void* held) noexcept:
-    """Releases the object or packed buffer that an entry pointed to."""
+    """Frees a key's former value `held`: a Python object or a serialized collection, as the type tag `code`
+    says.
+    """
     if code == AN_OBJECT:
         Py_DECREF(<object>held)
     elif code < 0:
@@ -187,7 +194,11 @@ cdef KeyEntry new_entry(bytes key, value, long long expire_ms, long long access_
 
 
 cdef KeyEntry copy_of(KeyEntry entry):
-    """Copies an entry without its key and without writing to it. A large value is shared, not copied."""
+    """Copies a KeyEntry, without the key name, for a forked child that must not write to the original's
+    memory.
+
+    Large strings and large collections are shared, not copied.
+    """
     cdef KeyEntry created = new_entry(b"", b"", entry.expire_ms, entry.access_ms)
     cdef void* held = held_in(entry)
     cdef void* data = NULL
@@ -213,7 +224,6 @@ cdef KeyEntry copy_of(KeyEntry entry):
 
 
 cdef inline bint holds_key(Cell* cell, unsigned int hash, bytes key) noexcept:
-    """Returns whether the cell holds this key."""
     return (
         cell.hash == hash
         and cell.entry != NULL
@@ -242,7 +252,10 @@ cdef inline void set_bucket(
 cdef inline void index_cell(
     void* index, unsigned int capacity, unsigned int mask, unsigned int hash, unsigned int number
 ) noexcept:
-    """Stores a cell number in the index, using linear probing from the hash."""
+    """Inserts `number`, which refers to a key's position in the slot's array, into the slot's hash index.
+
+    It takes the first free bucket from `hash` on (linear probing).
+    """
     cdef unsigned int at = hash & mask
     while number_at(index, capacity, at) > TOMBSTONE:
         at = at + 1 & mask
@@ -289,7 +302,9 @@ cdef class Slot:
         return 0
 
     cdef Cell* _find(self, bytes key) noexcept:
-        """Returns the key's cell, or NULL if the key is missing."""
+        """Returns the key's element (KeyEntry pointer and hash) in the slot's array, or NULL if the key is
+        missing.
+        """
         cdef unsigned int hash = <unsigned int>PyObject_Hash(key), at, number
         if not self._count:
             return NULL
@@ -319,7 +334,10 @@ cdef class Slot:
             fetch(&self._cells[self._used - 1].hash)
 
     cdef void* likely_entry(self, unsigned int hash) noexcept:
-        """Returns the probable entry for a hash, without reading any entry. It may be wrong or NULL."""
+        """Guesses the KeyEntry of the key with this hash, for prefetching. The result may be wrong or NULL.
+
+        It compares no key names, because reading one would cause the cache miss that prefetching avoids.
+        """
         cdef unsigned int at
         if self._parts != NULL:
             return (<Slot>self._parts[hash >> PART_SHIFT]).likely_entry(hash)
@@ -425,7 +443,7 @@ cdef class Slot:
         return taken
 
     cdef int _resize(self, Py_ssize_t capacity) except -1:
-        """Reallocates the table with the given capacity, dropping the cells of deleted keys."""
+        """Reallocates the slot's table for `capacity` keys, closing the gaps that deleted keys have left."""
         cdef Py_ssize_t size = 8
         cdef Cell* cells
         cdef void* index = NULL
@@ -507,7 +525,10 @@ cdef class Slot:
 
 
 cpdef list gather(list slots, random, Py_ssize_t count, long long before_ms):
-    """Samples keys for eviction. It prefetches all cell arrays, then all entries, to overlap cache misses."""
+    """Samples up to `count` (key, KeyEntry) pairs from consecutive slots for eviction, as in table.py.
+
+    It prefetches all the slots' arrays, and then all their entries, so that the cache misses overlap.
+    """
     cdef list whole = [], drawn = [], found = []
     cdef Slot slot
     cdef KeyEntry entry

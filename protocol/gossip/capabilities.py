@@ -1,4 +1,7 @@
-"""The optional bus features that a node can advertise. See docs/internals/gossip.md for the rules."""
+"""Capabilities: the optional cluster bus features that a node advertises, so that releases can be mixed.
+
+A node uses a feature only with peers that advertise it. See docs/internals/gossip.md.
+"""
 
 from __future__ import annotations
 
@@ -7,21 +10,30 @@ from typing import Final
 
 
 class Capability(IntFlag):
-    """One bit per feature, up to 64. Append only: a bit keeps its meaning in all later releases.
+    """The optional cluster bus features that a node supports, one bit each, up to 64.
 
-    Release 41037ec has none. Bits that a later release defines are kept and ignored.
+    Only append: a bit keeps its meaning in all later releases. Unknown bits from a later release are kept and
+    ignored. The oldest supported release (commit 41037ec) advertises none.
     """
 
     EXTENSIBLE = 1 << 0
-    """The node skips unknown message kinds, fact kinds and trailing fields instead of rejecting the frame."""
+    """The node skips unknown kinds of bus message or gossip item, and extra trailing fields, without an
+    error.
+    """
 
     SLOT_FAILOVER = 1 << 1
-    """Slots that are being migrated stay open across a failover of the source or the target."""
+    """The node keeps a slot's MIGRATING or IMPORTING state across a failover of either shard in the
+    migration.
+    """
 
     RELIABLE_PUBLISH = 1 << 2
-    """The node acks and retransmits Pub/Sub messages, and understands fragmented ones and ShardBatch."""
+    """The node acknowledges and retransmits the Pub/Sub messages on the cluster bus.
+
+    It also understands large messages that are sent in fragments, and batches of SPUBLISH messages
+    (ShardBatch).
+    """
 
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = ~NO_CAPABILITIES
-"""The capabilities that this release advertises."""
+"""All optional cluster bus features defined here. A node of this release advertises every one."""

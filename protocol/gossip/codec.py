@@ -110,10 +110,10 @@ _FIRST_COMPATIBLE_VERSION: Final = 5
 DATAGRAM_BYTES_MAX: Final = 1400
 FRAME_BYTES_MAX: Final = 8 << 20
 RUMORS_MAX: Final = 256
-"""The maximum number of rumors in one message."""
+"""The maximum number of rumors (gossiped statements about nodes) in one bus message."""
 
 PUBLICATIONS_MAX: Final = 4096
-"""The maximum number of publications in one message."""
+"""The maximum number of Pub/Sub messages that one bus message may carry."""
 
 _HEADER = struct.Struct(">2sBBH16sI20sQ")
 _CHECKED_FROM = 22
@@ -262,7 +262,9 @@ _NUMBERS = {layout.kind: number for number, layout in _LAYOUTS.items()}
 
 
 def encode(message: Message) -> bytes:
-    """Encodes a message as one frame."""
+    """Returns the wire bytes (the frame) of a cluster bus message: its header, with a checksum, and its
+    body.
+    """
     if isinstance(message, UnknownMessage):
         return message.frame
     number = _NUMBERS[type(message)]
@@ -282,14 +284,16 @@ def _checksum(frame: bytes | bytearray, version: int, number: int, flags: int) -
 
 
 def encoded_bytes(message: Message) -> int:
-    """Returns the size of a message's frame without encoding it."""
+    """Returns len(encode(message)) without encoding the message."""
     if isinstance(message, UnknownMessage):
         return len(message.frame)
     return _HEADER.size + _LAYOUTS[_NUMBERS[type(message)]].size_of(message)
 
 
 def decode(data: bytes) -> Message:
-    """Decodes one frame. Raises MalformedFrame for any invalid input."""
+    """Returns the bus message that `data` encodes. Raises MalformedFrame unless it is exactly one valid
+    message.
+    """
     if len(data) < _HEADER.size:
         raise MalformedFrame("shorter than a header")
     if len(data) > FRAME_BYTES_MAX:
@@ -311,27 +315,32 @@ def decode(data: bytes) -> Message:
 
 
 def fact_bytes(fact: Fact) -> int:
-    """Returns the encoded size of a fact."""
+    """Returns the bytes that a fact (a gossiped statement about a node) occupies in a bus message."""
     return _FACT.size_of(fact)
 
 
 def rumor_bytes(rumor: Rumor) -> int:
-    """Returns the encoded size of one rumor within a Rumors message."""
+    """Returns the bytes that a rumor (a statement about a node, plus whom to forward it to) adds to a
+    message.
+    """
     return _RUMOR.size_of(rumor)
 
 
 RUMORS_BYTES: Final = _HEADER.size + 8
-"""The size of a Rumors frame that holds no rumors."""
+"""The encoded size of an empty Rumors message (a batch of gossip), including its header."""
 
 
 class StreamDecoder:
-    """Splits a TCP stream into messages. Frames follow each other with no framing beyond their headers."""
+    """Splits a cluster bus TCP stream into messages, using the body length in each message's header."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
 
     def feed(self, data: bytes) -> list[Message]:
-        """Returns the messages that `data` completes. After a MalformedFrame the stream is unusable."""
+        """Buffers received bytes and returns the messages that are now complete.
+
+        Raises MalformedFrame for invalid bytes, after which the stream is unusable.
+        """
         self._buffer += data
         messages: list[Message] = []
         while len(self._buffer) >= _HEADER.size:

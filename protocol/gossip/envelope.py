@@ -1,6 +1,7 @@
-"""The transport framing and encryption around the frames of codec.py. Numbers are big-endian.
+"""How frames (encoded cluster bus messages) travel over UDP and TCP, with or without encryption.
 
-Without a secret, a datagram is a bare frame. A TCP link carries frames in one direction only:
+Numbers are big-endian. Without cluster-secret, a UDP datagram is a bare frame. A TCP link carries frames in
+one direction only:
 
     bytes
     8      "STARLNG1"
@@ -64,4 +65,6 @@ DATAGRAM_HEADER_BYTES: Final = KEY_ID_END + 8
 
 
 class AuthenticationFailed(MalformedFrame):
-    """A frame failed authentication: the sender lacks the key, or the frame was modified or replayed."""
+    """An encrypted bus message failed authentication: its sender lacks the key, or it was modified or
+    replayed.
+    """

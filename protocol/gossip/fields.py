@@ -1,6 +1,7 @@
-"""The field types from which codec.py builds its message layouts, each with a writer and a reader.
+"""The field types (integers, node ids, hosts, slot sets, lists) that make up cluster bus messages.
 
-Numbers are big-endian. A Reader never reads past its end, and any out-of-range value raises MalformedFrame.
+Each type can write and read its values, and codec.py combines them into message layouts. Numbers are
+big-endian. Truncated input and out-of-range values raise MalformedFrame.
 """
 
 from __future__ import annotations
@@ -21,16 +22,18 @@ _RANGES_MAX = 500
 _WITH_LENGTH = 0x80
 _BITMAP_BYTES = slotset.SLOTS // 8
 _MEMBER_BITMAP_BYTES_MAX = 4 * _BITMAP_BYTES
-"""The size limit of a member bitmap: 16384 primaries with three replicas each."""
+"""The size limit of a bitmap with one bit per cluster node: enough for 16384 primaries with 3 replicas
+each.
+"""
 _HOST_CHARACTERS = frozenset((string.ascii_letters + string.digits + ".:-_%").encode())
 
 
 class MalformedFrame(Exception):
-    """A peer sent bytes that are not a valid frame. No part of the frame has been applied."""
+    """A peer sent bytes that are not a valid cluster bus message. No part of the message has been applied."""
 
 
 class Reader:
-    """A bounds-checked cursor over a frame's body."""
+    """A bounds-checked cursor over the body of an encoded cluster bus message."""
 
     __slots__ = ("_at", "_data")
 
@@ -216,7 +219,7 @@ def _bitmap_bytes(value: int) -> int:
 
 
 BITMAP = Field(_write_bitmap, _read_bitmap, lambda value: 2 + _bitmap_bytes(value))
-"""A set of members, encoded as a bitmap of their indexes in the sorted member list."""
+"""The field type for a set of cluster nodes: a bitmap of their indexes in the sorted list of all node ids."""
 
 
 def many(item: Field, maximum: int) -> Field:
@@ -255,7 +258,10 @@ def record(kind: type[Any], layout: dict[str, Field]) -> Field:
 
 
 def layout_size(layout: dict[str, Field]) -> int | Callable[[Any], int]:
-    """Returns the total encoded size of a layout's fields, as a constant or function like Field.size."""
+    """Returns the total encoded size of the fields in `layout`, in bytes.
+
+    If any field varies in size, it instead returns a function that computes the total for a given object.
+    """
     fixed = sum(field.size for field in layout.values() if isinstance(field.size, int))
     variable = [(name, field.size) for name, field in layout.items() if not isinstance(field.size, int)]
     if not variable:
@@ -271,11 +277,12 @@ def layout_size(layout: dict[str, Field]) -> int | Callable[[Any], int]:
 
 
 class Layout:
-    """The fields of a message or a fact: the `required` ones, then those that later releases have `added`.
+    """The wire format of one type of bus message or gossip item: `required` fields, then optional `added`
+    ones.
 
-    Added fields need a default in the dataclass. They are written only if one of them differs from its
-    default, and a reader uses the default for those that are absent. Bytes after the last known field are
-    skipped.
+    `added` holds the fields that later releases introduced, each of which needs a default in the dataclass.
+    They are written only if one of them differs from its default, and a reader uses the default for those
+    that are absent. Bytes after the last known field are skipped.
     """
 
     def __init__(
@@ -288,7 +295,9 @@ class Layout:
         self._required_size = layout_size(required)
 
     def uses_added(self, value: Any) -> bool:
-        """Returns whether any added field differs from its default."""
+        """Returns whether `value` needs the optional trailing fields written, because one differs from its
+        default.
+        """
         return bool(self._added) and any(getattr(value, name) != default for name, default in self._defaults)
 
     def write(self, out: bytearray, value: Any) -> None:
@@ -300,7 +309,9 @@ class Layout:
         return {name: field.read(reader) for name, field in self._required.items()}
 
     def read(self, data: bytes) -> dict[str, Any]:
-        """Decodes the fields by name. `data` must hold exactly one message body or fact."""
+        """Decodes one message body or gossip item, which must be all of `data`, into a dict of field
+        values.
+        """
         reader = Reader(data)
         values = self.read_required(reader)
         for name, field in self._added.items():
@@ -316,11 +327,12 @@ class Layout:
 
 
 def facts(layouts: dict[int, Layout], *, short_kinds: frozenset[int]) -> Field:
-    """Returns the field type for a tagged union of facts. The first byte is the fact kind, from 1 to 127.
+    """Returns the field type that encodes any kind of fact (a gossiped statement about a node).
 
-    The short form is the kind followed by the required fields. Only `short_kinds` have it, and release
-    41037ec reads nothing else. The long form, used for other kinds and for added fields, sets the top bit of
-    the kind and adds a length prefix, so that a reader can skip what it does not know.
+    The first byte is the kind's number in `layouts`, from 1 to 127. In the short form, only the required
+    fields follow. Only `short_kinds` have that form, and the oldest supported release (commit 41037ec) reads
+    nothing else. The long form, used for other kinds and for optional fields, sets the top bit of the first
+    byte and adds a length prefix, so that a reader can skip what it does not know.
     """
     numbers = {layout.kind: number for number, layout in layouts.items()}
 

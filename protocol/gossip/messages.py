@@ -1,10 +1,13 @@
 """The messages of the cluster bus, as plain values. codec.py has their wire format.
 
-A *fact* is a small versioned statement about one node. A higher version replaces a lower one, so facts may
-arrive in any order, more than once and by any route. A *rumor* is a fact that is being gossiped through the
-cluster. A *message* is what one node sends to another.
+A *fact* is a small versioned statement about one node: its address, its role and slots, or that it is
+suspected or has failed. The version is that node's *incarnation*, a counter that only the node itself raises,
+as in the SWIM membership protocol. A higher version replaces a lower one, so facts may arrive in any order,
+more than once and by any route. A *rumor* is a fact that is being gossiped through the cluster. A *message*
+is what one node sends to another.
 
-The `kind` names appear in CLUSTER INFO, the metrics and scenario files, and must not change.
+Each message class has a `kind` name. These names appear in CLUSTER INFO, the metrics and the simulator's test
+scripts, and must not change.
 """
 
 from __future__ import annotations
@@ -15,34 +18,42 @@ from typing import ClassVar, TypeAlias
 from starling.protocol.values import value
 
 COUNTER_MAX = 1 << 40
-"""The largest epoch or incarnation accepted from a peer.
+"""The largest epoch or incarnation (a node's counter that versions the gossip about it) accepted from a peer.
 
 Incrementing once per millisecond reaches it in 34 years, and a bogus value cannot bring a counter near
-VERSION_MAX, where it could no longer be incremented. Accusations must stay below this limit, so that the
-accused node can refute them with a higher incarnation that is still accepted.
+VERSION_MAX, where it could no longer be incremented. A report that a node is suspected or has failed must
+stay below this limit, so that the node can refute it with a higher incarnation that is still accepted.
 """
 
 EPOCH_STEP_MAX = 1 << 20
-"""Above COUNTER_MAX, one message can advance this node's currentEpoch by at most this much.
+"""The most by which one bus message can raise this node's currentEpoch beyond COUNTER_MAX (2**40).
 
-A bogus message may push the whole cluster that high, and elections must still work. A node that lags behind
-receives the epoch so often that it soon catches up.
+Epochs above COUNTER_MAX cannot simply be rejected: one bogus message may push the whole cluster to that
+limit, and elections must still work. A node that lags behind soon catches up, because every message carries
+the sender's epoch.
 """
 
 VERSION_MAX = 1 << 62
-"""The bound on versions, epochs and incarnations, so that no value from a peer can overflow 64 bits here."""
+"""The exclusive upper bound on the epochs and version counters in a bus message.
+
+The decoder rejects larger values, so that incrementing a value from a peer cannot overflow 64 bits.
+"""
 
 FIRST_PROBE_NUMBER = 1 << 31
-"""Release 41037ec numbers its probes from 1 and later releases from here, so a probe reveals a downgrade."""
+"""The sequence number of a node's first probe (ping).
+
+The oldest supported release (commit 41037ec) starts at 1 instead. A lower number therefore shows that the
+sender runs that release, for example after a downgrade, and has none of the optional bus features.
+"""
 
 
 @value
 class MemberFact:
-    """Announces that a node is alive at an address. It combines SWIM's join and alive messages.
+    """A gossiped statement that a node is alive at an address, like the join and alive messages of SWIM.
 
-    Only the node itself increments its incarnation. `host` is "" while the node does not know its own
-    address, and `hostname` is the name that it announces. `port` and `tls_port` are client ports, 0 if
-    unused.
+    `incarnation` is a counter that only that node raises. A higher one overrides older statements about the
+    node, including that it has failed. `host` is "" while the node does not know its own address, and
+    `hostname` is its cluster-announce-hostname. `port` and `tls_port` are client ports, 0 if unused.
     """
 
     node_id: str
@@ -60,21 +71,22 @@ class MemberFact:
 
 
 REPLICA_LOADING = 1
-"""A flag in the `slots` of a replica's ClaimFact: the replica has no usable copy of its primary's data.
+"""A flag by which a replica announces that it has no usable copy of its primary's data.
 
-A replica claims no slots and every release ignores that field for replicas, so the flag is safe in a
-mixed-version cluster.
+It is sent in the `slots` bitmap of ClaimFact, the gossiped statement of a node's role and slots. A replica
+claims no slots and every release ignores that field for replicas, so the flag is safe in a mixed-version
+cluster.
 """
 
 
 @value
 class ClaimFact:
-    """A node's role and all the slots that it claims at a config epoch. The node itself originates it.
+    """A node's gossiped statement of its own role, its config epoch and all the slots that it claims to own.
 
-    `primary_id` is "" for a primary, and a replica claims no slots. `slots` is a slotset; it is left out of
-    the repr because Python refuses to print such large integers. `version` is the node's incarnation when it
-    made the claim. `shard_id` is set by a primary whose shard is not named after its own id, because it took
-    over from another primary.
+    `primary_id` is "" for a primary, and a replica claims no slots. `slots` is an integer with one bit per
+    slot; it is left out of the repr because Python refuses to print such large integers. `version` is the
+    node's incarnation (its own update counter) at the time, and a higher one replaces a lower one. A shard's
+    id defaults to its primary's node id, so `shard_id` is set only by a primary that took over from another.
     """
 
     node_id: str
@@ -87,7 +99,11 @@ class ClaimFact:
 
 @value
 class SuspectFact:
-    """Reports that a node has missed probes (SWIM's suspect), so that the voting primaries probe it too."""
+    """A gossiped early warning that node `node_id` has missed several pings, like SWIM's suspect message.
+
+    Every primary that owns slots then pings that node itself, so that their node timeouts run in parallel.
+    The node refutes the warning by announcing a higher `incarnation`, a counter that only it may raise.
+    """
 
     node_id: str
     incarnation: int
@@ -99,10 +115,12 @@ class SuspectFact:
 
 @value
 class FailFact:
-    """Declares a node FAIL: a majority of the primaries that own slots consider it unreachable.
+    """A gossiped declaration that node `node_id` is FAIL, as agreed by a majority of the primaries with
+    slots.
 
-    The evidence is `voters` and `primary_count`, the number of primaries that owned slots at the count. Bit i
-    of `voters` stands for the i-th id in the sorted member list, whose hash is `member_list_hash`.
+    As evidence, `voters` is a bitmap of the primaries that reported the node unreachable, and `primary_count`
+    is how many primaries owned slots at the time. Bit i stands for the i-th id in the sorted list of all node
+    ids, whose hash is `member_list_hash`.
     """
 
     node_id: str
@@ -118,7 +136,10 @@ class FailFact:
 
 @value
 class UnknownFact:
-    """A fact of a kind that a later release has added. It is acknowledged, but neither stored nor relayed."""
+    """A fact (a gossiped statement about a node) of a kind that only a later release understands.
+
+    This node acknowledges it, but neither stores nor relays it.
+    """
 
     node_id: ClassVar[str] = ""
     number: int
@@ -127,13 +148,16 @@ class UnknownFact:
 
 Fact: TypeAlias = MemberFact | ClaimFact | SuspectFact | FailFact
 FactKey: TypeAlias = tuple[int, str]
-"""Identifies what a fact is about: (the fact's kind number, the node id)."""
+"""The key under which a fact (a gossiped statement about a node) is stored: (kind number, node id)."""
 
 FACT_KINDS: dict[type[Fact], int] = {MemberFact: 1, ClaimFact: 2, FailFact: 4, SuspectFact: 5}
 
 
 def is_credible(fact: Fact, current_epoch: int) -> bool:
-    """Returns whether a fact's counters are low enough to be genuine, given the cluster's current epoch."""
+    """Returns False if a gossiped fact has a version or config epoch so high that it must be bogus.
+
+    The limit is COUNTER_MAX. A config epoch may exceed it, up to `current_epoch`.
+    """
     match fact:
         case MemberFact():
             return fact.incarnation <= COUNTER_MAX
@@ -149,11 +173,15 @@ def fact_key(fact: Fact) -> FactKey:
 
 @value
 class Rumor:
-    """A fact being gossiped, and the members that the receiver must forward it to.
+    """A fact (a versioned statement about one node) being gossiped, and the nodes to forward it to.
 
-    If `member_list_hash` is set, the receiver forwards to every member whose bit is clear in `notified`, a
-    bitmap over that sorted member list. If `until` is set, it forwards to the members after itself on the
-    ring of node ids, up to and including `until`. If neither is set, it forwards to everyone.
+    The receiver finds those nodes in the sorted list of all node ids, in one of three ways:
+
+    - If `member_list_hash`, the hash of that list, is set: every node whose bit is clear in the bitmap
+      `notified`.
+    - If the node id `until` is set: the nodes after the receiver, wrapping around, up to and including
+      `until`.
+    - If neither is set: all nodes.
     """
 
     fact: Fact | UnknownFact
@@ -164,10 +192,12 @@ class Rumor:
 
 @value
 class RumorAck:
-    """Acknowledges one rumor. `has_fact` is True if the acknowledging node now holds the fact.
+    """Acknowledges one rumor (a gossiped statement about a node, which its receiver must forward to others).
 
-    `notified` is a bitmap of the members to which it has forwarded or will forward the rumor, and 0 if there
-    are none. The individual bits are meaningful only together with a member list hash.
+    `has_fact` is True if the acknowledging node now stores that statement. `notified` is a bitmap of the
+    nodes to which it has forwarded or will forward the rumor, and 0 if there are none. The bits index the
+    sorted list of node ids, so they are meaningful only if the enclosing RumorAcks message has that list's
+    hash.
     """
 
     has_fact: bool
@@ -176,7 +206,13 @@ class RumorAck:
 
 @value
 class FailureReport:
-    """A failure report against one incarnation of a node, in a voting round that began `age_ms` ago."""
+    """Identifies a node that some primaries report as unreachable (PFAIL). FailureReportGroup says which
+    ones.
+
+    The report is void once the node announces a higher `incarnation`, a counter that only it may raise.
+    Reports are collected in numbered rounds, which expire so that old reports stop counting. `age_ms` is the
+    time since round number `round` began.
+    """
 
     node_id: str
     incarnation: int
@@ -186,7 +222,11 @@ class FailureReport:
 
 @value
 class FailureReportGroup:
-    """Failure reports that have the same voters and so share one `voters` bitmap."""
+    """The failure (PFAIL) reports about all nodes that exactly the same primaries consider unreachable.
+
+    `voters` has a bit for each of those primaries, by its index in the sorted list of node ids. Grouping the
+    reports avoids repeating that bitmap.
+    """
 
     voters: int
     reports: tuple[FailureReport, ...]
@@ -194,13 +234,16 @@ class FailureReportGroup:
 
 @value
 class SyncRecord:
-    """A primary's statement of which replicas hold every write it has acknowledged (cluster-write-acks).
+    """A primary's list of its in-sync replicas: those that hold every write that it has acknowledged to a
+    client.
 
-    The record with the greater (`term`, `version`) wins. `term` is the primary's config epoch when it issued
-    the record, and `version` is its own counter. Empty `members` promise nothing; `members` with only the
-    primary mean that no replica is in sync. `fence` belongs to the sending node: it is the epoch of the last
-    election to replace this primary in which that node voted. The node then rejects records with a lower
-    term.
+    With cluster-write-acks, the primaries that own slots store these records and vote only for a listed
+    replica. `members` has the node ids, including the primary's own; if it is empty, the record promises
+    nothing. The record with the greater (`term`, `version`) wins. `term` is the primary's config epoch when
+    it issued the record, and `version` counts its records.
+
+    `fence` is set by the node that stores the record. It is the epoch of that node's last failover vote to
+    replace this primary, after which it rejects the primary's records with a lower term.
     """
 
     primary_id: str
@@ -212,7 +255,7 @@ class SyncRecord:
 
 @value
 class Publication:
-    """A Pub/Sub message and its channel."""
+    """One Pub/Sub message and its channel, as carried in a batch between nodes."""
 
     channel: bytes
     message: bytes
@@ -232,7 +275,10 @@ class Message:
 
 @value
 class UnknownMessage(Message):
-    """An intact frame whose kind, version or header flags a later release has added. It is skipped."""
+    """An intact bus message that only a later release understands, and that this node therefore ignores.
+
+    Its header has an unknown message kind, a later version or an unknown flag. `frame` holds its raw bytes.
+    """
 
     kind: ClassVar[str] = "unknown"
     frame: bytes = field(repr=False)
@@ -255,7 +301,12 @@ class Meet(Message):
 
 @value
 class Welcome(Message):
-    """The reply to the Meet with this `handshake` id. `seen_host` is the address that the Meet came from."""
+    """Accepts a Meet message (sent for CLUSTER MEET) and describes the accepting node's address, role and
+    slots.
+
+    `handshake` echoes the id in the Meet. `seen_host` is the address that the Meet came from, which lets a
+    new node learn its own address.
+    """
 
     kind: ClassVar[str] = "welcome"
     member: MemberFact
@@ -266,9 +317,11 @@ class Welcome(Message):
 
 @value
 class AddressHint(Message):
-    """Notifies member `target_id` that it does not answer at its announced address but may be at `host`.
+    """Tells node `target_id` that it does not answer at the address it announces, but may be reachable at
+    `host`.
 
-    `host` is the address that its messages came from, or the one that its hostname resolves to.
+    That node can then announce `host` instead. `host` is the address that its messages came from, or the one
+    that its hostname resolves to.
     """
 
     kind: ClassVar[str] = "sought"
@@ -278,10 +331,13 @@ class AddressHint(Message):
 
 @value
 class Probe(Message):
-    """A liveness probe (SWIM's ping).
+    """A ping that checks whether the receiver is alive. The receiver replies with an Ack that echoes
+    `number`.
 
-    `view` is a hash of the facts that the sender knows, and `offset` is its replication offset. `accused` is
-    the incarnation at which the sender has marked the receiver PFAIL or FAIL, or 0 if it has not.
+    `view` is a hash of the sender's knowledge of the cluster, by which two nodes notice that they disagree,
+    and `offset` is the sender's replication offset. `accused` is 0 unless the sender has marked the receiver
+    PFAIL or FAIL. It is then the receiver's incarnation (a counter that only the receiver raises) at that
+    time, and the receiver clears the flag by announcing a higher one.
     """
 
     kind: ClassVar[str] = "ping"
@@ -293,10 +349,12 @@ class Probe(Message):
 
 @value
 class Ack(Message):
-    """The reply to a Probe.
+    """The reply (pong) to a Probe (ping). It echoes `number`; its other Probe fields describe the replying
+    node.
 
-    `stale` is True if slots that the prober claims belong, or may soon belong, to another node. See InSyncAck
-    for `doubted`.
+    `stale` is True if slots that the pinging node claims belong, or may soon belong, to another node. With
+    cluster-write-acks, `doubted` lists the primaries that the replying node has voted to replace, whose
+    replies must not count toward the same majority as this one.
     """
 
     kind: ClassVar[str] = "pong"
@@ -310,7 +368,11 @@ class Ack(Message):
 
 @value
 class ProbeRequest(Message):
-    """Asks the receiver to probe a member that does not answer the sender (SWIM's ping-req)."""
+    """Asks the receiver to ping node `target_id`, which does not answer the sender's own pings (SWIM's
+    ping-req).
+
+    The receiver replies with an IndirectAck if that node answers.
+    """
 
     kind: ClassVar[str] = "ping-req"
     target_id: str
@@ -318,7 +380,9 @@ class ProbeRequest(Message):
 
 @value
 class IndirectAck(Message):
-    """The reply to a ProbeRequest: the sender has probed member `target_id` and received an answer."""
+    """Reports that node `target_id` answered a ping that the sender made on the receiver's behalf
+    (ProbeRequest).
+    """
 
     kind: ClassVar[str] = "vouch"
     target_id: str
@@ -326,9 +390,10 @@ class IndirectAck(Message):
 
 @value
 class Rumors(Message):
-    """A batch of rumors to gossip. The RumorAcks reply echoes `number`.
+    """A batch of rumors: versioned statements about nodes, which the receiver applies and forwards to others.
 
-    An empty batch asks for the receiver's capabilities.
+    The receiver replies with a RumorAcks message that echoes `number`. An empty batch asks which optional bus
+    features (capabilities) the receiver supports.
     """
 
     kind: ClassVar[str] = "rumor"
@@ -338,11 +403,12 @@ class Rumors(Message):
 
 @value
 class RumorAcks(Message):
-    """The reply to the Rumors message with this `number`, with one ack per rumor in the same order.
+    """Acknowledges the batch of gossip (Rumors message) with this `number`, with one ack per item, in order.
 
-    `member_list_hash` identifies the member list that the `notified` bitmaps refer to. The reply to a
-    capability query carries the sender's `capabilities`, which are valid while its incarnation is at most
-    `valid_until`.
+    Each ack has a bitmap over the sorted list of node ids, and `member_list_hash` is that list's hash. The
+    reply to an empty batch carries `capabilities`, the optional bus features that the sender supports. They
+    are valid while the sender's incarnation (its own update counter) is at most `valid_until`, which it
+    exceeds after a restart.
     """
 
     kind: ClassVar[str] = "receipt"
@@ -370,10 +436,11 @@ class VoteRequest(Message):
 
 @value
 class Vote(Message):
-    """Grants the sender's vote in `election_epoch`.
+    """A primary's failover vote for the receiver in `election_epoch`, like Redis's FAILOVER_AUTH_ACK.
 
-    `records` are all the sync records that the voter knows, so the winner inherits the knowledge of a
-    majority. See InSyncAck for `doubted`.
+    The other fields serve cluster-write-acks. `records` has every primary's list of in-sync replicas as far
+    as the voter knows them, so the winner learns all that a majority knew. `doubted` lists the primaries that
+    the voter has voted to replace, whose votes must not count toward the same majority as this one.
     """
 
     kind: ClassVar[str] = "auth-ack"
@@ -384,7 +451,11 @@ class Vote(Message):
 
 @value
 class InSync(Message):
-    """A primary asks the voting primaries to store its sync record and to elect only the replicas in it."""
+    """Sent by a primary to the primaries that own slots, asking them to store its list of in-sync replicas.
+
+    Those are the replicas that hold every acknowledged write (cluster-write-acks). In a failover of the
+    sender, the receivers then vote only for a listed replica.
+    """
 
     kind: ClassVar[str] = "insync"
     record: SyncRecord
@@ -392,10 +463,12 @@ class InSync(Message):
 
 @value
 class InSyncAck(Message):
-    """The reply to InSync. `stored` is True if the sender has the record on disk. See SyncRecord for `fence`.
+    """The reply to InSync, a primary's request to store its list of in-sync replicas (cluster-write-acks).
 
-    `doubted` lists the primaries that the sender has voted to replace. Their replies must not be counted
-    toward the same majority as this one.
+    `term` and `version` identify that list, and `stored` is True if the sender has it on disk. `fence` is the
+    epoch of the sender's last failover vote to replace the requesting primary; the sender rejects lists with
+    a lower term. `doubted` names the primaries that the sender has voted to replace. Their replies must not
+    count toward the same majority as this one.
     """
 
     kind: ClassVar[str] = "insync-ack"
@@ -415,7 +488,10 @@ class RestartedWithoutData(Message):
 
 @value
 class RestartedWithoutDataAck(Message):
-    """The reply to RestartedWithoutData. If `has_data` is set, the replica will try to take over."""
+    """A replica's reply to its restarted primary, which may have lost writes and has asked it to take over.
+
+    `has_data` is True if the replica has a usable copy of the data, and will therefore start a failover.
+    """
 
     kind: ClassVar[str] = "hollow-ack"
     has_data: bool
@@ -423,7 +499,10 @@ class RestartedWithoutDataAck(Message):
 
 @value
 class VoteRefused(Message):
-    """The sender has voted for another candidate in this epoch, so the receiver must retry in a later one."""
+    """Refuses a failover vote because the sender can no longer vote in `election_epoch`.
+
+    Typically it has voted for another candidate in that epoch. The receiver must retry in a later one.
+    """
 
     kind: ClassVar[str] = "auth-nack"
     election_epoch: int
@@ -431,10 +510,10 @@ class VoteRefused(Message):
 
 @value
 class ElectionEnded(Message):
-    """Reports that the sender's candidacy to replace `primary_id` is over, so that voters may release their
-    votes.
+    """Tells the voting primaries that the sender, a failover candidate, has given up replacing `primary_id`.
 
-    The sender has not won, and will not win, any such election in an epoch up to `election_epoch`.
+    The sender has not won, and will not win, any such election in an epoch up to `election_epoch`. The
+    primaries that voted for it may therefore vote for another replica at once.
     """
 
     kind: ClassVar[str] = "auth-end"
@@ -444,7 +523,11 @@ class ElectionEnded(Message):
 
 @value
 class Update(Message):
-    """Notifies a node with a stale slot claim of the slots' current owner."""
+    """Sends one node's current role, config epoch and slots (`claim`) directly, like Redis's UPDATE message.
+
+    It corrects a receiver whose slot ownership is out of date. A primary also sends it to its own replicas,
+    so that they need not wait for gossip.
+    """
 
     kind: ClassVar[str] = "update"
     claim: ClaimFact
@@ -452,7 +535,11 @@ class Update(Message):
 
 @value
 class SlotsHandedOver(Message):
-    """The sender has handed these slots over to the receiver, which does not claim them yet."""
+    """Reminds the receiver to claim `slots` (a bitmap), which the sender has assigned to it after a
+    migration.
+
+    The sender repeats the message until it sees the receiver announce these slots as its own.
+    """
 
     kind: ClassVar[str] = "ceded"
     slots: int
@@ -460,9 +547,10 @@ class SlotsHandedOver(Message):
 
 @value
 class StillMigrating(Message):
-    """Notifies a promoted replica that the sender was migrating these slots to its former primary.
+    """Tells a newly promoted replica that the sender was migrating `slots` (a bitmap) to its former primary.
 
-    It requires Capability.SLOT_FAILOVER.
+    The receiver marks them as importing, unless it already has. The message is sent only to nodes that
+    advertise Capability.SLOT_FAILOVER.
     """
 
     kind: ClassVar[str] = "migrating"
@@ -471,9 +559,13 @@ class StillMigrating(Message):
 
 @value
 class EpochRequest(Message):
-    """A primary asks the voting primaries to approve a greater config epoch for it.
+    """Sent by a primary to the primaries that own slots, asking them to approve `config_epoch` as its new
+    one.
 
-    `claim` is its current slot claim. It requires Capability.SLOT_FAILOVER.
+    A primary needs a greater config epoch to claim an imported slot or to resolve an epoch collision. With
+    cluster-write-acks a majority must approve it, so that a primary that was failed over without knowing
+    cannot win its slots back. `claim` has the sender's current slots and config epoch. The receiver must
+    advertise Capability.SLOT_FAILOVER.
     """
 
     kind: ClassVar[str] = "epoch-req"
@@ -483,9 +575,11 @@ class EpochRequest(Message):
 
 @value
 class EpochGrant(Message):
-    """Grants an EpochRequest: the sender will vote to replace the receiver only in a greater epoch.
+    """Approves the new `config_epoch` that the receiver, a primary, has asked for in an EpochRequest.
 
-    See InSyncAck for `doubted`.
+    The sender promises to vote for a failover of the receiver only in a greater epoch. `doubted` lists the
+    primaries that the sender has voted to replace, whose approvals must not count toward the same majority as
+    this one.
     """
 
     kind: ClassVar[str] = "epoch-ack"
@@ -495,10 +589,12 @@ class EpochGrant(Message):
 
 @value
 class ViewRequest(Message):
-    """Starts an anti-entropy exchange by asking for the facts on which the two nodes differ.
+    """Asks the receiver for the cluster state on which the two nodes differ, to repair missed gossip.
 
-    A node's view (all facts that it knows) is divided into a power-of-two number of parts, and `hashes` has
-    the sender's hash of each. `spread` asks the receiver to set `spread` in its reply (see View).
+    Each node divides its facts (versioned statements about nodes) into a power-of-two number of buckets.
+    `hashes` has the sender's hash of each bucket, and the receiver replies with a View message of those that
+    differ. The reply echoes `spread`, which is set when two clusters have met and means that new facts must
+    be gossiped on.
     """
 
     kind: ClassVar[str] = "view-req"
@@ -508,12 +604,13 @@ class ViewRequest(Message):
 
 @value
 class View(Message):
-    """The sender's facts for some parts of its view of the cluster, in an anti-entropy exchange.
+    """Carries some of the sender's facts (versioned statements about nodes), to repair missed gossip.
 
-    If `count` is nonzero, this answers a ViewRequest with that many hashes. It has all the sender's facts for
-    `parts`, and `more` is True if other parts differ too. The requester then sends back its newer facts in a
-    View with `count` 0. `spread` is set when two clusters have met, and asks the receiver to gossip the facts
-    that are new to it.
+    If `count` is nonzero, this answers a ViewRequest, which divided all facts into `count` buckets and sent a
+    hash of each. `facts` then has the sender's facts in the differing buckets listed in `parts`, and `more`
+    is True if further buckets differ. The requester sends back its newer facts in a View with `count` 0.
+
+    `spread` is set when two clusters have met, and asks the receiver to gossip the facts that are new to it.
     """
 
     kind: ClassVar[str] = "view"
@@ -542,14 +639,16 @@ class PauseRequest(Message):
 class Published(Message):
     """A batch of Pub/Sub messages that clients of node `origin` have published.
 
-    The receiver delivers them to its subscribers and relays them to the members after itself on the ring of
-    node ids, up to and including `until`. It relays nothing if `until` is its own id.
+    The receiver delivers them to its subscribers. It also relays them to the nodes that follow it in node id
+    order, wrapping around, up to and including node `until`. It relays nothing if `until` is its own id.
 
-    `first` is the sequence number of the first publication. The numbers start at 1 in each `life` (process
-    run) of the origin. `number` counts the frames from this sender to this receiver.
+    `origin` numbers its Pub/Sub messages from 1 after each start, `life` identifies that start, and `first`
+    is the number of the first one here. `number` counts the batches from this sender to this receiver, for
+    acknowledgement.
 
-    These fields need Capability.RELIABLE_PUBLISH: the receiver need not wait for publications numbered below
-    `floor`, and if `parts` is nonzero, the single publication is fragment `part` (from 0) of a larger one.
+    The remaining fields need Capability.RELIABLE_PUBLISH. The receiver need not wait for missing Pub/Sub
+    messages numbered below `floor`. If `parts` is nonzero, the batch holds only fragment `part` (from 0) of
+    one large message.
     """
 
     kind: ClassVar[str] = "publish"
@@ -566,9 +665,10 @@ class Published(Message):
 
 @value
 class ShardBatch(Published):
-    """A batch of SPUBLISH messages. It is numbered separately from Published and is never relayed.
+    """A batch of SPUBLISH messages, sent directly to another node of the shard and never relayed.
 
-    It requires Capability.RELIABLE_PUBLISH.
+    Its messages are numbered separately from PUBLISH messages. A node that does not advertise
+    Capability.RELIABLE_PUBLISH is sent ShardPublished instead.
     """
 
     kind: ClassVar[str] = "publishshard"
@@ -576,7 +676,11 @@ class ShardBatch(Published):
 
 @value
 class PublishAck(Message):
-    """Acknowledges the Published frames numbered from `first` to `last` inclusive."""
+    """Acknowledges the Pub/Sub batches (Published messages) whose `number` is from `first` to `last`
+    inclusive.
+
+    Their sender then stops retransmitting them.
+    """
 
     kind: ClassVar[str] = "publish-ack"
     first: int
@@ -594,7 +698,9 @@ class ShardPublished(Message):
 
 @value
 class PausedOffset(Message):
-    """The reply to a PauseRequest: the primary's replication offset now that writes are paused."""
+    """A primary's reply when its replica starts a manual failover: writes are paused at this replication
+    offset.
+    """
 
     kind: ClassVar[str] = "mfoffset"
     offset: int
@@ -602,10 +708,12 @@ class PausedOffset(Message):
 
 @value
 class FailureReports(Message):
-    """The failure reports that the sender knows of.
+    """Tells another primary which primaries report which nodes as unreachable (PFAIL), as far as the sender
+    knows.
 
-    The voter bitmaps refer to the member list with hash `member_list_hash`, and `sender_index` is the
-    sender's own index in that list.
+    Each of `groups` has a bitmap of the reporting primaries. Its bits index the sorted list of all node ids,
+    whose hash is `member_list_hash`. `sender_index` is the sender's own bit, the only one that a receiver
+    with a different list can use.
     """
 
     kind: ClassVar[str] = "ballots"

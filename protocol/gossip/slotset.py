@@ -9,15 +9,17 @@ from itertools import compress
 SLOTS = 16384
 ALL_SLOTS = (1 << SLOTS) - 1
 FEW_RANGES = 8
-"""Up to this many ranges are extracted one at a time. Each extraction costs a pass over the whole integer,
-which is too slow for the thousands of ranges of randomly assigned slots.
+"""The most slot ranges that few_ranges() extracts from a slot bitmap before it gives up.
+
+Each extraction costs a pass over the whole integer, which is too slow for the thousands of ranges of randomly
+assigned slots.
 """
 _SLOT_NUMBERS = tuple(range(SLOTS))
 _DIGITS = bytes.maketrans(b"01", b"\0\1")
 
 
 def from_slots(slots: Iterable[int]) -> int:
-    """Returns the set that contains these slot numbers."""
+    """Returns the slot bitmap (an integer with bit n set for slot n) of these slot numbers."""
     bits = bytearray(SLOTS // 8)
     for slot in slots:
         bits[slot >> 3] |= 1 << (slot & 7)
@@ -25,7 +27,9 @@ def from_slots(slots: Iterable[int]) -> int:
 
 
 def from_ranges(ranges: Iterable[tuple[int, int]]) -> int:
-    """Returns the set that contains the slots of these inclusive ranges."""
+    """Returns the slot bitmap (an integer with bit n set for slot n) of these inclusive (first, last)
+    ranges.
+    """
     mask = 0
     for first, last in ranges:
         mask |= ((1 << (last - first + 1)) - 1) << first
@@ -33,16 +37,16 @@ def from_ranges(ranges: Iterable[tuple[int, int]]) -> int:
 
 
 def without(mask: int, others: int) -> int:
-    """Returns the set difference. `mask & ~others` takes four times as long."""
+    """Returns the slots of bitmap `mask` that are not in `others`, four times as fast as `mask & ~others`."""
     return mask ^ (mask & others)
 
 
 @lru_cache(maxsize=128)
 def to_ranges(mask: int) -> tuple[tuple[int, int], ...]:
-    """Returns the set as ascending, non-adjacent inclusive ranges.
+    """Returns a slot bitmap as ascending, non-adjacent, inclusive (first, last) ranges.
 
-    The result is cached because the same set is converted repeatedly: to resolve ownership, gossip, save and
-    display it.
+    The result is cached because a node converts the same bitmap repeatedly: to resolve slot ownership, and to
+    gossip, save and display it.
     """
     few = few_ranges(mask)
     if few is not None:
@@ -51,7 +55,7 @@ def to_ranges(mask: int) -> tuple[tuple[int, int], ...]:
 
 
 def few_ranges(mask: int) -> list[tuple[int, int]] | None:
-    """Like to_ranges(), but uncached. Returns None if there are more than FEW_RANGES ranges."""
+    """Returns a slot bitmap as ascending inclusive ranges, or None if it has more than FEW_RANGES of them."""
     edges = mask ^ mask << 1
     ranges: list[tuple[int, int]] = []
     while edges:
@@ -68,17 +72,17 @@ def few_ranges(mask: int) -> list[tuple[int, int]] | None:
 
 
 def _listed(mask: int) -> Iterator[int]:
-    """Yields the slots in ascending order, testing every bit in C instead of in a Python loop."""
+    """Yields the slot numbers in a bitmap in ascending order, testing every bit in C instead of in Python."""
     return compress(_SLOT_NUMBERS, f"{mask:b}"[::-1].encode().translate(_DIGITS))
 
 
 def count_ranges(mask: int) -> int:
-    """Returns the number of ranges that to_ranges() would give."""
+    """Returns the number of ranges of consecutive slots in a slot bitmap."""
     return without(mask, mask << 1).bit_count()
 
 
 def to_slots(mask: int) -> Iterator[int]:
-    """Yields the slots in ascending order."""
+    """Yields the slot numbers in a slot bitmap, in ascending order."""
     for first, last in to_ranges(mask):
         yield from range(first, last + 1)
 

@@ -55,7 +55,7 @@ def parse_payload(payload: bytes, *, checksum: bool = True) -> Record:
 
 
 def checked_body(payload: bytes, newest: int, *, checksum: bool = True) -> int:
-    """Validates a payload's footer and returns the footer's offset.
+    """Validates a DUMP payload's footer (RDB version and CRC) and returns the length of the data before it.
 
     Raises BadFooter if the version is above `newest` or, when `checksum` is set, if the CRC is wrong.
     """
@@ -174,14 +174,15 @@ class Source:
         return b"%d" % int.from_bytes(self.take(width), "little", signed=True)
 
     def count(self, each_bytes: int) -> int:
-        """Reads an item count. Raises UnexpectedEnd if that many items of `each_bytes` cannot fit."""
+        """Reads an item count. Raises UnexpectedEnd if too few bytes remain for that many items of
+        `each_bytes`.
+        """
         count = self.length()
         if count * each_bytes > self.end - self.position:
             raise UnexpectedEnd
         return count
 
     def strings(self, count: int) -> list[bytes]:
-        """Reads `count` strings."""
         return [self.string() for _ in range(count)]
 
     def value(self, kind: int) -> Record:

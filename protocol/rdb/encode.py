@@ -47,7 +47,9 @@ _CHUNK_BYTES: Final = 64 * 1024
 
 
 def dump_payload(record: Record, *, compress: bool = True) -> bytes:
-    """Returns a value's DUMP payload: type, value, version and checksum. `compress` is rdbcompression."""
+    """Returns a value's DUMP payload: type, value, version and checksum. `compress` allows LZF
+    compression.
+    """
     out = bytearray((_kind(record),))
     _Writer(out, compress).value(record)
     kind = out[0]
@@ -147,7 +149,9 @@ class _Writer:
             self.out += b"\x81" + size.to_bytes(8, "big")
 
     def string(self, text: bytes) -> None:
-        """Writes a string, as an integer if it is one of up to 32 bits, or compressed if that is shorter."""
+        """Writes a string in RDB format: as an integer if it is a 32-bit number, else LZF-compressed or
+        verbatim.
+        """
         if 0 < len(text) <= _INTEGER_TEXT_BYTES_MAX and text[0] <= _NINE and self._integer(text):
             return
         if self.compress and len(text) > _COMPRESSED_ABOVE_BYTES and self._compressed(text):
@@ -221,8 +225,8 @@ class _Writer:
     def _hash_with_expiries(self, fields: Mapping[bytes, bytes], expiries: Mapping[bytes, int]) -> None:
         """Writes a hash with field TTLs in Redis 7.4's format.
 
-        The earliest expiry comes first. Each field is preceded by its expiry's offset from that plus 1, or by
-        0 if it has no TTL.
+        The hash's earliest expiry time comes first. Each field is preceded by (its expiry - the earliest +
+        1), or by 0 if it has no TTL.
         """
         first = min(expiries.values())
         self.out += _U64.pack(first)

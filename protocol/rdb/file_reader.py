@@ -77,12 +77,16 @@ class FileReader:
         self._is_last = True
 
     def rest(self) -> bytes:
-        """Returns the bytes that were fed but are not part of any record yielded so far."""
+        """Returns the buffered bytes that are not parsed yet. Once the RDB file has ended, these are what
+        follows it.
+        """
         self._join()
         return self._source.data[self._source.position :]
 
     def parts(self) -> Iterator[FilePart]:
-        """Yields every record that is complete so far. Raises CorruptFile."""
+        """Yields each key, auxiliary field and function library that has fully arrived. Raises
+        CorruptFile.
+        """
         if self.is_done or (self._unjoined_bytes < self._wanted_bytes and not self._is_last):
             return
         self._join()
@@ -135,7 +139,10 @@ class FileReader:
         source.position = _HEADER_BYTES
 
     def _next(self, source: Source) -> FilePart | None:
-        """Reads one key with its metadata, or one other opcode. Returns None if there is nothing to yield."""
+        """Parses one key with its TTL and LRU/LFU data, or one other RDB opcode, and returns the record.
+
+        Returns None for an empty collection, and for an opcode that has no record, such as SELECTDB or EOF.
+        """
         expire_ms, idle_s, frequency = 0, None, None
         while True:
             self._mark = source.position

@@ -1,4 +1,7 @@
-"""The top-level records of an RDB file. This module is compiled because a file can hold millions of keys."""
+"""The top-level records of an RDB file: keys, auxiliary fields, function libraries and databases.
+
+The compiled build compiles this module with Cython, because a file can hold millions of keys.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +13,9 @@ from starling.protocol.rdb.records import Record
 
 
 class KeyRecord:
-    """One key of an RDB file with its value. `expire_ms` is a unix time, or 0 for no TTL.
+    """One key of an RDB file with its value. `expire_ms` is its expiry in unix milliseconds, or 0 for no TTL.
 
-    `idle_s` and `frequency` are the LRU and LFU data, or None if the file has none.
+    `idle_s` (LRU idle time) and `frequency` (LFU counter) are None if the file does not have them.
     """
 
     __slots__ = ("database", "expire_ms", "frequency", "idle_s", "key", "record")

@@ -30,7 +30,9 @@ class FooterCheck:
         self._crc = 0
 
     def feed(self, data: bytes) -> None:
-        """Processes the next chunk of the file."""
+        """Adds the next chunk of the RDB file to the running checksum, keeping only the first and last few
+        bytes.
+        """
         if len(self._head) < _HEADER_BYTES:
             self._head += data[: _HEADER_BYTES - len(self._head)]
         data = self._tail + data

@@ -16,7 +16,7 @@ _U64 = Struct("<Q")
 
 
 def dump_functions(libraries: Sequence[bytes], *, compress: bool = True) -> bytes:
-    """Returns the FUNCTION DUMP payload for the libraries' source code. `compress` is rdbcompression."""
+    """Returns the FUNCTION DUMP payload for the libraries' source code. `compress` allows LZF compression."""
     out = bytearray()
     write_functions(out, libraries, compress=compress)
     out += RDB_VERSION.to_bytes(2, "little")

@@ -55,14 +55,14 @@ def read_intset(data: bytes) -> list[bytes]:
 
 
 def listpack_item(item: bytes) -> bytes:
-    """Encodes one listpack item, including its backlen."""
+    """Encodes one listpack item, followed by its size (the "backlen") for reading backwards."""
     integer = parse_integer(item) if len(item) <= 20 else None
     packed = _packed_string(item) if integer is None else _packed_integer(integer)
     return packed + _backlen(len(packed))
 
 
 def listpack_integer(value: int) -> bytes:
-    """Encodes a signed 64-bit integer as a listpack item, including its backlen."""
+    """Encodes a signed 64-bit integer as a listpack item, followed by its size for reading backwards."""
     packed = _packed_integer(value)
     return packed + _backlen(len(packed))
 
@@ -107,9 +107,10 @@ def _packed_string(item: bytes) -> bytes:
 
 
 def _backlen(size: int) -> bytes:
-    """Encodes a backlen: seven bits per byte, most significant first, top bit set in all but the first byte.
+    """Encodes the size that follows each listpack item so that the listpack can be read backwards.
 
-    The thresholds are one lower than necessary, as they are in Redis.
+    It has seven bits per byte, most significant first, with the top bit set in all but the first byte. As in
+    Redis, a size gets an extra byte one value earlier than necessary (at 16383, not 16384).
     """
     if size <= 127:
         return bytes((size,))
@@ -158,7 +159,9 @@ def read_listpack(data: bytes) -> list[bytes]:
 
 
 def _read_item(data: bytes, position: int, end: int) -> tuple[bytes, int]:
-    """Returns the item at `position` as a string, and its encoded size without the backlen."""
+    """Returns the listpack item at `position` as a string, and its encoded size without the trailing size
+    field.
+    """
     first = data[position]
     if first < 0x80:
         return _SMALL[first], 1

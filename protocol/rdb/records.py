@@ -29,7 +29,11 @@ PLAIN_BYTES = 1 << 30
 
 @dataclass(slots=True)
 class ListRecord:
-    """A list. Items of at least `plain_bytes` are written as plain quicklist nodes of their own."""
+    """A list value in an RDB file or DUMP payload.
+
+    An item of at least `plain_bytes` bytes is written as a quicklist node of its own instead of in a
+    listpack.
+    """
 
     items: Collection[bytes]
     plain_bytes: int = PLAIN_BYTES
@@ -88,7 +92,11 @@ class StreamGroupRecord:
 
 @dataclass(slots=True)
 class StreamRecord:
-    """A stream. `counts_reads` is False if it was written before Redis 7.0, which added entries_read."""
+    """A stream value in an RDB file or DUMP payload.
+
+    `counts_reads` is False for the format before Redis 7.0, whose consumer groups have no entries-read
+    counter.
+    """
 
     nodes: Collection[StreamNode]
     length: int

@@ -31,17 +31,23 @@ _FLAGS_BYTES: Final = 2
 _FRAME_BYTES: Final = 7
 """The size of a listpack's header and terminator."""
 _COUNTS_BYTES_MAX: Final = 10
-"""The size of two 24-bit listpack integers, which is enough for a request's million arguments."""
+"""An upper bound on the size of two counts in a stream's listpack, such as its live and deleted entry counts.
+
+It allows 24 bits for each, which is enough for a request's million arguments.
+"""
 _HEAD_BYTES_MAX: Final = _FLAGS_BYTES + 20 + _COUNTS_BYTES_MAX
-"""An upper bound on an entry's size without its fields and values."""
+"""An upper bound on a stream entry's listpack bytes for its flags, id and counts, without fields and
+values.
+"""
 
 
 class StreamNode:
-    """A stream node. Ids are 128-bit integers, and an entry is a tuple of alternating fields and values.
+    """A block of consecutive stream entries, which Redis stores as one listpack.
 
-    `first_id` and `names` are the id and field names of the first entry, and `last_id` is the id of the last.
-    `count` includes deleted entries and `live_count` does not. The ids of live entries ascend. Deleted ones
-    do too, unless XSETID lowered the last id below one of them.
+    Ids are 128-bit integers, and an entry is a tuple of alternating fields and values. `first_id` and `names`
+    are the id and field names of the first entry, and `last_id` is the id of the last. Deleted entries stay
+    as tombstones: `count` includes them and `live_count` does not. The ids of live entries ascend. Deleted
+    ones do too, unless XSETID lowered the stream's last id below one of them.
     """
 
     __slots__ = (
@@ -79,9 +85,10 @@ class StreamNode:
 
     @staticmethod
     def adopt(_first_id: int, _data: bytes) -> StreamNode | None:
-        """Builds a node directly on a listpack's bytes, or returns None if the caller must decode them.
+        """Builds a stream node from a listpack without decoding it, or returns None if the caller must decode
+        it.
 
-        Only the compiled build can do this, so this version always returns None.
+        Only the Cython version (stream_node.pyx) can do this, so this version always returns None.
         """
         return None
 
@@ -120,9 +127,10 @@ class StreamNode:
     def entries(
         self, low: int = 0, high: int = ID_MAX, limit: int = -1, reverse: bool = False, deleted: bool = False
     ) -> list[tuple[int, tuple[bytes, ...]]]:
-        """Returns (id, items) for the live entries from `low` to `high` inclusive, or for the `deleted` ones.
+        """Returns (id, fields and values) for the entries with ids from `low` to `high` inclusive.
 
-        A non-negative `limit` caps their number.
+        It skips entries that are marked as deleted or, if `deleted` is set, returns only those. A
+        non-negative `limit` caps their number.
         """
         ids, entries, tombstones = self._ids, self._entries, self._deleted
         indexes = self._indexes(low, high, 0 if deleted else self._first_live)
@@ -132,11 +140,15 @@ class StreamNode:
         return [(ids[index], entries[index]) for index in (chosen if limit < 0 else islice(chosen, limit))]
 
     def range_reply(self, low: int, high: int, limit: int, reverse: bool) -> list[Reply]:
-        """Like entries(), but formats the live entries as an XRANGE reply."""
+        """Returns up to `limit` undeleted entries with ids from `low` to `high`, formatted as an XRANGE
+        reply.
+        """
         return [[format_id(id_), [*items]] for id_, items in self.entries(low, high, limit, reverse)]
 
     def outermost_id(self, last: bool) -> int:
-        """Returns the id of the first or `last` live entry, or 0 if there is none."""
+        """Returns the id of the first undeleted entry (the last one if `last` is set), or 0 if there is
+        none.
+        """
         found = self.entries(0, ID_MAX, 1, last)
         return found[0][0] if found else 0
 
@@ -226,7 +238,11 @@ class StreamNode:
 
 
 def _items_of(fields: int, *, same: bool) -> int:
-    """Returns an entry's listpack item count, which is stored as its last item."""
+    """Returns how many listpack items encode a stream entry with `fields` fields, not counting this number
+    itself.
+
+    `same` means that the field names are omitted because they equal those of the listpack's first entry.
+    """
     return _ENTRY_HEAD_ITEMS + (fields if same else 1 + 2 * fields)
 
 

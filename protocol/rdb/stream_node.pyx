@@ -39,12 +39,18 @@ cdef struct Item:
 
 
 cdef inline Py_ssize_t backlen_bytes(Py_ssize_t size) noexcept:
-    """Returns the size of an item's backlen. The thresholds are one lower than necessary, as in Redis."""
+    """Returns the bytes needed for the size field that follows a listpack item of `size` bytes.
+
+    As in Redis, a size gets an extra byte one value earlier than necessary (at 16383, not 16384).
+    """
     return 1 if size <= 127 else 2 if size < 16383 else 3 if size < 2097151 else 4 if size < 268435455 else 5
 
 
 cdef inline unsigned char* put_size(unsigned char* at, Py_ssize_t size) noexcept:
-    """Writes a listpack backlen: seven bits per byte, with the top bit set in all but the first byte."""
+    """Writes the size field that follows a listpack item, and returns the address after it.
+
+    It has seven bits per byte, with the top bit set in all but the first byte.
+    """
     cdef Py_ssize_t width = backlen_bytes(size), index
     for index in range(width):
         at[index] = (size >> 7 * (width - 1 - index) & 127) | (128 if index else 0)
@@ -87,7 +93,7 @@ cdef unsigned char* put_text(unsigned char* at, bytes string) noexcept:
 
 
 cdef inline const unsigned char* read(const unsigned char* at, Item* item) noexcept:
-    """Decodes the item at `at` and returns the address of the next one."""
+    """Decodes the listpack item at `at` into `item`, and returns the address of the next one."""
     cdef unsigned char first = at[0]
     cdef Py_ssize_t size
     cdef int width, index
@@ -127,7 +133,7 @@ cdef inline bytes text_of(Item* item):
 
 
 cdef inline bint is_text(Item* item, bytes string) noexcept:
-    """Returns whether an item equals the string."""
+    """Returns whether a decoded listpack item, which may be stored as an integer, equals `string`."""
     cdef const char* text = PyBytes_AS_STRING(string)
     cdef long long value
     if item.text == NULL:
@@ -144,7 +150,10 @@ cdef inline const unsigned char* skip(const unsigned char* at, Py_ssize_t items)
 
 
 cdef const unsigned char* read_safely(const unsigned char* at, const unsigned char* end, Item* item) noexcept:
-    """Like read(), but for untrusted bytes. Returns NULL unless a valid item ends at or before `end`."""
+    """Decodes an untrusted listpack item into `item`, and returns the address of the next one.
+
+    Returns NULL unless a valid item ends at or before `end`.
+    """
     cdef unsigned char[ITEM_BYTES_MAX] backlen
     cdef unsigned char first
     cdef Py_ssize_t size, width
@@ -170,7 +179,10 @@ cdef const unsigned char* read_safely(const unsigned char* at, const unsigned ch
 cdef const unsigned char* count_safely(
     const unsigned char* at, const unsigned char* end, long long* value
 ) noexcept:
-    """Reads a non-negative integer from untrusted bytes. Returns NULL if the item is anything else."""
+    """Reads a non-negative integer from an untrusted listpack into `value`, and returns the address after it.
+
+    Returns NULL if the item is anything else.
+    """
     cdef Item item
     at = read_safely(at, end, &item)
     value[0] = item.value
@@ -344,7 +356,9 @@ cdef class StreamNode:
         )
 
     cdef unsigned char* _reserve(self, tuple strings) except NULL:
-        """Grows the buffer to fit an entry or name list with these strings. Returns the write address."""
+        """Grows the listpack buffer so that a stream entry made of `strings` fits. Returns the address to
+        write at.
+        """
         cdef Py_ssize_t size = self._end + (HEAD_ITEMS + 2) * ITEM_BYTES_MAX
         cdef void* data
         for string in strings:
@@ -360,7 +374,7 @@ cdef class StreamNode:
         return self._data + self._end
 
     cdef Head _head(self, Py_ssize_t at) noexcept:
-        """Decodes the header of the entry at offset `at`."""
+        """Returns the flags and id of the stream entry at byte offset `at`, and the offset of its fields."""
         cdef Item ms, seq
         cdef Head found
         found.flags = self._data[at]
@@ -372,7 +386,9 @@ cdef class StreamNode:
         return found
 
     cdef bint _has_names(self, tuple items) noexcept:
-        """Returns whether the entry has the same field names as the node's first entry."""
+        """Returns whether `items` (alternating fields and values) has the field names of this node's first
+        entry.
+        """
         cdef Item item
         cdef const unsigned char* at = read(self._data, &item)
         cdef Py_ssize_t size = PyTuple_GET_SIZE(items), index
@@ -433,7 +449,10 @@ cdef class StreamNode:
         return at
 
     cdef bint _adopt(self, const unsigned char* data, Py_ssize_t size) except -1:
-        """Validates and copies a listpack. Returns False unless append() would write the same layout."""
+        """Validates a stream node's listpack and copies its bytes into this object.
+
+        Returns False if it is corrupt, or laid out differently from what append() would write.
+        """
         cdef const unsigned char* end = data + size - 1
         cdef const unsigned char* at = data + HEADER_BYTES
         cdef const unsigned char* begin

@@ -60,7 +60,10 @@ def unpack_node(first_id: int, data: bytes) -> StreamNode:
 
 
 def _read_node(first_id: int, data: bytes) -> StreamNode:
-    """Decodes a node item by item. Unlike adopt(), it also accepts encodings that Redis would not write."""
+    """Decodes a stream node (a block of entries) from its listpack, item by item. Raises CorruptPayload.
+
+    Unlike the fast path, StreamNode.adopt(), it also accepts encodings that Redis would not write.
+    """
     reader = _Items(read_listpack(data))
     live_count, deleted = reader.count(), reader.count()
     node = StreamNode(first_id, reader.take(reader.count()))
@@ -167,7 +170,9 @@ def _raw_id(id_: int) -> bytes:
 
 
 def read_stream(source: Source, kind: int) -> StreamRecord:
-    """Reads a stream in the format of Redis 5, 7.0 or 7.2, as `kind` says. Raises CorruptPayload."""
+    """Reads a stream value whose RDB type byte is `kind` (Redis 5, 7.0 or 7.2 format). Raises
+    CorruptPayload.
+    """
     nodes = _read_nodes(source)
     live_count = sum(node.live_count for node in nodes)
     length, last_id = source.length(), _read_id(source)
@@ -225,7 +230,10 @@ def _read_group(source: Source, kind: int) -> StreamGroupRecord:
 
 
 def _check_group(pending: list[tuple[int, int, int]], consumers: list[StreamConsumerRecord]) -> None:
-    """Checks that every pending entry belongs to exactly one consumer."""
+    """Raises CorruptPayload unless each pending entry of a consumer group belongs to exactly one consumer.
+
+    Duplicate entry ids and consumer names are rejected too.
+    """
     ids = {id_ for id_, _, _ in pending}
     owned = [id_ for consumer in consumers for id_ in consumer.pending]
     if len(ids) != len(pending):

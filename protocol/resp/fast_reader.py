@@ -1,9 +1,9 @@
-"""The fast request parser, for the common case: small requests that arrive complete in one read.
+"""The fast request parser, for the common case: small requests that arrive complete in one socket read.
 
-The input is split at CRLF and accepted for as long as the requests are "plain": canonical and small counts
-and lengths, and no CRLF inside an argument. RequestReader handles the rest. hiredis is faster but is made for
-replies, so it would need guards against nested and other types, and against allocating memory for a merely
-declared length.
+It splits the input at CRLF and accepts requests for as long as they are "plain": arrays of bulk strings with
+small counts and lengths, no leading zeros, and no CRLF inside an argument. RequestReader handles the rest.
+hiredis is faster but is made for replies, so it would need guards against nested and other types, and against
+allocating memory for a length that a client has merely declared.
 """
 
 from __future__ import annotations
@@ -15,26 +15,30 @@ from starling.protocol.resp.layouts import Layouts
 from starling.protocol.resp.primitives import BULK_HEADERS
 
 _PARTS: Final = {b"*%d" % count: 2 * count for count in range(1, 1025)}
-"""Maps the `*<count>` line of a plain request to the number of lines that follow it."""
+"""Maps a request's `*<count>` line to the number of lines that follow it, two per argument."""
 _LARGE_BULK: Final = re.compile(rb"\r\n\$(?:[5-9]|\d\d)\d{3}")
 _LOOKAHEAD_BYTES: Final = 128
-"""If a large argument is declared within this many bytes, splitting the input would be wasted work."""
+"""How many leading bytes are searched for the `$<length>` of a large argument.
+
+If there is one, the fast parser gives up at once, because splitting the input at CRLF would be wasted work.
+"""
 
 _layouts: Final = Layouts()
 
 
 def intern_name(command_name: bytes) -> bytes:
-    """Registers a command name and returns the object that the compiled parser will use for it as argv[0].
+    """Returns the one bytes object that the Cython parser will use as argv[0] for this command name.
 
-    A dict finds an identical key object faster than an equal one.
+    Keying the command table by that object speeds up lookups, because a dict finds an identical key faster
+    than an equal one. This pure-Python version just returns its argument.
     """
     return command_name
 
 
 def read_plain(data: bytes | bytearray, start: int, found: list[list[bytes]]) -> int:
-    """Parses the complete, canonical requests at data[start:] into the empty list `found`.
+    """Parses requests from data[start:] into the empty list `found`, and returns the offset after them.
 
-    Returns the offset after them.
+    It stops at the first request that is incomplete, large, or not an ordinary array of bulk strings.
     """
     if start or type(data) is not bytes:
         return start + read_plain(bytes(memoryview(data)[start:]), 0, found)

@@ -40,7 +40,11 @@ cdef inline bytes name(const char* at, Py_ssize_t size):
 
 
 cdef inline const char* number(const char* at, const char* end, char mark, Py_ssize_t* value) noexcept:
-    """Parses a `<mark><number>` line in canonical form. Returns the address after its CRLF, or NULL."""
+    """Parses a RESP header such as `*3` or `$5`, whose first byte must be `mark`, into `value`.
+
+    Returns the address after its CRLF, or NULL if it is incomplete, too long, or not digits without leading
+    zeros.
+    """
     cdef const char* start = at + 1
     cdef Py_ssize_t read = 0
     if at >= end or at[0] != mark:

@@ -1,8 +1,8 @@
-"""A cache of request layouts that lets the pure-Python build skip parsing repetitive input.
+"""A cache of argument offsets (layouts) that lets the pure-Python request parser skip repetitive input.
 
-Applications repeat the same commands, often with keys and values of the same sizes. If a read has all its
-counts, lengths and CRLFs at the same offsets as an earlier one, it is sliced without parsing, three times as
-fast.
+Applications repeat the same commands, often with keys and values of the same sizes. If the bytes of a socket
+read have all their RESP headers and CRLFs at the same offsets as an earlier read, they are sliced without
+parsing, three times as fast.
 """
 
 from __future__ import annotations
@@ -13,8 +13,9 @@ from typing import Final
 BYTES_MAX: Final = 4096
 LAYOUTS_MAX: Final = 16
 LEARNT_EVERY: Final = 256
-"""A layout is built for only one in this many parsed reads, because building costs more than parsing and is
-wasted if sizes keep changing.
+"""The argument offsets of only one in this many parsed socket reads are cached for reuse.
+
+Caching them costs more than parsing, and is wasted if request sizes keep changing.
 """
 
 
@@ -39,9 +40,11 @@ class Layout:
         self._unpack = Struct("".join(codes)).unpack
 
     def read(self, data: bytes, found: list[list[bytes]]) -> bool:
-        """Appends the requests in `data` to `found` and returns True, if only argument contents differ.
+        """Slices `data` into requests at the cached argument offsets, appends them to `found` and returns
+        True.
 
-        `data` must have the same length as the requests that this layout was built from.
+        Returns False if any RESP header or CRLF differs from the input that the offsets were taken from.
+        `data` must have the same length as that input.
         """
         if int.from_bytes(data) & self._mask != self._frame:
             return False
@@ -52,14 +55,16 @@ class Layout:
 
 
 class Layouts:
-    """A small cache of the layouts of frequent reads, keyed by their size in bytes."""
+    """A small cache of the argument offsets in recent socket reads, keyed by each read's size in bytes."""
 
     def __init__(self) -> None:
         self.by_size: dict[int, Layout] = {}
         self._parsed = 0
 
     def parsed(self, size_bytes: int, requests: list[list[bytes]]) -> None:
-        """Counts a read that missed the cache, and occasionally caches its layout."""
+        """Counts a socket read that had to be parsed, and caches the argument offsets of every
+        LEARNT_EVERY-th one.
+        """
         self._parsed += 1
         if self._parsed >= LEARNT_EVERY and size_bytes <= BYTES_MAX:
             self._parsed = 0

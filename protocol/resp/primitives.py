@@ -45,12 +45,12 @@ def add_bulks(out: bytearray, values: Sequence[object]) -> bool:
 
 
 def add_integer(out: bytearray, value: int) -> None:
-    """Appends an integer."""
+    """Appends a RESP integer (`:<value>`) to `out`."""
     out += _INTEGERS[value] if 0 <= value < _SMALL else b":%d\r\n" % value
 
 
 def add_line(out: bytearray, mark: bytes, text: bytes) -> None:
-    """Appends a one-line reply with the type prefix `mark`.
+    """Appends a one-line RESP reply whose type byte is `mark`, such as `+` or `-`.
 
     Line breaks in the text become spaces, since they would let data be parsed as protocol.
     """

@@ -32,7 +32,9 @@ cdef inline char* extend(bytearray out, Py_ssize_t size) except NULL:
 
 
 cdef inline char* written(char* end, char mark, long long value) noexcept:
-    """Writes a `<mark><value>` line with its CRLF so that it ends at `end`, and returns its start."""
+    """Writes a RESP line such as `$5` or `:42` (type byte `mark`) so that it ends at `end`. Returns its
+    start.
+    """
     end -= 2
     end[0], end[1] = c"\r", c"\n"
     end = digits(end, value) - 1

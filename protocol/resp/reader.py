@@ -17,17 +17,22 @@ from starling.protocol.resp.types import ErrorReply, Reply
 
 
 class ProtocolError(Exception):
-    """The peer sent invalid RESP. Send the message, which is Redis's, as an ERR and close the connection."""
+    """The peer sent invalid RESP. The caller replies with this message as an ERR and closes the
+    connection.
+    """
 
 
 class QueryBufferExceeded(ProtocolError):
-    """An unfinished request has outgrown `Limits.query_buffer_bytes`. Redis closes without a reply."""
+    """An incomplete request exceeds client-query-buffer-limit. As in Redis, the client is closed without a
+    reply.
+    """
 
 
 class Limits:
     """The request size limits proto-max-bulk-len and client-query-buffer-limit.
 
-    Many readers may share one instance. A change takes effect at the next header.
+    The parsers of many connections may share one instance. A change applies from the next `$<length>` line or
+    socket read.
     """
 
     __slots__ = ("bulk_bytes", "query_buffer_bytes")
@@ -72,8 +77,10 @@ class RequestReader:
     def __init__(self, limits: Limits | None = None) -> None:
         self.limits = Limits() if limits is None else limits
         self.authenticated = True
-        """While False, the small limits for unauthenticated clients apply. Set it before feed() or between
-        calls of next().
+        """While False, requests are limited to 10 arguments of 16 kB each, as for unauthenticated clients in
+        Redis.
+
+        Set it before feed() or between calls of next().
         """
         self.on_pipeline: Callable[[list[list[bytes]]], None] | None = None
         """An optional callback that sees a pipeline's requests before next() returns them, to prefetch
@@ -123,7 +130,11 @@ class RequestReader:
         return self._ready[-1] if self._ready else None
 
     def _read_plain(self, data: bytes | bytearray, start: int) -> int:
-        """Runs the fast parser from `start`. Returns the offset at which the general parser takes over."""
+        """Queues the complete, ordinary requests in data[start:] for next(), using the fast parser
+        (fast_reader.py).
+
+        Returns the offset of the first byte that is left for the slower, general parser.
+        """
         if not self.authenticated or len(data) - start > self.limits.bulk_bytes:
             return start
         found: list[list[bytes]] = []
@@ -227,10 +238,12 @@ class RequestReader:
         return args
 
     def _line(self, end: bytes, too_big: str) -> bytes | None:
-        """Returns the bytes before the next `end`, or None if that has not arrived.
+        """Returns the buffered bytes before the next terminator `end` (CR or LF), or None if it has not
+        arrived.
 
-        A header line also needs the byte after its CR. Redis searches with strchr(), so a NUL byte hides all
-        later line ends.
+        A CR counts only once the byte after it has arrived too. As in Redis, which searches with strchr(), a
+        NUL byte hides all later terminators. Raises ProtocolError with the text `too_big` if the line exceeds
+        64 kB.
         """
         buffer, start = self._buffer, self._position
         at = buffer.find(end, start)
@@ -248,15 +261,19 @@ class RequestReader:
 
 
 _INCOMPLETE_BYTES_MAX: Final = 1 << 14
-"""read_ahead() skips a buffer with a longer incomplete command, so it is not rescanned for every chunk."""
+"""read_ahead() parses nothing if more than this many bytes were left over from earlier chunks.
+
+They belong to one long, incomplete command, which would otherwise be rescanned for every chunk.
+"""
 _AHEAD_BYTES_MAX: Final = 1 << 18
 
 
 def read_ahead(buffer: bytearray, new_bytes: int) -> list[list[bytes]]:
-    """Runs the fast parser on the start of an AOF or replication buffer that has just grown by `new_bytes`.
+    """Quickly parses complete commands at the start of an AOF or replication buffer, without consuming them.
 
-    Returns some of the leading commands, in reverse order. Each one appears in the buffer exactly as
-    encode_command() writes it, so the caller can count its bytes for file and replication offsets.
+    `new_bytes` is how much the buffer has just grown. Returns some of the leading commands, possibly none, in
+    reverse order. Each one appears in the buffer exactly as encode_command() writes it, so the caller can
+    count its bytes for file and replication offsets.
     """
     found: list[list[bytes]] = []
     if len(buffer) - new_bytes <= _INCOMPLETE_BYTES_MAX:

@@ -14,7 +14,7 @@ from typing import Final, TypeAlias
 
 
 class Status(bytes):
-    """A simple string, such as OK."""
+    """A RESP simple string reply, such as +OK, without the plus sign."""
 
     __slots__ = ()
 
@@ -26,13 +26,19 @@ class ErrorReply(bytes):
 
 
 class DoubleText(bytes):
-    """A double already formatted as text, with more digits than usual. It is a bulk string in RESP2."""
+    """A double reply that the command has already formatted as text, to control its digits.
+
+    It is sent as a double in RESP3 and as a bulk string in RESP2.
+    """
 
     __slots__ = ()
 
 
 class BigNumber(bytes):
-    """A RESP3 big number as digits, or a bulk string in RESP2. A script can put any text in it."""
+    """The digits of a big number reply, sent as that type in RESP3 and as a bulk string in RESP2.
+
+    The text is not validated, because a Lua script may return anything as a big number.
+    """
 
     __slots__ = ()
 
@@ -57,7 +63,7 @@ class Repeated(list["Reply"]):
     def __init__(self, values: list[Reply]) -> None:
         super().__init__(values)
         self.written: dict[int, bytearray] = {}
-        """The cached encoding for each protocol version."""
+        """The array's encoded bytes, cached by RESP version (2 or 3)."""
 
 
 class Push(list["Reply"]):
@@ -67,7 +73,10 @@ class Push(list["Reply"]):
 
 
 class Batch(list["Reply"]):
-    """The reply to EXEC: an array of `replies` elements, interleaved with pushes to the same client."""
+    """An EXEC reply that has push messages for the same client between the commands' replies.
+
+    The array header counts only the `replies` real replies, not the pushes.
+    """
 
     __slots__ = ("replies",)
 
@@ -77,7 +86,9 @@ class Batch(list["Reply"]):
 
 
 class Verbatim:
-    """Text with a three-letter format ("txt", "mkd"); a bulk string in RESP2."""
+    """A RESP3 verbatim string: text with a three-letter format ("txt", "mkd"). It is a bulk string in
+    RESP2.
+    """
 
     __slots__ = ("kind", "text")
 
@@ -113,7 +124,10 @@ NO_REPLY: Final = _Sentinel("NO_REPLY")
 """Returned by a command that sends no reply."""
 
 LATER: Final = _Sentinel("LATER")
-"""Returned by a command that replies later through the session. The client's next request waits for it."""
+"""Returned by a command handler that will send its reply later, as a blocking command does.
+
+The client's next request is not executed until then.
+"""
 
 OK: Final = Status(b"OK")
 PONG: Final = Status(b"PONG")

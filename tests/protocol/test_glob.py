@@ -78,6 +78,9 @@ def test_a_long_pattern_is_not_compiled_for_a_text_that_is_too_short() -> None:
 
 @given(st.text("[]^-\\*?ab", max_size=12))
 def test_the_minimum_match_length_is_correct(pattern: str) -> None:
-    """The quick length estimate and the full parser must agree on the shortest text that can match."""
+    """Glob rejects short texts by a minimum length that it computes without compiling the pattern.
+
+    That length must equal the one that the fully parsed pattern gives.
+    """
     glob = Glob(pattern.encode())
     assert glob._length == sum(segment.length for segment in _segments(pattern.encode()))

@@ -1,4 +1,4 @@
-"""Tests for comparing and encoding replication positions."""
+"""Tests for comparing and encoding replication positions (histories of replication ids and offsets)."""
 
 from __future__ import annotations
 

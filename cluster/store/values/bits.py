@@ -86,7 +86,9 @@ def _skip(data: Bytes, at: int, end: int, bit: int) -> int:
 
 
 def combine(operation: bytes, sources: Sequence[Bytes]) -> bytearray:
-    """Applies one of OPERATIONS to the sources, padding shorter ones with zeros. "not" takes one source."""
+    """Returns the result of a BITOP `operation`, padding shorter sources with zeros. "not" takes one
+    source.
+    """
     if operation == b"not":
         return bytearray(sources[0].translate(_INVERTED))
     apply = _COMBINE[operation]

@@ -22,7 +22,9 @@ cdef inline char* data_of(Block* block) noexcept:
 
 
 cdef inline Py_ssize_t encoded_size(Py_ssize_t size) noexcept:
-    """Returns the bytes that an element of this length occupies, including both length fields."""
+    """Returns the bytes that a list element of `size` bytes occupies, with its length stored before and after
+    it.
+    """
     return size + 2 if size < LONG else size + 10
 
 
@@ -324,7 +326,11 @@ cdef class Elements:
         char* tail, Py_ssize_t tail_bytes,
         Py_ssize_t count
     ) except -1:
-        """Links a new block made of head, element and tail before `next`, unless it would be empty."""
+        """Inserts a new block of `count` list elements before block `next`, unless `count` is 0.
+
+        The block holds the already encoded elements at `head`, then `element` unless it is None, then those
+        at `tail`.
+        """
         cdef Py_ssize_t size = -1 if element is None else PyBytes_GET_SIZE(element)
         cdef Py_ssize_t added = 0 if element is None else encoded_size(size)
         cdef Block* block

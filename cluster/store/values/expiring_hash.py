@@ -14,13 +14,17 @@ from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
 
 SLACK = 16
-"""How many stale heap items are tolerated in addition to one per field with a TTL."""
+"""The heap of field expiry times is rebuilt once it has more than two items per TTL, plus this many.
+
+The surplus items are left by fields that were deleted or whose TTL changed.
+"""
 
 
 class ExpiringHash(Hash):
     """A hash with field TTLs. `expiries` maps fields to unix milliseconds and is read-only for callers.
 
-    `indexed_ms` is the time under which the database's FieldExpiry has indexed this hash, or 0 if it has not.
+    `indexed_ms` is the time at which the database's active expiry (FieldExpiry) is due to visit this hash, or
+    0 if no visit is scheduled.
     """
 
     __slots__ = ("_heap", "expiries", "indexed_ms")
@@ -33,7 +37,9 @@ class ExpiringHash(Hash):
 
     @classmethod
     def of(cls, plain: Hash, expiries: Mapping[bytes, int] | None = None) -> ExpiringHash:
-        """Converts a plain hash by taking over its fields, which leaves `plain` empty."""
+        """Returns a hash that supports field TTLs, made by moving the fields out of `plain`, which is left
+        empty.
+        """
         result = cls()
         result.take(plain)
         result.expiries.update(expiries or {})
@@ -59,7 +65,9 @@ class ExpiringHash(Hash):
         return super().delete(field)
 
     def free_some(self, count: int) -> None:
-        """Frees up to `count` fields for the lazy-free queue. The hash must not be read afterwards."""
+        """Frees up to `count` fields, as one step of lazily freeing a deleted hash. It must not be read
+        afterwards.
+        """
         large = self.large()
         if large is not None:
             large.free_some(count)

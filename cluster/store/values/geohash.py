@@ -38,7 +38,10 @@ class Area(NamedTuple):
 
 
 class Cell(NamedTuple):
-    """A geohash cell: all points whose hash starts with `bits`, which has two bits per step."""
+    """A geohash cell: the rectangle of all points whose geohash starts with `bits`.
+
+    `steps` is its precision, the number of bits for each of longitude and latitude.
+    """
 
     bits: int
     steps: int
@@ -65,15 +68,18 @@ class Cell(NamedTuple):
         return Cell(east_part | north_part, self.steps)
 
     def scores(self) -> tuple[float, float]:
-        """Returns the half-open range of the scores inside the cell."""
+        """Returns the range [low, high) of the sorted set scores (52-bit geohashes) of the points inside the
+        cell.
+        """
         shift = 2 * (STEPS - self.steps)
         return float(self.bits << shift), float((self.bits + 1) << shift)
 
 
 def _stepped(part: int, gaps: int, direction: int) -> int:
-    """Adds `direction` (1 or -1) to a coordinate stored in every second bit.
+    """Adds `direction` (1 or -1) to the longitude or latitude part of a geohash, which occupies every second
+    bit.
 
-    The bits in between (`gaps`) are set to 1 so that a carry propagates across them.
+    The bits in between (the mask `gaps`) are set to 1 so that a carry propagates across them.
     """
     return part + gaps + 1 if direction > 0 else (part | gaps) - (gaps + 1)
 
@@ -111,7 +117,9 @@ def cell_at(
 
 
 def coordinates_of(score: float) -> tuple[float, float]:
-    """Decodes a score to (longitude, latitude), the centre of its 26-step cell."""
+    """Decodes a sorted set score (a 52-bit geohash) to the (longitude, latitude) at the centre of its
+    cell.
+    """
     area = Cell(_unsigned(score), STEPS).area()
     longitude, latitude = (area.west + area.east) / 2, (area.south + area.north) / 2
     return (
@@ -128,7 +136,10 @@ def _unsigned(score: float) -> int:
 
 
 def geohash_text(score: float) -> bytes:
-    """Returns the standard 11-character geohash of a score, which uses latitudes from -90 to 90."""
+    """Returns the 11-character string that GEOHASH reports for a sorted set score.
+
+    The point is encoded again, because standard geohashes use latitudes from -90 to 90 and scores do not.
+    """
     bits = cell_at(*coordinates_of(score), latitude_max=90.0).bits
     letters = [_ALPHABET[bits >> (2 * STEPS - 5 * at) & 31] for at in range(1, _TEXT_LENGTH)]
     # 52 bits give ten characters and two spare bits, which Redis drops.

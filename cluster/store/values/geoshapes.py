@@ -45,7 +45,7 @@ class Circle:
 
 @dataclass(frozen=True, slots=True)
 class Box:
-    """A rectangular search area around a centre. `unit_m` is the length in metres of the size's unit."""
+    """A rectangular search area around a centre. `unit_m` converts `width` and `height` to metres."""
 
     longitude: float
     latitude: float
@@ -86,7 +86,10 @@ def cells_of(shape: Shape) -> Iterator[Cell]:
 
 
 def _around(shape: Shape) -> list[Cell | None]:
-    """Returns the centre cell and its eight neighbours, with None for those that the shape cannot reach."""
+    """Returns the geohash cell at a search area's centre and its eight neighbours.
+
+    A neighbour is None if the area does not reach into it.
+    """
     bounds = _bounds(shape)
     steps = _steps(shape.reach()[2], shape.latitude)
     centre = cell_at(shape.longitude, shape.latitude, steps)
@@ -102,7 +105,10 @@ def _around(shape: Shape) -> list[Cell | None]:
 
 
 def _unreached_directions(bounds: Area, centre: Area) -> set[tuple[str, int]]:
-    """Returns the directions in which the shape does not extend beyond its centre cell."""
+    """Returns the directions in which a search area's bounding box stays inside the geohash cell `centre`.
+
+    They are given as ("north" or "east", 1 or -1), where -1 means south or west.
+    """
     found = set()
     if centre.south < bounds.south:
         found.add(("north", -1))
@@ -116,7 +122,9 @@ def _unreached_directions(bounds: Area, centre: Area) -> set[tuple[str, int]]:
 
 
 def _is_covered(bounds: Area, centre: Cell) -> bool:
-    """Returns whether the centre cell and its neighbours cover the bounding box."""
+    """Returns whether the geohash cell `centre` and its neighbours contain the whole bounding box
+    `bounds`.
+    """
     return (
         centre.moved(0, 1).area().north >= bounds.north
         and centre.moved(0, -1).area().south <= bounds.south
@@ -137,7 +145,9 @@ def _bounds(shape: Shape) -> Area:
 
 
 def _steps(reach_m: float, latitude: float) -> int:
-    """Estimates the geohash precision at which nine cells cover the shape."""
+    """Estimates the geohash precision (bits per coordinate) at which 3 x 3 cells cover a radius of
+    `reach_m`.
+    """
     if reach_m == 0:
         return STEPS
     steps = 1

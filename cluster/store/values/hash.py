@@ -14,7 +14,7 @@ from starling.cluster.store.values.sampler import SMALL_MAX, Sampler
 
 
 class Hash(Packed):
-    """A hash. A small one is packed as alternating fields and values, and a large one is a dict."""
+    """A Redis hash. A small one is serialized as alternating fields and values, and a large one is a dict."""
 
     __slots__ = ()
 
@@ -22,10 +22,10 @@ class Hash(Packed):
     def from_items(
         cls, items: Iterable[tuple[bytes, bytes]], limits: Limits = DEFAULT_LIMITS, *, packed: bool = False
     ) -> Hash:
-        """Builds a hash from (field, value) pairs and chooses the encoding from its content.
+        """Builds a hash from (field, value) pairs and chooses its OBJECT ENCODING from the content.
 
-        `packed` means that it was saved as a listpack. Only the number of fields can then make it a
-        hashtable.
+        `packed` means that it was loaded from a listpack. As in Redis, it then stays one unless it has too
+        many fields, however long they are.
         """
         result = cls()
         fields = dict(items)
@@ -116,7 +116,9 @@ class Hash(Packed):
         return self.remove_group(field, 2) if large is None else large.remove(field)
 
     def draw(self, random: Random, count: int) -> list[bytes]:
-        """Returns up to `count` distinct random fields, or `-count` fields with repeats if it is negative."""
+        """Returns up to `count` distinct random fields. A negative `count` gives `-count` fields, possibly
+        repeated.
+        """
         return (Sampler([*self]) if len(self) <= SMALL_MAX else self._unpack()).draw(random, count)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:

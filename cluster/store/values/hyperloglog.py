@@ -51,7 +51,7 @@ Sketch = bytes | bytearray
 
 
 def new_sketch() -> EditableSketch:
-    """Returns an empty sketch in the sparse encoding."""
+    """Returns an empty HyperLogLog string in the sparse encoding."""
     return EditableSketch(_MAGIC + bytes((SPARSE,)) + bytes(HEADER - 5) + zeros(REGISTERS))
 
 
@@ -89,7 +89,10 @@ def murmur64a(data: bytes | bytearray, seed: int) -> int:
 
 
 def hash_element(element: bytes) -> tuple[int, int]:
-    """Returns an element's register index and rank (1 + the trailing zeros in the rest of its hash)."""
+    """Returns the index of the HyperLogLog register that an element maps to, and the value to raise it to.
+
+    That value is 1 + the number of trailing zeros in the rest of the element's hash.
+    """
     hashed = murmur64a(element, _SEED)
     rest = hashed >> _INDEX_BITS | 1 << _RANK_BITS
     return hashed & (REGISTERS - 1), (rest & -rest).bit_length()
@@ -115,7 +118,10 @@ def add(sketch: EditableSketch, element: bytes, sparse_bytes_max: int) -> bool:
 
 
 def raise_all(sketch: EditableSketch, registers: bytes, sparse_bytes_max: int) -> None:
-    """Sets all registers, as PFMERGE does. No new value may be below the old one. Raises CorruptSketch."""
+    """Overwrites all registers of a HyperLogLog with `registers` (one byte each), as PFMERGE does.
+
+    No new value may be below the old one. Raises CorruptSketch if the HyperLogLog is invalid.
+    """
     invalidate_estimate(sketch)
     if is_sparse(sketch):
         try:
@@ -164,7 +170,7 @@ def estimate(sketch: Sketch) -> int:
 
 
 def estimate_registers(registers: bytes) -> int:
-    """Like estimate(), for registers given as one byte each."""
+    """Returns the estimated number of distinct elements for HyperLogLog registers given as one byte each."""
     counts, rest = {}, registers
     for value in range(64):
         # Deleting each value is faster than counting it in all registers, because few registers remain.
@@ -204,7 +210,7 @@ def invalidate_estimate(sketch: bytearray) -> None:
 
 
 def describe_runs(sketch: Sketch) -> bytes:
-    """Formats a sparse sketch's runs as PFDEBUG DECODE does."""
+    """Returns the PFDEBUG DECODE text for a sparse HyperLogLog: one item per run of equal registers."""
     parts = []
     for code, value, run in codes(sketch):
         if value:

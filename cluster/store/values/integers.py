@@ -8,7 +8,9 @@ _SMALL_DIGITS = 3
 _SMALL_END = 1000
 _SMALL_TEXTS = tuple(b"%d" % value for value in range(_SMALL_END))
 _SMALL = {text: value for value, text in enumerate(_SMALL_TEXTS)}
-"""Most counts, indexes and counters are this small, and a lookup is three times faster than parsing."""
+"""Maps b"0" to b"999" to their values. Most arguments are this small, and a lookup is 3 times faster than
+int().
+"""
 
 
 def parse_integer(text: bytes) -> int:

@@ -1,4 +1,4 @@
-"""The storage of a hash, list, set or sorted set that is too large to be packed in its entry."""
+"""The storage of a hash, list, set or sorted set that is too large to be kept as one serialized buffer."""
 
 from __future__ import annotations
 
@@ -11,18 +11,22 @@ from typing import Any, Final, Protocol
 from starling.cluster.store.values.sampler import Sampler, random_members
 
 WHOLE_MAX = 10_000
-"""Above this many members the dict is split into PARTS dicts. A full dict is rehashed all at once, which
-blocks the node for 40 ms at 700,000 members.
+"""Above this many members, a collection's dict is split by hash into PARTS smaller dicts.
+
+Python rehashes a full dict all at once, which blocks the node for 40 ms at 700,000 members.
 """
 
 PARTS = 64
 
 _CURSOR_PART_STEP = 1 << 40
-"""A scan cursor is (part number, from 1) * this constant + the cursor within that part."""
+"""The multiplier in the scan cursor of a collection that is split over several dicts.
+
+The cursor is (the dict's number, from 1) * this constant + the cursor within that dict.
+"""
 
 
 _OVERSIZED_BYTES: Final = 256
-"""Bytes per member above which a dict counts as oversized. One that has only grown uses at most 104."""
+"""Bytes per member above which a dict is worth shrinking. A dict without removals uses at most 104."""
 _SMALL_BYTES: Final = 1024
 """A dict that wastes less memory than this is not worth rebuilding."""
 
@@ -39,7 +43,9 @@ def shrink_dict(members: dict[Any, Any], spare_bytes: int = _SMALL_BYTES) -> Non
 
 
 class Freeable(Protocol):
-    """The storage of a large collection: a LargeCollection, a Stream or an ExpiringHash."""
+    """A deleted collection that can be freed in small steps: a LargeCollection, a Stream or an
+    ExpiringHash.
+    """
 
     def __len__(self) -> int: ...
 
@@ -48,10 +54,13 @@ class Freeable(Protocol):
 
 
 class LargeCollection:
-    """Holds a list's `elements`, or another collection's members and values in one dict or PARTS dicts.
+    """The storage of a large hash, list, set or sorted set.
 
-    `order` is a sorted set's Ranking. `samplers` are created on demand for random picks and scans. `kind` is
-    the collection class (Hash, List, Set or SortedSet), and `is_converted` is its Packed.is_converted() flag.
+    A list is stored in `elements`. The other types map members to values in `dicts`: one dict, or PARTS dicts
+    when there are very many members. `order` keeps a sorted set's members in score order. `samplers` holds a
+    list of each dict's members, created on demand for random picks and scans. `kind` is the collection class
+    (Hash, List, Set or SortedSet). `is_converted` is True once OBJECT ENCODING no longer reports listpack or
+    intset.
     """
 
     __slots__ = ("count", "dicts", "elements", "is_converted", "kind", "mask", "order", "samplers")
@@ -89,7 +98,9 @@ class LargeCollection:
         return hash(member) >> 20 & self.mask
 
     def part_of(self, member: bytes) -> dict[bytes, Any]:
-        """Returns the dict that holds, or would hold, a member."""
+        """Returns the dict that holds, or would hold, a member. A very large collection is split over
+        several.
+        """
         return self.dicts[self._part_index(member)]
 
     def members(self) -> Mapping[bytes, Any]:
@@ -131,7 +142,9 @@ class LargeCollection:
         return True
 
     def draw(self, random: Random, count: int) -> list[bytes]:
-        """Returns up to `count` distinct random members, or `-count` with repeats if it is negative."""
+        """Returns up to `count` distinct random members. A negative `count` gives `-count`, possibly
+        repeated.
+        """
         return random_members(self.members(), self._random_member, random, count)
 
     def _random_member(self, random: Random) -> bytes:
@@ -149,7 +162,7 @@ class LargeCollection:
         return member
 
     def _random_part_index(self, random: Random) -> int:
-        """Returns the index of a random part, weighted by its number of members."""
+        """Returns the index of a random one of the dicts that hold the members, weighted by their sizes."""
         if not self.mask:
             return 0
         index, remaining = -1, int(random.random() * self.count)
@@ -160,10 +173,10 @@ class LargeCollection:
         return index
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Performs one scan step and returns the next cursor and members.
+        """Performs one HSCAN, SSCAN or ZSCAN step. Returns the next cursor (0 at the end) and some members.
 
-        A scan that started before the dict was split restarts. It may then repeat members but never misses
-        one.
+        If the collection has grown and been split into several dicts since the scan began, the scan restarts.
+        It may then repeat members but never misses one.
         """
         if not self.mask:
             return self.sampler(0).scan(cursor, count)
@@ -176,14 +189,18 @@ class LargeCollection:
         return (number * _CURSOR_PART_STEP + within if number <= PARTS else 0), found
 
     def sampler(self, index: int) -> Sampler:
-        """Returns the Sampler of one part, creating it on first use."""
+        """Returns the Sampler (a member list for random picks and scans) of dict `index`, creating it on
+        first use.
+        """
         sampler = self.samplers[index]
         if sampler is None:
             sampler = self.samplers[index] = Sampler(self.dicts[index])
         return sampler
 
     def free_some(self, count: int) -> None:
-        """Frees up to `count` members for the lazy-free queue. The collection must not be read afterwards."""
+        """Frees up to `count` members, as one step of lazily freeing the collection. It must not be read
+        afterwards.
+        """
         if self.order is not None:
             self.order.remove_ranks(max(0, len(self) - count), len(self))
         for members, sampler in zip(self.dicts, self.samplers, strict=True):
@@ -200,7 +217,7 @@ class LargeCollection:
 
 
 class _Joined(Mapping[bytes, Any]):
-    """A read-only mapping over the members of all parts."""
+    """A read-only mapping that presents a collection split over several dicts as a single one."""
 
     __slots__ = ("large",)
 
@@ -224,7 +241,9 @@ class _Joined(Mapping[bytes, Any]):
 
 
 class _Items(ItemsView[bytes, Any]):
-    """An items view that iterates the parts directly instead of looking up each member."""
+    """The items() view of a collection split over several dicts. It chains the dicts instead of doing
+    lookups.
+    """
 
     _mapping: _Joined
 

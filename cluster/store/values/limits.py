@@ -1,8 +1,8 @@
 """The size limits of the compact encodings (listpack, intset) shown by OBJECT ENCODING, DUMP and RDB files.
 
-A value stores only whether it has exceeded the limits. The limits themselves belong to the node, whose
-options object implements `Limits` and follows CONFIG SET. As in Redis, a value that exceeds them is converted
-permanently, even if it shrinks again.
+A value stores only a flag that says whether it has exceeded the limits. The limits are passed to each write,
+normally as the node's configuration object, so CONFIG SET applies at once. As in Redis, a value that exceeds
+them is converted permanently, even if it shrinks again.
 """
 
 from __future__ import annotations
@@ -34,7 +34,9 @@ class Limits(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class FixedLimits:
-    """Constant limits, which default to Redis's defaults."""
+    """Listpack and intset size limits that are independent of any node's configuration. The defaults are
+    Redis's.
+    """
 
     hash_max_listpack_entries: int = 512
     hash_max_listpack_value: int = 64

@@ -15,13 +15,14 @@ REMOVED_IN_PLACE_MAX = 64
 
 
 class List(Packed):
-    """A list. A small one is packed in its entry, and a large one is stored as Elements."""
+    """A Redis list. A small one is a single serialized buffer, and a large one is a deque-like Elements
+    object.
+    """
 
     __slots__ = ()
 
     @classmethod
     def from_items(cls, elements: Iterable[bytes]) -> List:
-        """Builds a list from its elements."""
         result = cls()
         result.push([*elements], False)
         return result

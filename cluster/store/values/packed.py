@@ -1,4 +1,4 @@
-"""The packed representation of small hashes, lists, sets and sorted sets, stored inside the key's entry.
+"""The packed form of small hashes, lists, sets and sorted sets: all elements serialized in one buffer.
 
 A hash is packed as alternating fields and values, and a sorted set as alternating members and scores in
 ascending order. Lookup is a linear search, which is fast for few elements. A `position` is an opaque
@@ -22,33 +22,42 @@ from starling.cluster.store.values.large import LargeCollection
 
 ELEMENTS_MAX: Final = 32
 BYTES_MAX: Final = 8192
-"""Beyond either limit a collection becomes a LargeCollection, since a dict lookup is then faster."""
+"""Above this many bytes, or ELEMENTS_MAX elements, a collection is no longer kept as one serialized buffer.
+
+It becomes a LargeCollection, since a dict lookup is then faster than a linear search.
+"""
 
 _CONVERTED = 0x80
 _SIZES_MAX = 255
 _MARSHALLED = 255
-"""This value in the count byte means that the elements are too many or too long for one-byte sizes, and are
-encoded with marshal instead.
+"""A special value of the element count byte in a small collection's serialized buffer.
+
+It means that the elements are too many or too long for one-byte sizes, and are encoded with `marshal`
+instead.
 """
 
 
 class Packed(CollectionView):
     """The base class of Hash, List, Set and SortedSet.
 
-    The `is_converted` flag is set permanently once a collection exceeds Redis's listpack or intset limits,
-    and it decides what OBJECT ENCODING reports. It is independent of the real storage, which is packed while
-    the collection is small and a LargeCollection after that.
+    A small collection is packed, with all its elements serialized in one buffer, and a larger one is stored
+    in a LargeCollection. OBJECT ENCODING is independent of that. It follows the `is_converted` flag, which is
+    set permanently once a collection exceeds Redis's listpack or intset limits.
     """
 
     __slots__ = ()
 
     def large(self) -> LargeCollection | None:
-        """Returns the LargeCollection that stores the members, or None while they are packed."""
+        """Returns the storage of a large collection, or None while the collection is one small serialized
+        buffer.
+        """
         held = self._home.held
         return held if type(held) is LargeCollection else None
 
     def enlarge(self, members: Any, order: Any = None) -> LargeCollection:
-        """Replaces the packed elements with a LargeCollection that holds `members`, and returns it."""
+        """Switches the collection from its serialized buffer to a new LargeCollection of `members`, and
+        returns that.
+        """
         created = self._home.held = LargeCollection(type(self), members, order, self.is_converted())
         return created
 
@@ -57,7 +66,9 @@ class Packed(CollectionView):
         other.move_to(self._home)
 
     def held_bytes(self) -> int:
-        """Returns the memory that the packed elements use outside the entry, or 0 for a large collection."""
+        """Returns the bytes allocated for a small collection's serialized buffer, or 0 for a large
+        collection.
+        """
         held = self._home.held
         return getsizeof(held) if type(held) is PackedData else 0
 
@@ -73,11 +84,15 @@ class Packed(CollectionView):
             self._home.held = PackedData(bytes((held[0] | _CONVERTED,)) + held[1:])
 
     def count(self) -> int:
-        """Returns the number of packed elements. A field and its value count as two."""
+        """Returns the number of elements in a small collection's buffer. A hash field and its value count as
+        two.
+        """
         return len(self.packed_elements())
 
     def packed_elements(self) -> list[Any]:
-        """Returns all packed elements. Callers must not modify the list."""
+        """Returns the decoded elements of a small collection, or [] for a large one. Callers must not modify
+        the list.
+        """
         held = self._home.held
         if type(held) is not PackedData or held[0] & KIND_MASK != self.kind_number:
             return []
@@ -87,11 +102,13 @@ class Packed(CollectionView):
         return elements
 
     def end(self) -> int:
-        """Returns the position after the last element."""
+        """Returns the position after the last element in a small collection's buffer, at which to append."""
         return self.count()
 
     def position_of(self, index: int) -> int:
-        """Returns the position of the element at `index`, or the end if there are fewer elements."""
+        """Returns the opaque buffer position of element number `index`, or the end if there are fewer
+        elements.
+        """
         return min(index, self.count())
 
     def next_position(self, position: int) -> int:
@@ -113,16 +130,20 @@ class Packed(CollectionView):
         return float(self.packed_elements()[position])
 
     def find(self, text: bytes, step: int) -> int:
-        """Returns the position of the first element equal to `text`, checking every `step`-th one, or -1."""
+        """Returns the buffer position of the first element equal to `text`, or -1.
+
+        With `step` 2 it compares only every second element: a hash's fields or a sorted set's members.
+        """
         try:
             return self.packed_elements()[::step].index(text) * step
         except ValueError:
             return -1
 
     def replace_elements(self, position: int, removed: int, elements: Sequence[bytes | float]) -> bool:
-        """Replaces `removed` elements at `position` with new strings or scores.
+        """Replaces `removed` elements at `position` in a small collection's buffer with new strings or
+        scores.
 
-        Returns False and changes nothing if the result would exceed the packing limits.
+        Returns False and changes nothing if the result would exceed ELEMENTS_MAX or BYTES_MAX.
         """
         kept = self.packed_elements().copy()
         kept[position : position + removed] = [
@@ -145,7 +166,9 @@ class Packed(CollectionView):
         return position >= 0
 
     def packed_rank(self, score: float, member: bytes, inclusive: bool) -> int:
-        """Counts the packed pairs that sort before (score, member), plus an equal pair if `inclusive`."""
+        """Counts the members of a small sorted set that sort before (score, member), or equal it if
+        `inclusive`.
+        """
         find = bisect_right if inclusive else bisect_left
         return find(self.scored(0, self.count()), (score, member), key=lambda pair: (pair[1], pair[0]))
 
@@ -188,7 +211,9 @@ class Packed(CollectionView):
 
 
 _latest: list[Any] = [None, []]
-"""A one-item cache of the last PackedData used and its decoded elements, which are usually needed again."""
+"""The small-collection buffer that was used last and its decoded elements, cached to avoid decoding it
+again.
+"""
 
 
 def _encode(head: int, elements: list[bytes]) -> PackedData:

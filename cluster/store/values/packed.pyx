@@ -64,7 +64,9 @@ cdef inline void pack_integer(Element* element, long long value) noexcept:
 
 
 cdef int pack(Element* element, object item) except -1:
-    """Encodes a string or a score into `element`."""
+    """Fills `element` with the tag and bytes that encode `item`, a string or a score, in a collection's
+    buffer.
+    """
     cdef long long value
     cdef double score
     cdef unsigned int size
@@ -120,7 +122,9 @@ cdef inline object element_of(const unsigned char* at):
 @cython.no_gc
 cdef class Packed(CollectionView):
     cdef PackedData* _packed(self) noexcept:
-        """Returns the packed buffer, or NULL if the collection is empty or large."""
+        """Returns the buffer with the collection's serialized elements, or NULL if the collection is empty or
+        large.
+        """
         return <PackedData*>held_in(self._home) if self._home._text_bytes == self._code else NULL
 
     cpdef LargeCollection large(self):

@@ -23,16 +23,23 @@ class Ranking:
     __slots__ = ("_bounds", "_members", "_scores", "_sums")
 
     def __init__(self, items: Iterable[tuple[float, bytes]] = ()) -> None:
-        """Builds the ranking from (score, member) pairs in any order."""
+        """Builds a sorted set's score order from (score, member) pairs in any order."""
         ordered = sorted(items)
         blocks = [ordered[at : at + _BLOCK_MAX] for at in range(0, len(ordered) or 1, _BLOCK_MAX)]
         self._scores = [array("d", [score for score, _ in block]) for block in blocks]
         self._members = [[member for _, member in block] for block in blocks]
-        """The members of each block. A block is empty only if it is the only block."""
+        """The members in score order, divided into blocks (lists) of at most 1024. Only a sole block may be
+        empty.
+        """
         self._bounds = [block[0] for block in blocks[1:]]
-        """The lower bound (score, member) of every block except the first."""
+        """The lower bound (score, member) of each block of members but the first, for finding a block by
+        bisection.
+        """
         self._sums: list[int] | None = None
-        """A Fenwick tree of the block sizes. It is built on demand, and dropped when the blocks change."""
+        """A Fenwick tree of the number of members per block, for computing ranks.
+
+        It is built on demand, and dropped when a block is added or removed.
+        """
 
     def copy(self) -> Ranking:
         return Ranking((score, member) for member, score in self)
@@ -42,7 +49,9 @@ class Ranking:
         return chain.from_iterable(map(zip, self._members, self._scores))
 
     def __sizeof__(self) -> int:
-        """Returns the size without the member objects, which the sorted set's dict also holds."""
+        """Returns the memory size without the members' bytes objects, which are counted with the sorted set's
+        dict.
+        """
         lists = (self._scores, self._members, self._bounds)
         return object.__sizeof__(self) + sum(map(getsizeof, chain(lists, *lists)))
 
@@ -62,7 +71,11 @@ class Ranking:
         self._sums = None
 
     def remove(self, score: float, member: bytes) -> bytes:
-        """Removes a member and returns the stored bytes object, for reuse. Raises ValueError if missing."""
+        """Removes a member and returns its stored bytes object, so that a new score can reuse it without a
+        copy.
+
+        Raises ValueError unless the member is present with this score.
+        """
         block, at = self._find(score, member, False)
         members = self._members[block]
         if at == len(members) or (kept := members[at]) != member or self._scores[block][at] != score:
@@ -71,7 +84,9 @@ class Ranking:
         return kept
 
     def rank(self, score: float, member: bytes = b"", inclusive: bool = False) -> int:
-        """Counts the pairs that sort before (score, member), plus an equal pair if `inclusive`."""
+        """Returns how many members sort before (score, member). With `inclusive`, an exact match counts
+        too.
+        """
         block, rank = self._find(score, member, inclusive)
         sums = self._sums or self._build_sums()
         while block:
@@ -87,7 +102,9 @@ class Ranking:
         return found[::-1] if reverse else found
 
     def names(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
-        """Like slice(), but returns only the members."""
+        """Returns the members with ranks in [start, stop), without scores, in descending order if
+        `reverse`.
+        """
         found: list[bytes] = []
         for block, at, end in self._block_ranges(start, stop):
             found += self._members[block][at:end]
@@ -99,7 +116,9 @@ class Ranking:
             self._drop(block, at, end)
 
     def _find(self, score: float, member: bytes, inclusive: bool) -> tuple[int, int]:
-        """Returns the block, and the index in it, at which (score, member) is or would be inserted."""
+        """Returns where (score, member) is or would be inserted, as (number of the sorted block, index within
+        it).
+        """
         block = bisect_right(self._bounds, (score, member))
         scores = self._scores[block]
         at = bisect_left(scores, score)
@@ -109,7 +128,9 @@ class Ranking:
         return block, at
 
     def _block_ranges(self, start: int, stop: int) -> list[tuple[int, int, int]]:
-        """Returns (block, start index, stop index) for each block that holds ranks in [start, stop)."""
+        """Maps the ranks [start, stop) to the sorted blocks that store them, as (block number, start, stop)
+        triples.
+        """
         sums, blocks = self._sums or self._build_sums(), len(self._members)
         block, at, step = 0, start, 1 << blocks.bit_length()
         while step := step >> 1:

@@ -158,7 +158,10 @@ cdef class Ranking:
             start = 0
 
     cdef int _find(self, double score, bytes member, bint inclusive, int* index) noexcept:
-        """Returns the block for (score, member) and stores its index there in `index`. A block must exist."""
+        """Returns the number of the sorted block where (score, member) is or would be inserted.
+
+        Its position within that block is stored in `index`. There must be at least one block.
+        """
         cdef int low = 0, high = self._used - 1, middle
         cdef Block* block
         while low < high:

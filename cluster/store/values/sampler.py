@@ -13,11 +13,13 @@ from random import Random
 
 SLACK = 64
 REMOVED_DIVISOR = 4
-"""The list is compacted once 1/REMOVED_DIVISOR of its items, plus SLACK, are removed members."""
+"""A Sampler's member list is compacted once more than SLACK + 1/REMOVED_DIVISOR of its items were removed."""
 
 SMALL_MAX = 64
-"""Collections up to this size get no persistent Sampler. They are scanned in one call and listed again for
-each random pick. Most collections are this small and have nowhere to store a list.
+"""Collections up to this size keep no member list (Sampler) for random picks and scans.
+
+They are scanned in one call, and copied to a temporary list for each random pick. Most collections are this
+small, and their serialized form has nowhere to store a list.
 """
 
 BULK_SAMPLE_DIVISOR = 3
@@ -25,7 +27,7 @@ BULK_SAMPLE_DIVISOR = 3
 
 
 class Sampler:
-    """A list of a collection's members, which may still include removed ones.
+    """A list of a collection's members, for O(1) random picks and cursor-based scans.
 
     A collection creates its Sampler on the first random pick or scan, at the cost of copying the pointers,
     and reports every change to it afterwards. Most collections never need one and pay nothing.
@@ -56,7 +58,9 @@ class Sampler:
             self._removed.clear()
 
     def draw(self, random: Random, count: int) -> list[bytes]:
-        """Returns up to `count` distinct random members, or `-count` with repeats if it is negative."""
+        """Returns up to `count` distinct random members. A negative `count` gives `-count`, possibly
+        repeated.
+        """
         return random_members(self._source, self.one, random, count)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
@@ -66,11 +70,16 @@ class Sampler:
         return start, list(filterfalse(self._removed.__contains__, self._members[start:end]))
 
     def free_some(self, count: int) -> None:
-        """Frees up to `count` items for the lazy-free queue. The sampler must not be read afterwards."""
+        """Drops up to `count` listed members, as one step of lazy freeing. The sampler must not be read
+        afterwards.
+        """
         del self._members[max(0, len(self._members) - count) :]
 
     def pop_random(self, random: Random) -> bytes:
-        """Removes and returns a random member. The caller deletes it from the collection without remove()."""
+        """Removes a random member from this list and returns it.
+
+        The caller must delete it from the collection too, and must not report that through remove().
+        """
         index = self._random_index(random)
         member = self._members[index]
         self._drop(index)
@@ -81,7 +90,10 @@ class Sampler:
         return self._members[self._random_index(random)]
 
     def _random_index(self, random: Random) -> int:
-        """Returns the index of a random member, dropping any removed members that it hits."""
+        """Returns the list index of a random member that is still in the collection.
+
+        Members that it picks but that were already removed from the collection are dropped from the list.
+        """
         while True:
             index = int(random.random() * len(self._members))
             member = self._members[index]
@@ -99,9 +111,9 @@ class Sampler:
 def random_members(
     members: Collection[bytes], one: Callable[[Random], bytes], random: Random, count: int
 ) -> list[bytes]:
-    """Returns up to `count` distinct, uniformly random members, or `-count` with repeats if it is negative.
+    """Returns up to `count` distinct random members. A negative `count` gives `-count`, possibly repeated.
 
-    `members` must not be empty, and `one` must return a random member.
+    `members` must not be empty, and the `one` callback must return a uniformly random member.
     """
     size = len(members)
     if count >= size:

@@ -14,9 +14,11 @@ from starling.cluster.store.values.string import is_integer
 
 
 class Set(Packed):
-    """A set. A large one is a dict, because a dict's order does not depend on the hash seed.
+    """A Redis set. A large one is a dict rather than a Python set, so its order does not depend on the hash
+    seed.
 
-    A small set is packed in its entry whatever its members are, although Redis 7.0 packs only integers.
+    A small set is one serialized buffer whatever its members are, although Redis 7.0 does that only for
+    integers.
     """
 
     __slots__ = ()
@@ -85,7 +87,9 @@ class Set(Packed):
         return self.remove_group(member, 1) if large is None else large.remove(member)
 
     def draw(self, random: Random, count: int) -> list[bytes]:
-        """Returns up to `count` distinct random members, or `-count` with repeats if it is negative."""
+        """Returns up to `count` distinct random members. A negative `count` gives `-count`, possibly
+        repeated.
+        """
         size = len(self)
         if count >= size:
             return [*self]

@@ -17,9 +17,11 @@ from starling.cluster.store.values.sorting import sort_in_steps
 
 
 class SortedSet(Packed):
-    """A sorted set, packed as alternating members and scores if small, and otherwise a dict plus a Ranking.
+    """A Redis sorted set.
 
-    Ranges are half-open pairs of ranks (start, stop), as slice() and remove_ranks() take them.
+    A small one is serialized as alternating members and scores. A large one is a dict of scores plus a
+    Ranking, which keeps the order. Ranges are half-open pairs of ranks (start, stop), as slice() and
+    remove_ranks() take them.
     """
 
     __slots__ = ()
@@ -28,10 +30,10 @@ class SortedSet(Packed):
     def from_items(
         cls, items: Iterable[tuple[bytes, float]], limits: Limits = DEFAULT_LIMITS, *, packed: bool = False
     ) -> SortedSet:
-        """Builds a sorted set from (member, score) pairs and chooses the encoding from its content.
+        """Builds a sorted set from (member, score) pairs and chooses its OBJECT ENCODING from the content.
 
-        `packed` means that it was saved as a listpack. Only the number of members can then make it a
-        skiplist.
+        `packed` means that it was loaded from a listpack. As in Redis, it then stays one unless it has too
+        many members, however long they are.
         """
         result = cls()
         scores = dict(items)
@@ -157,7 +159,9 @@ class SortedSet(Packed):
         return found
 
     def names(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
-        """Like slice(), but returns only the members."""
+        """Returns the members with ranks in [start, stop), without scores, in descending order if
+        `reverse`.
+        """
         large = self.large()
         if large is None:
             return [member for member, _ in self.slice(start, stop, reverse)]
@@ -233,7 +237,9 @@ class SortedSet(Packed):
         return "skiplist" if self.is_converted() else "listpack"
 
     def _rank(self, score: float, member: bytes = b"", inclusive: bool = False) -> int:
-        """Counts the pairs that sort before (score, member), plus an equal pair if `inclusive`."""
+        """Returns how many members sort before (score, member). With `inclusive`, an exact match counts
+        too.
+        """
         large = self.large()
         if large is None:
             return self.packed_rank(score, member, inclusive)

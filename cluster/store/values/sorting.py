@@ -1,7 +1,8 @@
-"""Sorts large lists in steps.
+"""Sorts large lists in steps, so that signal handlers can run in between.
 
-One call of sorted() on a million elements takes seconds, and no signal handler runs meanwhile, so the node
-could not answer probes (cluster.node.keepalive). This module must stay uncompiled for the same reason.
+During a long command, a node answers cluster bus pings from a signal handler (cluster.node.keepalive). One
+call of sorted() on a million elements would block that handler for seconds. Cython code would block it too,
+so this module must stay uncompiled.
 """
 
 from __future__ import annotations
@@ -15,7 +16,10 @@ _T = TypeVar("_T", bound=Any)
 
 
 def sort_in_steps(items: list[_T], key: Callable[[_T], Any] | None = None, reverse: bool = False) -> list[_T]:
-    """Like sorted(), and as stable, but no single call does more than one linear merge."""
+    """Returns the same as sorted(), but sorts in short steps between which signal handlers can run.
+
+    Each step sorts a small slice or merges two sorted halves.
+    """
     if len(items) <= STEP_ELEMENTS:
         return sorted(items, key=key, reverse=reverse)
     middle = len(items) // 2

@@ -19,7 +19,7 @@ from typing import Final
 
 REGISTERS: Final = 1 << 14
 HEADER: Final = 16
-"""The size in bytes of the header that precedes the registers."""
+"""The size in bytes of the header that precedes the registers in a HyperLogLog string."""
 
 VALUE_MAX: Final = 32
 """The largest register value that the sparse encoding can hold."""
@@ -33,11 +33,16 @@ _JOINS_TRIED = 5
 _RUNS_WALKED_MAX = 16
 
 _RUN_OF_BYTE: Final = (*range(1, _SHORT_ZEROS_MAX + 1), *(0,) * 64, *(1, 2, 3, 4) * 32)
-"""The run length for each opcode byte, or 0 if the opcode has a second byte."""
+"""For each first byte of a sparse HyperLogLog opcode, how many registers it covers, or 0 for a two-byte
+opcode.
+"""
 
 
 _LONG_RUN: Final = re.compile(rb"([\x40-\x7f].?)", re.DOTALL)
-"""Matches two-byte runs. Searching from the first run ensures that it never starts at a second byte."""
+"""Matches the two-byte opcodes (XZERO, a long run of zero registers) of a sparse HyperLogLog.
+
+The search must begin at the first opcode, so that a second byte is never mistaken for the start of one.
+"""
 
 
 class CorruptSketch(ValueError):
@@ -45,23 +50,28 @@ class CorruptSketch(ValueError):
 
 
 class NeedsDense(Exception):
-    """The value is too high for the sparse encoding, or the sketch would exceed hll-sparse-max-bytes."""
+    """A sparse HyperLogLog must be converted to the dense encoding before it can take an update.
+
+    The new register value is above 32, or the string would exceed hll-sparse-max-bytes.
+    """
 
 
 def _value(code: int) -> int:
-    """Returns the register value of a run, given its first byte."""
+    """Returns the register value that a sparse HyperLogLog opcode sets, given the opcode's first byte."""
     return ((code >> 2) & 0x1F) + 1 if code & _VALUES else 0
 
 
 _SKETCH_BYTES_MAX: Final = HEADER + 2 * REGISTERS
-"""The largest valid sparse sketch: each run has at most two bytes and covers at least one register."""
+"""The size of the largest valid sparse HyperLogLog: a two-byte opcode for every register."""
 
 _EXPANDED: Final = tuple(bytes((_value(code),)) * run for code, run in enumerate(_RUN_OF_BYTE))
-"""The expanded registers, one byte each, for each one-byte opcode."""
+"""For each one-byte opcode of a sparse HyperLogLog, the registers that it encodes, as one byte each."""
 
 
 def zeros(count: int) -> bytes:
-    """Encodes a run of `count` zero registers. Returns b"" for a count of 0."""
+    """Returns the sparse HyperLogLog opcode for `count` consecutive zero registers, or b"" for a count
+    of 0.
+    """
     if count > _SHORT_ZEROS_MAX:
         return bytes((_LONG_ZEROS | (count - 1) >> 8, (count - 1) & 0xFF))
     return bytes((count - 1,)) if count else b""
@@ -72,13 +82,17 @@ def _values(value: int, count: int) -> bytes:
 
 
 def _long_run(sketch: bytes | bytearray, at: int) -> int:
-    """Returns the length of the two-byte run at `at`. A second byte missing at the end is read as 0."""
+    """Returns how many zero registers the two-byte opcode (XZERO) at offset `at` of a sparse HyperLogLog
+    covers.
+
+    A second byte that is missing at the end of the string is read as 0.
+    """
     low = sketch[at + 1] if at + 1 < len(sketch) else 0
     return ((sketch[at] & 0x3F) << 8 | low) + 1
 
 
 def codes(sketch: bytes | bytearray) -> Iterator[tuple[int, int, int]]:
-    """Yields (first byte, register value, length) for each run."""
+    """Yields (first byte, register value, number of registers) for each opcode of a sparse HyperLogLog."""
     at = HEADER
     while at < len(sketch):
         code = sketch[at]
@@ -105,7 +119,7 @@ def count_values(sketch: bytes | bytearray) -> Counter[int]:
 
 
 def expand(sketch: bytes | bytearray) -> bytes:
-    """Returns the registers as one byte each. Raises CorruptSketch."""
+    """Returns a sparse HyperLogLog's registers as one byte each. Raises CorruptSketch if it is invalid."""
     count_values(sketch)
     return b"".join(
         bytes(_long_run(chunk, 0))
@@ -116,31 +130,40 @@ def expand(sketch: bytes | bytearray) -> bytes:
 
 
 class EditableSketch(bytearray):
-    """A mutable HyperLogLog string. While it is sparse, it keeps a skip index ("marks") into its runs.
+    """A mutable HyperLogLog string, with a skip index for finding a register in the sparse encoding.
 
-    Without the marks, walking all runs would take 0.1 ms or more per added element. Only raise_register() may
-    move the runs, so commands that edit the string in place must first convert it to a plain bytearray.
+    The sparse encoding is a sequence of runs of equal registers. The index holds "marks", each the byte
+    offset and last register of one run. Without it, walking all runs would take 0.1 ms or more per added
+    element. Only raise_register() keeps the index valid, so commands that edit the string in place must first
+    convert it to a plain bytearray.
     """
 
     __slots__ = ("_next_registers", "_steps")
 
     _steps: array[int]
-    """For each mark, the byte distance from the previous mark's run to this mark's run."""
+    """The byte offsets of the sparse HyperLogLog opcodes in the skip index, each relative to the previous
+    one.
+    """
     _next_registers: array[int]
-    """For each mark, the index of the first register after its run."""
+    """For each sparse HyperLogLog opcode in the skip index, the number of the first register after those it
+    covers.
+    """
 
     def __init__(self, data: bytes | bytearray = b"") -> None:
         super().__init__(data)
         self.forget_marks()
 
     def forget_marks(self) -> None:
-        """Drops the skip index into the runs. Call it after replacing the runs."""
+        """Clears the skip index of offsets into the sparse HyperLogLog. Call it after overwriting the
+        registers.
+        """
         self._steps = self._next_registers = _NO_MARKS
 
     def raise_register(self, index: int, value: int, bytes_max: int) -> bool:
-        """Raises a register to `value` if it is lower. Returns whether it changed.
+        """Sets HyperLogLog register `index` to `value` if that is higher than its current value. Returns
+        whether it was.
 
-        Raises NeedsDense if the sketch must first be converted to the dense encoding, and CorruptSketch if it
+        Raises NeedsDense if the string must first be converted to the dense encoding, and CorruptSketch if it
         is invalid.
         """
         if value > VALUE_MAX:
@@ -160,10 +183,11 @@ class EditableSketch(bytearray):
         return True
 
     def _find(self, index: int) -> tuple[int, int, int, int, int]:
-        """Locates the run that holds register `index`.
+        """Locates the run (one sparse HyperLogLog opcode) that holds register `index`, extending the skip
+        index.
 
-        Returns the number of marks before it, the offset of the previous run (its own for the first run), its
-        own offset, its first register and its length.
+        Returns the number of skip index entries before the run, the byte offset of the previous run (its own
+        for the first run), its own byte offset, its first register and its number of registers.
         """
         steps, next_register = self._steps, self._next_registers
         mark = bisect_right(next_register, index)
@@ -198,7 +222,12 @@ class EditableSketch(bytearray):
         self._next_registers.insert(mark, next_register)
 
     def _split(self, at: int, old_size: int, old: int, parts: tuple[int, int, int], bytes_max: int) -> None:
-        """Splits a run into the registers before the new value, the new value, and the registers after it."""
+        """Changes one register inside a run of equal HyperLogLog registers, by replacing the run with up to
+        three.
+
+        `parts` is (registers before it, its new value, registers after it). Raises NeedsDense if the string
+        would grow beyond `bytes_max`.
+        """
         before, value, after = parts
         if old:
             runs = _values(old, before) + _values(value, 1) + _values(old, after)
@@ -211,7 +240,11 @@ class EditableSketch(bytearray):
         del self[size:]  # only has an effect if a two-byte run lacked its second byte
 
     def _join(self, at: int) -> int:
-        """Merges adjacent runs of equal value within a few runs from `at`. Returns the offset reached."""
+        """Merges adjacent runs of equal registers among the few sparse HyperLogLog opcodes from byte offset
+        `at`.
+
+        Returns the offset at which it stopped.
+        """
         for _ in range(_JOINS_TRIED):
             if at >= len(self):
                 break
@@ -228,9 +261,11 @@ class EditableSketch(bytearray):
         return at
 
     def _move_marks(self, mark: int, first: int, last: int, grown: int) -> None:
-        """Updates the skip index after the runs between byte offsets `first` and `last` were rewritten.
+        """Updates the skip index after the sparse HyperLogLog bytes from offset `first` to `last` were
+        rewritten.
 
-        It drops the marks in that range and shifts the later ones by `grown` bytes.
+        It drops the index entries (marks) that point into that range, and shifts the later ones by `grown`
+        bytes.
         """
         steps = self._steps
         offset = HEADER + sum(steps[:mark])

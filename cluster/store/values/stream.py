@@ -25,10 +25,12 @@ from starling.protocol.resp.types import Reply
 from starling.protocol.stream_id import ID_MAX
 
 NODE_BYTES_MAX: Final = 1 << 30
-"""The hard size limit of a node and of a single entry, regardless of configuration."""
+"""The hard size limit of a stream node (a listpack of entries) and of one entry, whatever the
+configuration.
+"""
 
 Items = tuple[bytes, ...]
-"""An entry's alternating fields and values."""
+"""The content of a stream entry: a tuple of alternating fields and values."""
 
 
 class NodeLimits(Protocol):
@@ -58,10 +60,11 @@ class Trim:
 
 
 class Stream:
-    """A stream. `first_id` is 0 while it is empty, and `entries_added` counts all entries ever appended.
+    """A Redis stream. `first_id` is 0 while it is empty, and `entries_added` counts all entries ever
+    appended.
 
     `wakeups` counts the events that wake blocked readers in Redis: an append or a destroyed group.
-    `producers` is None until an idempotent producer is used.
+    `producers` is the deduplication state of idempotent XADD, or None until that is used.
     """
 
     __slots__ = (
@@ -112,7 +115,9 @@ class Stream:
             limit -= len(found) if limit > 0 else 0
 
     def range_reply(self, low: int, high: int, limit: int = -1, reverse: bool = False) -> list[Reply]:
-        """Returns the same entries as range(), formatted as an XRANGE reply."""
+        """Returns up to `limit` entries (all if negative) with ids from `low` to `high`, as an XRANGE
+        reply.
+        """
         reply: list[Reply] = []
         for index in self._node_indexes(low, high, reverse):
             remaining = limit - len(reply) if limit >= 0 else -1
@@ -123,17 +128,19 @@ class Stream:
         return reply
 
     def _node_indexes(self, low: int, high: int, reverse: bool) -> Sequence[int]:
-        """Returns the indexes of the nodes that may hold ids from `low` to `high`."""
+        """Returns the indexes of the stream nodes (blocks of entries) that may hold ids from `low` to
+        `high`.
+        """
         if low > high or not self._nodes:
             return ()
         first, last = self._node_index(low), self._node_index(high)
         return range(last, first - 1, -1) if reverse else range(first, last + 1)
 
     def _node_index(self, id_: int) -> int:
-        """Returns the index of the node for an id: the last node whose first id is not greater.
+        """Returns the index of the stream node (block of entries) that would hold an id.
 
-        The first node may also hold ids below its first id. It survives with only deleted entries, and XSETID
-        can then lower the last id.
+        That is the last node whose first id is not greater, or else node 0. Node 0 really can hold ids below
+        its first id: it may remain with only deleted entries, and XSETID can then lower the stream's last id.
         """
         nodes, low, high = self._nodes, 0, len(self._nodes)
         while high - low > 1:
@@ -161,7 +168,9 @@ class Stream:
         return 0
 
     def lowest_id(self) -> int:
-        """Returns the first stored id, even if that entry is deleted, or ID_MAX if there are no nodes."""
+        """Returns the first stored entry id, even if that entry is marked as deleted, or ID_MAX if none is
+        stored.
+        """
         return self._nodes[0].first_id if self._nodes else ID_MAX
 
     def sorted_groups(self) -> list[tuple[bytes, Group]]:
@@ -191,9 +200,11 @@ class Stream:
             self.first_id = id_
 
     def _insert(self, node: StreamNode) -> None:
-        """Inserts a node in id order. As in Redis, it replaces a node with the same first id.
+        """Inserts a stream node (a block of entries) in id order. As in Redis, it replaces one with the same
+        first id.
 
-        The node goes at the end unless XSETID lowered the last id below a node of only deleted entries.
+        It goes at the end, unless XSETID lowered the stream's last id below a node that has only deleted
+        entries.
         """
         nodes, at = self._nodes, self._node_index(node.first_id)
         if nodes and nodes[at].first_id == node.first_id:
@@ -215,7 +226,7 @@ class Stream:
         return deleted
 
     def trim(self, trim: Trim) -> int:
-        """Removes the oldest entries as `trim` requests, and returns how many were removed."""
+        """Removes the oldest entries according to `trim`, a MAXLEN or MINID request, and returns how many."""
         deleted = whole_nodes = 0
         for node in self._nodes:
             if trim.by_length and self.length <= trim.length_max:
@@ -237,22 +248,31 @@ class Stream:
         return deleted
 
     def free_some(self, count: int) -> None:
-        """Frees up to `count` pending entries or, after those, stream entries, for the lazy-free queue."""
+        """Frees up to `count` items, as one step of lazily freeing a deleted stream.
+
+        The consumer groups' pending entries go first, and then the stream's own entries.
+        """
         for group in self.groups.values():
             if group.free_some(count):
                 return
         self.trim(Trim(max(0, self.length - count)))
 
     def _can_remove_node(self, node: StreamNode, trim: Trim, removed: int) -> bool:
-        """Returns whether the whole node can be trimmed, given that `removed` earlier entries will be too."""
+        """Returns whether the MAXLEN or MINID request `trim` removes every entry of a stream node (a block of
+        entries).
+
+        `removed` is the number of earlier entries that are to be trimmed but are still counted in the
+        stream's length.
+        """
         if trim.by_length:
             return self.length - removed - node.live_count >= trim.length_max
         return node.last_id < trim.id_min
 
     def trimmable_ids(self, trim: Trim, *, acknowledged: bool) -> list[int]:
-        """Returns the ids that trim() would remove.
+        """Returns the ids of the entries that the MAXLEN or MINID request `trim` would remove, without
+        removing them.
 
-        With `acknowledged`, it skips the entries that some group has yet to read or acknowledge.
+        With `acknowledged`, it skips the entries that some consumer group has yet to read or acknowledge.
         """
         read_by_all = min((group.last_id for group in self.groups.values()), default=ID_MAX)
         found: list[int] = []
@@ -276,7 +296,11 @@ class Stream:
         return found
 
     def _trim_within(self, node: StreamNode, trim: Trim) -> int:
-        """Trims part of a node. As in Redis, the node stays even if no live entry remains."""
+        """Applies a MAXLEN or MINID request inside one stream node (a block of entries). Returns the number
+        deleted.
+
+        As in Redis, the entries are only marked as deleted, and the node stays even if no live entry remains.
+        """
         if trim.by_length:
             deleted = node.trim(self.length - trim.length_max, ID_MAX)
         else:
@@ -353,11 +377,15 @@ class Stream:
     # The whole stream
 
     def node_ids(self) -> list[int]:
-        """Returns the first id of each node. These are the keys of Redis's radix tree."""
+        """Returns the first id of each stream node (block of entries). These are the keys of Redis's radix
+        tree.
+        """
         return [node.first_id for node in self._nodes]
 
     def copy(self) -> Stream:
-        """Returns an independent stream with the same entries, groups and producers."""
+        """Returns an independent stream with the same entries, consumer groups and XADD deduplication
+        state.
+        """
         result = Stream()
         result._nodes = [node.copy() for node in self._nodes]
         result.length, result.entries_added = self.length, self.entries_added
@@ -371,7 +399,9 @@ class Stream:
         return result
 
     def record(self) -> StreamRecord:
-        """Returns the stream as an RDB record, which shares the nodes with the stream."""
+        """Returns the stream as a StreamRecord for RDB encoding. The record shares the stream's entries,
+        uncopied.
+        """
         return StreamRecord(
             self._nodes if self.producers is None else [self.producers.node(), *self._nodes],
             self.length,
@@ -384,7 +414,9 @@ class Stream:
 
     @classmethod
     def from_record(cls, record: StreamRecord) -> Stream:
-        """Builds a stream from an RDB record and takes ownership of its nodes."""
+        """Builds a stream from a decoded RDB record. It reuses the record's blocks of entries without copying
+        them.
+        """
         result = cls()
         for node in record.nodes:
             producers = Producers.from_node(node)

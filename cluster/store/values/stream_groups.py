@@ -86,7 +86,10 @@ class PendingList:
         return sorted(self._by_id)
 
     def items(self, low: int = 0, high: int | None = None) -> Iterator[tuple[int, PendingEntry]]:
-        """Yields (id, entry) pairs from `low` to `high` inclusive, in order. The list must not change."""
+        """Yields the pending (id, entry) pairs with ids from `low` to `high` inclusive, in ascending order.
+
+        The pending entries list must not change during the iteration.
+        """
         by_id = self._by_id
         return ((id_, by_id[id_]) for id_ in self._ordered().irange(low, high))
 
@@ -137,7 +140,9 @@ class Group:
             consumer.pending.clear()
 
     def free_some(self, count: int) -> bool:
-        """Frees up to `count` pending entries for the lazy-free queue. Returns whether there were any."""
+        """Drops up to `count` pending entries, as one step of lazily freeing a stream. Returns whether there
+        were any.
+        """
         ids = [id_ for id_, _ in islice(self.pending.listed(), count)]
         for id_ in ids:
             self.acknowledge(id_)
@@ -200,7 +205,8 @@ class Group:
         return True
 
     def by_age(self) -> Iterator[tuple[int, PendingEntry]]:
-        """Yields the pending entries: unowned ones first, then the rest from the oldest delivery on.
+        """Yields the pending (id, entry) pairs: first those released with XNACK, then the rest, longest idle
+        first.
 
         The order is computed on first use and maintained afterwards. The group must not change during the
         iteration.

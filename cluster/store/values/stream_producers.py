@@ -19,13 +19,19 @@ from starling.protocol.stream_id import HALF_BITS
 
 _NODE_ID: Final = 0
 _FIELDS: Final = (b"idmp-duration", b"idmp-maxsize", b"iids-added", b"iids-duplicates")
-"""The fields of the extra node's first entry, which holds the settings and counters."""
+"""The field names under which the settings and counters of idempotent XADD are saved in RDB data.
+
+They belong to the first entry of an extra stream node that holds only deleted entries, so clients never see
+it.
+"""
 
 
 class Producers:
-    """Remembers each producer's last `size_max` messages, for `duration_s` after the time in their entry ids.
+    """A stream's deduplication state for idempotent XADD: which entry each producer's recent messages
+    created.
 
-    `added` counts all idempotent additions, and `duplicates` all retries that were detected.
+    It keeps each producer's last `size_max` message ids, for `duration_s` seconds after the time in their
+    entry ids. `added` counts all idempotent additions, and `duplicates` all retries that were detected.
     """
 
     __slots__ = ("_entries", "added", "duplicates", "duration_s", "size_max")
@@ -38,7 +44,11 @@ class Producers:
         self._entries: dict[bytes, dict[bytes, int]] = {}
 
     def find(self, producer: bytes, message: bytes, now_ms: int) -> int | None:
-        """Returns the id of the entry that a message created, or None if the message is not remembered."""
+        """Returns the id of the stream entry that an earlier XADD with this producer id and message id
+        created.
+
+        Returns None if there was no such XADD, or if it is too old to be remembered.
+        """
         id_ = self._entries.get(producer, {}).get(message)
         return None if id_ is None or id_ < self._oldest(now_ms) else id_
 
@@ -59,7 +69,10 @@ class Producers:
             del self._entries[first]
 
     def configure(self, duration_s: int, size_max: int) -> bool:
-        """Applies new settings and returns whether they differ. As in Redis, a change drops all messages."""
+        """Sets for how long, and how many, message ids per producer are kept for idempotent XADD.
+
+        Returns whether the settings changed. As in Redis, a change forgets all message ids.
+        """
         if (duration_s, size_max) == (self.duration_s, self.size_max):
             return False
         self.duration_s, self.size_max = duration_s, size_max
@@ -67,13 +80,17 @@ class Producers:
         return True
 
     def tracked(self, now_ms: int) -> tuple[int, int]:
-        """Returns the number of producers and the number of messages that are currently remembered."""
+        """Returns how many producers, and how many message ids, are currently remembered for idempotent
+        XADD.
+        """
         oldest = self._oldest(now_ms)
         alive = [sum(id_ >= oldest for id_ in entries.values()) for entries in self._entries.values()]
         return sum(map(bool, alive)), sum(alive)
 
     def _oldest(self, now_ms: int) -> int:
-        """Returns the lowest entry id that is still within the duration."""
+        """Returns the lowest stream entry id that is less than `duration_s` old, and so still used for
+        deduplication.
+        """
         return max(0, now_ms - self.duration_s * 1000 + 1) << HALF_BITS
 
     def copy(self) -> Producers:
@@ -83,7 +100,11 @@ class Producers:
         return result
 
     def node(self) -> StreamNode:
-        """Serializes the state as a stream node of deleted entries."""
+        """Returns the XADD deduplication state as a stream node (a block of entries), for saving in RDB
+        format.
+
+        All its entries are marked as deleted, so any Redis server loads it and hides it from clients.
+        """
         result = StreamNode(_NODE_ID, _FIELDS)
         numbers = (self.duration_s, self.size_max, self.added, self.duplicates)
         pairs = zip(_FIELDS, (b"%d" % number for number in numbers), strict=True)
@@ -95,7 +116,10 @@ class Producers:
 
     @classmethod
     def from_node(cls, node: StreamNode) -> Producers | None:
-        """Decodes a node written by node(). Returns None for any other node."""
+        """Restores the XADD deduplication state from the hidden stream node in which it was saved.
+
+        Returns None if `node` is an ordinary block of stream entries.
+        """
         if node.first_id != _NODE_ID or node.names != _FIELDS or node.live_count:
             return None
         entries = [*node.entries(deleted=True)]

@@ -19,7 +19,11 @@ class FloatResult(bytes):
 
 
 class UnsharedInteger(bytes):
-    """An integer created by COPY. Redis shares small integers between keys, but not copied ones."""
+    """A string value that holds an integer and was created by COPY.
+
+    It has its own type because Redis shares small integer objects between keys, but not copied ones, and
+    OBJECT REFCOUNT shows the difference.
+    """
 
     __slots__ = ()
 

@@ -14,7 +14,9 @@ class FakeEntry:
 
 
 def heap_items(index: ExpiryIndex) -> int:
-    """Returns the number of heap items in the index, including stale ones."""
+    """Returns the number of items in the expiry index's heaps, including those left by deleted or changed
+    TTLs.
+    """
     return sum(len(part.heap) for part in index.parts)
 
 

@@ -55,7 +55,7 @@ class Store:
         self.db.lazy_free = LazyFreeQueue(self.jobs.append)
 
     def steps(self) -> int:
-        """Runs the queued jobs to completion and returns the number of steps."""
+        """Runs the queued lazy-free work to completion and returns the number of steps that it took."""
         count = sum(len(list(job)) for job in self.jobs)
         self.jobs.clear()
         assert not self.db.lazy_free

@@ -1,4 +1,7 @@
-"""Custom Python commands can use the names that `ctx.db` and the collection types had in earlier releases."""
+"""Tests that the deprecated method names of the database and the collection types still work.
+
+User-defined Python commands that were written for earlier releases may call them.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,10 @@ KEYSPACE_NAMES = """clear clear_slot clock delete deletes_expired discard entry 
 
 
 def recording(size: int = 3) -> tuple[Recorder, RecordingKeyspace]:
-    """Returns a recorder and its `ctx.db`, for a database with a hash `h` and a set `s` of this size."""
+    """Returns a change Recorder and the database proxy that a user-defined command would get as `ctx.db`.
+
+    The database has a hash `h` and a set `s`, each with the given number of members.
+    """
     database = Keyspace(Clock(NOW_MS))
     members = [b"%d" % number for number in range(size)]
     database.put(b"h", Hash.from_items((member, b"v") for member in members))

@@ -1,4 +1,4 @@
-"""Tests for cursor-based scanning in CRC order."""
+"""Tests for the cursor behind SCAN, which visits a slot's keys in the order of their CRC-32."""
 
 from __future__ import annotations
 

@@ -20,7 +20,9 @@ PROBE = bus.Probe("ab" * 20, 5, 1, 2, 3, 4)
 
 
 def with_checksum(frame: bytes) -> bytes:
-    """Returns the frame with a recomputed checksum, so that decoding gets past the checksum test."""
+    """Returns an edited bus message with its checksum recomputed, so that the decoder goes on to the other
+    checks.
+    """
     crc = zlib.crc32(frame[22:], frame[3])
     return frame[:6] + struct.pack(">I12x", crc) + frame[22:]
 

@@ -1,4 +1,6 @@
-"""The decoder skips what a later release may add to the bus protocol."""
+"""Tests that the cluster bus decoder skips the message kinds, flags and fields that a later release may
+add.
+"""
 
 from __future__ import annotations
 

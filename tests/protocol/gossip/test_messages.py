@@ -20,7 +20,9 @@ def test_each_kind_of_message_has_its_own_name() -> None:
 
 
 def test_wire_numbers_and_kind_names_are_stable() -> None:
-    """The numbers are on the wire, and CLUSTER INFO, the metrics and scenario files use the names."""
+    """Other releases rely on each message's type number, and CLUSTER INFO, metrics and test scripts on its
+    name.
+    """
     assert {number: layout.kind.kind for number, layout in codec._LAYOUTS.items()} == {
         3: "ping",
         4: "pong",

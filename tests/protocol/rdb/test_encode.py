@@ -95,8 +95,10 @@ def test_a_file_without_checksum_ends_in_zeros() -> None:
 
 
 def test_a_hash_with_field_ttls_uses_the_format_of_redis_7_4() -> None:
-    """The format is the earliest expiry (8 bytes), the field count, and before each field its expiry's offset
-    from the earliest plus 1, or 0 for no TTL. The version is 12, so an older server rejects it.
+    """The format is the earliest expiry (8 bytes), the field count, and the fields.
+
+    Each field is preceded by (its expiry - the earliest + 1), or by 0 for no TTL. The RDB version is 12, so
+    an older server rejects the payload.
     """
     record = HashRecord({b"a": b"x", b"b": b"y", b"c": b"z"}, "listpackex", {b"b": 1000, b"c": 1010})
     payload = dump_payload(record)

@@ -48,7 +48,9 @@ Entries = list[tuple[int, tuple[bytes, ...]]]
 
 @st.composite
 def nodes(draw: st.DrawFn) -> StreamNode:
-    """Generates nodes with varying field names, in which any entry but the first may be deleted."""
+    """Generates stream nodes (blocks of entries) with varying fields. Any entry but the first may be
+    deleted.
+    """
     sorted_ids = sorted(draw(st.sets(ids, min_size=1, max_size=150 if draw(st.booleans()) else 8)))
     string, odd = draw(strings), draw(st.integers(0, 1))
     node = StreamNode(sorted_ids[0], draw(names))
@@ -61,7 +63,9 @@ def nodes(draw: st.DrawFn) -> StreamNode:
 
 
 def has_exact_size(node: StreamNode, packed: bytes) -> bool:
-    """Returns whether the size that the node computes for itself equals that of its listpack."""
+    """Returns whether the size limit check, node.fits(), takes the stream node to be exactly len(packed)
+    bytes.
+    """
     return node.fits(7, len(packed) + 8) and not node.fits(7, len(packed) + 7)
 
 
@@ -146,7 +150,9 @@ def content(node: StreamNode) -> object:
 
 
 def test_both_readers_agree_on_corrupted_listpacks() -> None:
-    """Any listpack that the C validator in adopt() accepts must decode the same in the general reader."""
+    """Any listpack that the Cython fast path, StreamNode.adopt(), accepts must decode the same item by
+    item.
+    """
     node = StreamNode(5, (b"f", b"17"))
     for at in range(4):
         node.append(5 + at, (b"f", b"%d" % at, b"17" if at % 2 else b"g", b"x" * 70), at == 2)

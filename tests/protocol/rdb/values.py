@@ -42,7 +42,9 @@ packed = st.one_of(strings, lists, intsets, hashes, sorted_sets)
 
 
 def unpacked(record: Record) -> Record:
-    """Returns the same content in the encoding for large collections (hashtable or skiplist)."""
+    """Returns an RDB record with the same content, in the encoding for large collections (hashtable or
+    skiplist).
+    """
     match record:
         case SetRecord(members):
             return SetRecord(members, "hashtable")

@@ -1,4 +1,4 @@
-"""Tests for the cache of request layouts."""
+"""Tests for the cache of argument offsets that lets the request parser skip repetitive input."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests for read_ahead() and for the AOF and replication parsers that use it."""
+"""Tests for read_ahead(), the fast path for parsing many commands at once from an AOF or replication
+stream.
+"""
 
 from __future__ import annotations
 

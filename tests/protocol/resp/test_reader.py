@@ -97,7 +97,9 @@ def test_a_request_split_at_every_byte() -> None:
 
 @given(garbage, st.lists(st.integers(0, 10_000)))
 def test_garbage_is_parsed_the_same_for_any_chunking(data: bytes, offsets: list[int]) -> None:
-    """Feeding single bytes bypasses the fast parser, so that result is the reference."""
+    """Input fed one byte at a time never takes the parser's fast path, so other chunkings are compared with
+    it.
+    """
     reference = read(*(data[offset : offset + 1] for offset in range(len(data))))
     assert read(data) == reference
     assert read(*cut(data, offsets)) == reference

@@ -11,11 +11,13 @@ import starling
 from starling.cluster.store.values.elements import Elements
 
 SIZES = (0, 1, 3, 3, 3, 20, 253, 254, 700, 3000, 9000)
-"""Element sizes in bytes. From 254 on the length fields are wider, and 9000 needs a block of its own."""
+"""List element sizes in bytes. From 254 on, the stored length is wider, and 9000 exceeds an 8 kB block."""
 
 
 def change(random: Random, elements: Elements, expected: list[bytes]) -> None:
-    """Applies one random change to both the Elements and the reference list."""
+    """Applies one random change to both the list storage under test and the Python list that it is compared
+    with.
+    """
     new = [random.randbytes(1) * random.choice(SIZES) for _ in range(random.choice((1, 1, 3, 30)))]
     index = random.randrange(len(expected) + 1)
     kind = random.randrange(9 if index < len(expected) else 5)

@@ -35,7 +35,7 @@ def test_there_are_at_most_nine_cells(longitude: float, latitude: float, size: f
 
 
 def test_cells_are_about_as_large_as_the_shape() -> None:
-    """Small cells keep the cost of a search proportional to the number of nearby members."""
+    """Small geohash cells keep the cost of a GEOSEARCH proportional to the number of nearby members."""
     area = [cell.area() for cell in cells_of(Circle(13, 38, 1, KM))]
     assert max(each.east for each in area) - min(each.west for each in area) < 0.1
 

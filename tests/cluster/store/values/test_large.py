@@ -1,4 +1,4 @@
-"""Tests for the storage of collections that are too large to be packed."""
+"""Tests for the storage of collections that are too large to be kept as one serialized buffer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests for packed collections, using a Python list as the reference."""
+"""Tests for small collections that are stored as one serialized buffer, using a Python list as the
+reference.
+"""
 
 from collections.abc import Sequence
 from random import Random

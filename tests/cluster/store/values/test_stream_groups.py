@@ -6,7 +6,9 @@ from starling.cluster.store.values.stream_groups import Group
 
 
 def filled() -> Group:
-    """Returns a group in which ann has the entries 1 and 3 pending, and bob has entry 2."""
+    """Returns a consumer group in which consumer ann has entries 1 and 3 pending, and consumer bob has entry
+    2.
+    """
     group = Group(3, 3)
     ann, bob = group.add_consumer(b"ann", 100), group.add_consumer(b"bob", 200)
     for id_, consumer in ((1, ann), (2, bob), (3, ann)):
@@ -15,7 +17,9 @@ def filled() -> Group:
 
 
 def pending(group: Group) -> dict[int, tuple[bytes, int, int]]:
-    """Returns the pending entries, after checking that the group's and the consumers' lists agree."""
+    """Returns a group's pending entries, after checking that its own PEL agrees with those of its
+    consumers.
+    """
     listed = {
         id_: (each.consumer.name, each.delivered_ms, each.deliveries) for id_, each in group.pending.items()
     }

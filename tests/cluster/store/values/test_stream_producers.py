@@ -13,7 +13,9 @@ NOW_MS = 1_000_000
 
 
 def filled() -> Producers:
-    """Returns the state after producer p added messages 1 and 2, and then producer q added message 1."""
+    """Returns the XADD deduplication state after producer p added messages 1 and 2, and then q added message
+    1.
+    """
     producers = Producers(10, 2)
     for at, (producer, message) in enumerate([(b"p", b"1"), (b"p", b"2"), (b"q", b"1")]):
         producers.remember(producer, message, make_id(NOW_MS, at), NOW_MS)
