@@ -18,15 +18,15 @@ Confirm = Callable[[str], bool]
 
 
 class CheckFailed(Exception):
-    """The files cannot be loaded or cannot be repaired. The message gives the reason."""
+    """The AOF files cannot be loaded or cannot be repaired. The message gives the reason."""
 
 
 @dataclass
 class AofFindings:
-    """The result of scanning one file.
+    """The result of scanning one AOF file.
 
     The first `good_bytes` of `size_bytes` can be loaded, and `error` describes the problem after them.
-    `cut_at` is the offset of the first record after the requested timestamp, if there is one.
+    `cut_at` is the offset at which --truncate-to-timestamp cuts the file, if it has later records.
     """
 
     size_bytes: int
@@ -39,8 +39,8 @@ class AofFindings:
 class Checker:
     """Checks an AOF, and optionally truncates it.
 
-    With `fix`, a damaged tail of the last file is truncated if `confirm` agrees. With `until_s`, everything
-    written after that Unix time is truncated.
+    With `fix`, a damaged tail of the last file is truncated if the `confirm` callback returns true. With
+    `until_s`, everything written after that Unix time is truncated.
     """
 
     report: Report
@@ -165,8 +165,10 @@ class Checker:
         return found
 
     def _walk(self, reader: AofReader, found: AofFindings) -> bool:
-        """Consumes the buffered records, and returns True at a timestamp after `until_s`. Raises
-        CorruptAof.
+        """Parses the AOF records buffered in `reader`, and advances `found.good_bytes` past each complete
+        command or transaction.
+
+        Returns True if it stopped at a timestamp annotation later than `until_s`. Raises CorruptAof.
         """
         while True:
             start = reader.position

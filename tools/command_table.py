@@ -43,7 +43,9 @@ def _name(spec: CommandSpec) -> str:
 
 
 def replaced(page: str) -> str:
-    """Returns the page with the current table between its markers. Raises ValueError if they are missing."""
+    """Returns the Markdown text `page` with a freshly generated command table between its BEGIN and END
+    comments. Raises ValueError if they are missing.
+    """
     head, begin, rest = page.partition(BEGIN)
     _, end, tail = rest.partition(END)
     if not begin or not end:

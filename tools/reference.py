@@ -44,7 +44,9 @@ redis-server: an optional config file, then [directives](configuration.md) such 
 
 
 def configuration_page() -> str:
-    """Returns the directive reference: Starling's own first, then Redis's, then those without effect."""
+    """Returns the text of docs/configuration.md, which lists Starling's own directives, then Redis's, then
+    those that are accepted but have no effect.
+    """
     own: list[str] = []
     sections = {"Starling's own directives": own}
     for section, option, description in _documented_directives():
@@ -66,7 +68,9 @@ def configuration_page() -> str:
 
 
 def _documented_directives() -> Iterator[tuple[str, kinds.Option[Any], str]]:
-    """Yields (section, directive, docstring). Python discards attribute docstrings, so this parses them."""
+    """Yields (section heading, directive, docstring) for each configuration directive. It parses the source
+    of the Directives class, because Python discards attribute docstrings.
+    """
     source = inspect.getsource(Directives)
     lines = source.splitlines()
     (declarations,) = ast.parse(source).body
@@ -117,7 +121,7 @@ def _values(option: kinds.Option[Any]) -> str:
 
 
 def cli_page() -> str:
-    """Returns the reference of all subcommands with their arguments and options."""
+    """Returns the text of docs/cli.md, which lists all subcommands with their arguments and options."""
     # typer's command classes are private, and differ between its versions.
     root: Any = typer.main.get_command(app)
     commands = root.commands | {"sim": typer.main.get_command(sim_app)}
@@ -176,7 +180,7 @@ def _table(header: tuple[str, ...], rows: list[str]) -> str:
 
 
 def pages() -> dict[Path, str]:
-    """Returns the up-to-date content of each page that is wholly or partly generated."""
+    """Maps the path of each wholly or partly generated file in docs/ to its up-to-date content."""
     return {
         DOCS / "configuration.md": configuration_page(),
         DOCS / "cli.md": cli_page(),

@@ -40,7 +40,9 @@ app.add_typer(typer.Typer(), name="sim", help=_SIM)
 
 @app.command("node", help="Run one node. It takes the same arguments as redis-server.")
 def node() -> None:
-    """A placeholder for the help text. tools/cli.py starts a node without loading this module."""
+    """An empty command that lists `node` in `starling --help`. tools/cli.py starts the node itself, without
+    loading this module.
+    """
 
 
 def run(args: list[str]) -> int:

@@ -33,7 +33,9 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster
 
 @pytest.fixture
 def node(start: Start) -> list[str]:
-    """Starts a standalone node and returns the program arguments that address it."""
+    """Starts a standalone node, and returns `[port, "node"]`, the arguments that point a test program
+    at it.
+    """
     _, client = ready(start, "--save", "")
     port = str(client.get_connection_kwargs()["port"])
     client.close()
@@ -42,7 +44,9 @@ def node(start: Start) -> list[str]:
 
 @pytest.fixture(params=["node", "cluster"])
 def node_or_cluster(request: pytest.FixtureRequest) -> list[str]:
-    """Program arguments for a standalone node in one run, and for the cluster in another."""
+    """Runs a test twice, with the arguments `[port, "node"]` for a standalone node and `[port, "cluster"]`
+    for a cluster.
+    """
     if request.param == "node":
         address: list[str] = request.getfixturevalue("node")
         return address

@@ -17,13 +17,17 @@ BATCH = 20
 
 @dataclass
 class BroadcastResult:
-    """The result of a broadcast. `faults` lists subscribers that missed, repeated or reordered a message."""
+    """The result of publishing messages to subscribers on all nodes. `faults` lists the subscribers that
+    missed, repeated or reordered a message.
+    """
 
     messages: int
     faults: list[str] = field(default_factory=list)
     took_s: float = 0.0
     frames_a_node: float = 0.0
-    """Bus frames sent in the whole cluster, per message and receiving node."""
+    """The number of cluster bus packets sent, divided by the published messages and by the nodes that
+    received each.
+    """
 
 
 class Subscriber(threading.Thread):

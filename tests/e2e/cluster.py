@@ -1,4 +1,6 @@
-"""A cluster of real processes for end-to-end tests. It can run redis-server instead, to validate a test."""
+"""A cluster of real processes for end-to-end tests. Setting STARLING_E2E_SERVER runs redis-server instead of
+Starling, to check that a test also passes on Redis.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +29,12 @@ from tests.support.connecting import USES_TLS, for_redis_py
 REDIS_CLI = shutil.which("redis-cli")
 NODE_TIMEOUT_MS = 1000
 SERVER_VARIABLE = "STARLING_E2E_SERVER"
-"""Names a program, such as redis-server, to run instead of `starling node`."""
+"""The environment variable that names a program, such as redis-server, to run instead of `starling node`."""
 
 TRANSPORTS = ("tls",) if USES_TLS else ("plain", "tls")
-"""The transports for tests marked `plain_and_tls`. Other users of the `by_tls` fixture get only the first."""
+"""The connection types, plaintext and TLS, with which tests marked `plain_and_tls` run. Other tests that use
+the `by_tls` fixture run only with the first.
+"""
 
 
 def server_command() -> Sequence[str]:
@@ -82,7 +86,9 @@ class RunningCluster:
         self.local.down()
 
     def client(self, port: int) -> Client:
-        """Returns the admin tool's client for one node."""
+        """Returns the cached connection, of the kind that the `starling` subcommands use, to the node at this
+        port.
+        """
         return self.local.clients[(HOST, port)]
 
     def redis(self, **options: Any) -> RedisCluster:
@@ -189,7 +195,9 @@ class RunningCluster:
         return "" if health.is_healthy else "; ".join(health.lines())
 
     def until(self, what: str, holds: Callable[[], bool], timeout_s: float = 30.0) -> None:
-        """Waits until a condition holds."""
+        """Polls the `holds` callback until it returns true. `what` describes the condition in the timeout
+        error.
+        """
         wait_until(what, lambda: "" if holds() else "not yet", timeout_s)
 
 

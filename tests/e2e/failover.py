@@ -61,7 +61,9 @@ class SetWriters(BackgroundClients):
         client.close()
 
     def lost(self) -> set[str]:
-        """Returns the acknowledged members that are missing. Call it after the load has stopped."""
+        """Returns the set members whose SADD was acknowledged but that are missing. Call it after the writer
+        threads have stopped.
+        """
         client = self._connect()
         found: set[str] = set()
         for number in range(KEYS):
@@ -73,7 +75,9 @@ class SetWriters(BackgroundClients):
 
 @dataclass
 class Failovers:
-    """The result of a series of kills: the time until each replica served, and the lost writes."""
+    """The result of killing several primaries: the time until each one's replica took over, and the lost
+    writes.
+    """
 
     takeovers_s: list[float] = field(default_factory=list)
     acknowledged: int = 0
@@ -120,8 +124,8 @@ def _kill_one(cluster: RunningCluster, primary: Member) -> float:
 
 
 def _takes_writes(cluster: RunningCluster) -> bool:
-    """Returns whether every shard accepts writes. Until then, a primary may lack an in-sync replica to
-    replace it.
+    """Returns whether every primary accepts a SET. A primary that does not may lack an in-sync replica, so
+    the test must not kill it yet.
     """
     for primary in cluster.primaries():
         client = cluster.client(primary.address[1])

@@ -1,7 +1,9 @@
-"""Measures the dashboard's frame times with many nodes: python -m tests.e2e.frames [PRIMARIES] [PICTURE].
+"""Measures how smoothly the browser renders the dashboard of a large cluster.
 
-The cluster is synthetic, because a hundred real processes would compete with the browser for CPU. Every part
-of the page changes twice a second: statistics, charts, slot moves, events and rumors.
+Usage: python -m tests.e2e.frames [PRIMARIES] [PICTURE]
+
+The cluster is synthetic, because a hundred real processes would compete with the browser for CPU. All its
+data changes twice a second: statistics, charts, slot moves, events and gossip.
 """
 
 from __future__ import annotations
@@ -45,7 +47,9 @@ class SyntheticCluster:
         self._edges = [first for first, _ in even_shares(primaries)] + [SLOT_COUNT]
 
     def parts(self) -> dict[str, Any]:
-        """Returns the next update, in the format that the dashboard's server publishes."""
+        """Returns the next update of the synthetic dashboard data, in the format that the server sends to the
+        browser.
+        """
         self._step += 1
         ids = self._primaries + [f"r{number}" for number in range(len(self._primaries))]
         figures = {"requests": 1000 + self._step, "memory_bytes": 1 << 24, "keys": 10**5, "lag_bytes": 0}
@@ -92,7 +96,7 @@ class SyntheticCluster:
         }
 
     def _rumor(self, ids: list[str], number: int) -> dict[str, Any]:
-        """Returns a rumor in which each node relays to three others."""
+        """Returns dashboard data for a made-up gossip update, which each node relays to three others."""
         order = random.Random(number).sample(ids, len(ids))
         deliveries = [
             (each, order[(index - 1) // 3] if index else "", index) for index, each in enumerate(order)
@@ -102,7 +106,9 @@ class SyntheticCluster:
 
 
 def measure(page: Page) -> str:
-    """Returns a summary of the time between the page's animation frames."""
+    """Returns the median, 99th percentile and longest time between the browser's animation frames, as
+    text.
+    """
     took_ms = sorted(page.evaluate(_MEASURE, SECONDS))
     count = len(took_ms)
     middle, most, last = took_ms[count // 2], took_ms[count * 99 // 100], took_ms[-1]
@@ -110,7 +116,9 @@ def measure(page: Page) -> str:
 
 
 def main(primaries: int, picture: str | None) -> None:
-    """Prints the frame times, and saves a screenshot if `picture` is given."""
+    """Opens the dashboard of a synthetic cluster in a browser, and prints the time between animation frames.
+    Saves a screenshot to `picture` if it is given.
+    """
     feed, cluster = Feed(), SyntheticCluster(primaries)
     has_ended = threading.Event()
 

@@ -26,7 +26,7 @@ class KeyHistory:
 
 @dataclass
 class LoadStats:
-    """The counters and failures of a load run."""
+    """The operation counts, errors and stale reads of the background writer and reader."""
 
     writes: int = 0
     reads: int = 0
@@ -37,9 +37,10 @@ class LoadStats:
 
 
 class BackgroundClients:
-    """A context manager that runs each target in a thread. Targets must return soon after `_stopping` is set.
+    """A context manager that runs each function in `targets` in its own thread, with its own cluster client.
 
-    Each target gets its own client, which is connected before any node is killed.
+    The clients connect at construction, before the test kills any node. The functions must return soon after
+    `_stopping` is set.
     """
 
     def __init__(self, connect: Callable[[], RedisCluster], *targets: Callable[[RedisCluster], None]) -> None:
@@ -121,7 +122,7 @@ class Load(BackgroundClients):
     def lost(self) -> dict[str, float]:
         """Returns the keys whose last acknowledged write is missing, with the time of that write.
 
-        Call it after the load has stopped.
+        Call it after the writer thread has stopped.
         """
         client = self._connect()
         found = {}

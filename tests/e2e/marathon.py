@@ -23,7 +23,9 @@ GAP_S_MAX = 0.5
 
 
 def reshard(cluster: RunningCluster, keys: int, slots: int) -> bool:
-    """Fills the cluster, then moves slots there and back under load."""
+    """Writes `keys` keys, then moves slots to another primary and back under load. Returns whether clients
+    saw no error, stale read or lost key.
+    """
     client = cluster.redis()
     started_s = time.monotonic()
     for number in range(keys):
@@ -43,9 +45,11 @@ def reshard(cluster: RunningCluster, keys: int, slots: int) -> bool:
 
 
 def interrupts(cluster: RunningCluster, keys: int, slots: int, rounds: int) -> bool:
-    """Reshards with both tools while a third of the keys expire.
+    """Reshards with `starling reshard` and with redis-cli while a third of the keys expire. Returns whether
+    all data survived.
 
-    The first reshard completes. In the others the tool, the source or the target is killed midway.
+    The first reshard with each tool completes. In the others, the tool, the source node or the target node is
+    killed midway.
     """
     seed, passed = int(time.time()), True
     print(f"{keys} keys, {slots} slots, seed {seed}")
@@ -71,7 +75,9 @@ def interrupts(cluster: RunningCluster, keys: int, slots: int, rounds: int) -> b
 
 
 def kills(cluster: RunningCluster, rounds: int) -> bool:
-    """Kills random primaries under load."""
+    """Kills random primaries under load. Returns whether each failover took at most 3 s and lost only writes
+    from the last second before the kill.
+    """
     found = scenarios.kill_primaries(cluster, rounds, seed=int(time.time()))
     for number, kill in enumerate(found.kills, 1):
         print(
@@ -88,7 +94,9 @@ def kills(cluster: RunningCluster, rounds: int) -> bool:
 
 
 def pause(cluster: RunningCluster, pause_s: float) -> bool:
-    """Stops and resumes a primary."""
+    """Pauses a primary with SIGSTOP until its replica has taken over, and resumes it. Returns whether the
+    nodes' slot ownership stayed consistent.
+    """
     found = scenarios.pause_primary(cluster, pause_s)
     print(f"replica served after {found.takeover_s:.2f} s; resumed, the old primary stepped down in", end=" ")
     print(f"{found.step_down_s:.2f} s; {found.rounds} polls of all nodes, violations: {found.violations[:5]}")
@@ -112,7 +120,9 @@ def restarts(cluster: RunningCluster, rounds: int) -> bool:
 
 
 def publish(cluster: RunningCluster, messages: int) -> bool:
-    """Publishes on several nodes at once."""
+    """Publishes on several nodes at once. Returns whether a subscriber on every node got each message once
+    and in order.
+    """
     result = broadcast(cluster, messages)
     print(f"{result.messages} messages from {PUBLISHERS} nodes, received on all in {result.took_s:.1f} s")
     print(f"{result.frames_a_node:.3f} frames a message and node; faults: {result.faults}")
@@ -132,7 +142,7 @@ def failovers(cluster: RunningCluster, rounds: int, acks: int) -> bool:
 
 
 def main() -> int:
-    """Runs one marathon. Returns 1 if a guarantee was violated."""
+    """Runs the long test that the command line names. Returns 0 if it passed and 1 if it failed."""
     parser = argparse.ArgumentParser(prog="python -m tests.e2e.marathon")
     kinds = ["reshard", "interrupts", "kills", "pause", "publish", "failover", "restarts"]
     parser.add_argument("what", choices=kinds)

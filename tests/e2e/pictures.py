@@ -23,13 +23,13 @@ from tests.support.browser import browsing, dashboard, playground
 PORT = 7000
 SIZE = {"width": 1280, "height": 800}
 CURVES_S = 30
-"""How long the charts need to collect enough data."""
+"""How long to wait before a screenshot, so that the dashboard's charts have enough data."""
 SPREADING_S = 1.3
-"""The time that a rumor's animation takes to reach most nodes."""
+"""How long the dashboard's animation of a gossip update takes to reach most nodes."""
 
 
 def a_primary_dies(cluster: RunningCluster, page: Page, file: Path) -> None:
-    """Takes a screenshot while the news of a dead primary spreads."""
+    """Kills a primary, and takes a screenshot while the dashboard animates the gossip about its failure."""
     cluster.kill(PORT)
     expect(page.locator("#now")).to_contain_text(f"{PORT} is dead")
     time.sleep(SPREADING_S)
@@ -51,7 +51,7 @@ def slots_move(cluster: RunningCluster, page: Page, file: Path) -> None:
 
 
 def a_scene(page: Page, file: Path) -> None:
-    """Takes a screenshot of a guided scene after the replica has taken over."""
+    """Steps through the dashboard's "A primary dies" demo, and takes a screenshot after the failover."""
     page.get_by_role("button", name="A primary dies").click()
     for caption in ("is about to die", "kill -9"):
         expect(page.locator(".caption")).to_contain_text(caption, timeout=20_000)

@@ -42,8 +42,8 @@ _LOG_LINE = re.compile(
 
 @dataclass
 class Measured:
-    """One row of results: idle traffic per node, and the seconds from each kill to the first and last
-    FAIL.
+    """One row of results: the idle cluster bus traffic per node, and for each killed primary the seconds
+    until the first and the last other node marked it as FAIL.
     """
 
     who: str
@@ -55,7 +55,9 @@ class Measured:
 
 
 def real(who: str, args: argparse.Namespace, node_timeout_ms: int) -> Measured:
-    """Measures a cluster of real Starling or redis-server processes."""
+    """Measures idle cluster bus traffic and failure detection time on real Starling or redis-server
+    processes.
+    """
     os.environ.pop(SERVER_VARIABLE, None)
     if who == "Redis":
         os.environ[SERVER_VARIABLE] = args.server
@@ -146,7 +148,9 @@ def _logged_fail(log: Path, begin: int, node_id: str) -> float | None:
 
 
 def simulated(who: str, args: argparse.Namespace, node_timeout_ms: int) -> Measured:
-    """Measures the same cluster in the simulator, with Starling's core or the model of Redis's heartbeats."""
+    """Measures idle cluster bus traffic and failure detection time in the simulator, which runs either
+    Starling's gossip code or a model of Redis's heartbeats.
+    """
     prefix = "redis-" if who == "Redis" else ""
     count = args.primaries * (args.replicas + 1)
     found = Measured(f"{who}, simulated", node_timeout_ms)
@@ -180,7 +184,9 @@ def table(rows: Sequence[Measured]) -> str:
 
 
 def draw(rows: Sequence[Measured], path: Path) -> None:
-    """Plots the idle traffic and every measured time to FAIL."""
+    """Plots the idle cluster bus traffic, and the times from killing a primary until the nodes marked it as
+    FAIL.
+    """
     from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
@@ -205,7 +211,9 @@ def draw(rows: Sequence[Measured], path: Path) -> None:
 
 
 def main() -> None:
-    """Runs all measurements in sequence and prints the table."""
+    """Measures real and simulated Starling and Redis clusters for each node timeout, and prints the
+    results.
+    """
     parser = argparse.ArgumentParser(prog="python -m tests.e2e.reality")
     parser.add_argument("--primaries", type=int, default=20)
     parser.add_argument("--replicas", type=int, default=1)

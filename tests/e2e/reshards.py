@@ -1,4 +1,5 @@
-"""Reshards while keys expire and clients write, optionally killing the tool, the source or the target.
+"""Reshards while keys expire and clients write, optionally killing the resharding tool, the source node or
+the target node midway.
 
 The tests run short versions, and `tests.e2e.marathon` runs long ones.
 """
@@ -18,15 +19,16 @@ TOOLS = ("starling", "redis-cli")
 VICTIMS = ("tool", "source", "target")
 EXPIRY_MS = (1000, 15_000)
 OPTIONS = {"appendonly": "yes", "auto-aof-rewrite-min-size": "4mb", "enable-debug-command": "yes"}
-"""Node options. The AOF lets killed nodes recover their data. redis-cli needs DEBUG to compare the two copies
-of a key that an interrupted MIGRATE left; otherwise it gives up, as it does on redis-server.
+"""The nodes' directives. The AOF lets killed nodes recover their data. `redis-cli --cluster fix` needs DEBUG
+to compare the two copies of a key that an interrupted MIGRATE left; otherwise it gives up, as it does on
+redis-server.
 """
 _PIPELINE = 1000
 _TOOL_TIMEOUT_S = 600.0
 
 
 class Data:
-    """A set of numbered keys, of which every third has a short TTL."""
+    """Writes numbered test keys to the cluster and can verify them later. Every third key has a short TTL."""
 
     def __init__(self, cluster: RunningCluster, count: int, seed: int = 0) -> None:
         self._cluster = cluster
@@ -75,7 +77,9 @@ def strays(cluster: RunningCluster) -> int:
 
 @dataclass
 class Outcome:
-    """The result of one reshard. `stopped_at` is the number of slots moved when the victim was killed."""
+    """The result of one reshard. `stopped_at` is the number of slots that had moved when the test killed the
+    resharding tool or a node.
+    """
 
     stopped_at: int = 0
     stats: LoadStats = field(default_factory=LoadStats)
@@ -99,7 +103,9 @@ def _reshard_command(
 
 
 def fix(tool: str, cluster: RunningCluster) -> None:
-    """Runs the tool's `fix` command."""
+    """Repairs an interrupted reshard with `starling fix` or `redis-cli --cluster fix`, depending on
+    `tool`.
+    """
     if tool == "starling":
         cluster.starling("fix", cluster.address, timeout_s=_TOOL_TIMEOUT_S)
     else:
@@ -107,7 +113,9 @@ def fix(tool: str, cluster: RunningCluster) -> None:
 
 
 def reshard(cluster: RunningCluster, data: Data, tool: str, slots: int) -> Outcome:
-    """Moves slots from the primary with the most to the one with the fewest, without interruption."""
+    """Moves slots under load from the primary with the most to the one with the fewest, and returns any lost
+    or misplaced keys. No process is killed.
+    """
     source, target = _source_and_target(cluster)
     data.expire_again()
     with Load(cluster.redis) as load:
@@ -122,7 +130,9 @@ def reshard(cluster: RunningCluster, data: Data, tool: str, slots: int) -> Outco
 def interrupt(
     cluster: RunningCluster, data: Data, tool: str, victim: str, slots: int, choice: random.Random
 ) -> Outcome:
-    """Starts a reshard, kills the tool, the source or the target midway, and then runs `fix`."""
+    """Starts a reshard under load, kills `victim` (the resharding tool, the source node or the target node)
+    midway, and repairs the cluster. Returns any lost or misplaced keys.
+    """
     source, target = _source_and_target(cluster)
     data.expire_again()
     stops_at = choice.randrange(slots // 2)
@@ -152,7 +162,9 @@ def _source_and_target(cluster: RunningCluster) -> tuple[Member, Member]:
 
 
 def _begun(cluster: RunningCluster, source: Member, target: Member, count: int) -> Callable[[], bool]:
-    """Returns a predicate: the target has received `count` slots and is importing more."""
+    """Returns a function that checks whether the node `target` has received `count` slots and is importing
+    more.
+    """
 
     client = cluster.client(target.address[1])
 

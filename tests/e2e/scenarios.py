@@ -1,4 +1,4 @@
-"""Reshards, kills, restarts and pauses on a cluster under load.
+"""Test routines that reshard a cluster, or kill, restart or pause its nodes, and record the effects.
 
 The tests run short versions, and `tests.e2e.marathon` runs long ones.
 """
@@ -52,7 +52,9 @@ class Kill:
 
 @dataclass
 class Kills:
-    """The results of a series of kills."""
+    """The result of killing several primaries under load: the failover times, client statistics and lost
+    writes.
+    """
 
     kills: list[Kill] = field(default_factory=list)
     stats: LoadStats = field(default_factory=LoadStats)
@@ -205,7 +207,9 @@ class Pause:
 
 
 def pause_primary(cluster: RunningCluster, pause_s: float) -> Pause:
-    """Pauses a primary with SIGSTOP for `pause_s`. Measures its replica's takeover and its own demotion."""
+    """Pauses a primary with SIGSTOP for `pause_s`. Measures how long its replica takes to accept writes, and
+    how long the resumed primary takes to become a replica.
+    """
     primary = cluster.primaries()[0]
     successor = cluster.replica_of(primary)
     port, successor_port = primary.address[1], successor.address[1]
@@ -227,7 +231,7 @@ def pause_primary(cluster: RunningCluster, pause_s: float) -> Pause:
 
 
 def takeover_s_max() -> float:
-    """Returns the time allowed for a takeover: one node timeout, two more for a repeated election, and
-    slack.
+    """Returns the seconds that a test allows for a failover: one node timeout to detect the failure, two more
+    in case the election must be retried, and some slack.
     """
     return 3 * NODE_TIMEOUT_MS / 1000 + 2

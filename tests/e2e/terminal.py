@@ -17,14 +17,14 @@ from tests.e2e.cluster import REDIS_CLI
 
 WAIT_S = 20.0
 COLUMNS = 500
-"""Wide enough that no hint is truncated."""
+"""The width of the pseudo-terminal. It is large enough that redis-cli truncates no argument hint."""
 _CLEAR_LINE = b"\x15"
 _END = b"\x04"
 _GREY = rb"\x1b\[0;90;49m(.*?)\x1b\[0m"
 
 
 class Terminal:
-    """An interactive redis-cli."""
+    """A context manager that runs an interactive redis-cli on a pseudo-terminal."""
 
     def __init__(self, port: int, home: Path, *args: str) -> None:
         """`home` replaces $HOME, to isolate the history and preferences. `args` are extra redis-cli

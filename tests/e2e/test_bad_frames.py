@@ -1,5 +1,5 @@
-"""Sends corrupted and replayed bus frames to real nodes. The core's unit tests cover the same without
-sockets.
+"""Sends corrupted and replayed cluster bus packets to real nodes, whose view of the cluster must not
+change.
 """
 
 from __future__ import annotations
@@ -25,9 +25,13 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 FRAMES = int(os.environ.get("STARLING_BUS_FRAMES", "600"))
 AT_A_TIME = 50
-"""This many datagrams fit in a socket buffer. After each batch, the test pings every node."""
+"""The number of UDP packets sent per batch, which fits in a socket buffer. After each batch, the test pings
+every node.
+"""
 READ_TOGETHER = 2000
-"""After this many frames, wait for the nodes to catch up. They would drop part of a longer flood."""
+"""After sending this many packets, the test waits until the nodes have read them. They would drop part of a
+longer burst.
+"""
 
 
 def corrupted(frame: bytes, choice: random.Random) -> bytes:
@@ -59,7 +63,9 @@ def refused(cluster: Cluster, kind: str) -> int:
 
 
 def recorded(cluster: Cluster, folder: Path) -> tuple[Recording, Recording]:
-    """Returns the recorded datagrams and the recorded data of the TCP links."""
+    """Returns the cluster bus traffic that has been recorded between the nodes so far, as (UDP datagrams,
+    data of the TCP connections).
+    """
     assert cluster.network is not None
     cluster.network.call("save", str(folder / "recording"))
     return saved(folder / "recording")
@@ -116,6 +122,8 @@ def until(what: str, holds: Callable[[], bool]) -> None:
 
 
 def _connect(target: int, data: bytes | bytearray, choice: random.Random) -> None:
-    """Opens a bus link and replays the data recorded on another one, possibly corrupted."""
+    """Connects to the cluster bus port `target`, and sends a possibly corrupted copy of `data`, which was
+    recorded on a real connection between nodes.
+    """
     with suppress(ConnectionError), socket.create_connection((HOST, target)) as link:
         link.sendall(bytes(data[:10]) + corrupted(bytes(data[10:]) or b"x", choice))

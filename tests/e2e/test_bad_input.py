@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("bad-input")]
 HALF = 8192
 KEPT = {"a": "in slot 15495", "b": "in slot 3300", "c": "in slot 7365"}
 GROWTH_BYTES_MAX = 32 << 20
-"""Far less than the sizes that the requests below announce."""
+"""How much the node's memory may grow when clients declare huge bulk lengths but do not send the data."""
 
 
 def _ask(client: redis.Redis, *args: str | int) -> str:
@@ -30,7 +30,7 @@ def _ask(client: redis.Redis, *args: str | int) -> str:
 
 
 class Pair:
-    """Two primaries, half of the slots each, with some keys."""
+    """A test cluster of two primaries, which own half of the slots each and hold a few keys."""
 
     def __init__(self, folder: Path) -> None:
         self.ports = [free_port(), free_port()]
@@ -101,7 +101,9 @@ def shared_pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
 
 @pytest.fixture
 def pair(shared_pair: Pair) -> Iterator[Pair]:
-    """The shared pair of nodes, checked for damage after each test."""
+    """The two-node cluster that this file's tests share. After each test, it must be healthy and have all its
+    keys.
+    """
     yield shared_pair
     shared_pair.check()
 

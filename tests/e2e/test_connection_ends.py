@@ -17,7 +17,7 @@ pytestmark = pytest.mark.e2e
 
 DEBUG = ("--enable-debug-command", "yes", "--save", "")
 LONG_PIPELINE = (encode_command([b"DEBUG", b"SLEEP", b"0.003"]) + encode_command([b"INCR", b"k"])) * 5
-"""A pipeline that takes several of a client's time slices."""
+"""A pipeline that runs so long that the server pauses it several times to serve other clients."""
 
 
 def test_a_half_closed_client_gets_replies_that_wait_for_a_replica(start: Start, tmp_path: Path) -> None:

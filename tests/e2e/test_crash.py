@@ -76,13 +76,15 @@ class Crashing:
 
 
 class Writer(threading.Thread):
-    """Appends numbers to its own list, singly and in transactions, until the server dies."""
+    """A client thread that RPUSHes consecutive numbers to its own Redis list, singly and in MULTI/EXEC pairs,
+    until the server dies.
+    """
 
     def __init__(self, server: Crashing, name: str) -> None:
         super().__init__()
         self.key = name
         self.acknowledged: list[float] = []
-        """The time at which each number was acknowledged, indexed by the number."""
+        """The time at which the server acknowledged each RPUSH, indexed by the pushed number."""
         self._server = server
 
     def run(self) -> None:
@@ -131,7 +133,9 @@ def test_acknowledged_writes_survive_kill_9(server: tuple[str, Crashing]) -> Non
 
 
 def _kill_under_load(crashing: Crashing, writers: list[Writer], delay_s: float) -> float:
-    """Kills the server `delay_s` after all writers have made progress. Returns the time of the kill."""
+    """Starts the writer threads, and kills the server `delay_s` after each has had some writes acknowledged.
+    Returns the time of the kill.
+    """
     for writer in writers:
         writer.start()
     wait_until("some writes", lambda: _few(writers), 30.0)
@@ -149,7 +153,11 @@ def _few(writers: list[Writer]) -> str:
 
 
 def _examine(client: Redis, writer: Writer, policy: str, killed_s: float) -> int:
-    """Checks a writer's list against its acknowledgements, and returns the list's length."""
+    """Checks the Redis list that one writer thread filled before the crash, and returns its length.
+
+    The list must have no gaps and no half transaction, and may lack only those acknowledged writes that the
+    `appendfsync` policy allows it to lose.
+    """
     found = [int(number) for number in client.lrange(writer.key, 0, -1)]
     assert found == list(range(len(found)))
     assert len(found) <= len(writer.acknowledged) + 2

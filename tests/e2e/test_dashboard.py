@@ -21,7 +21,9 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_browser]
 
 
 def colours(page: Page) -> dict[str, str]:
-    """Returns the colour of each slot range on the ring, keyed by its SVG path."""
+    """Returns the colour of each slot range in the dashboard's ring diagram, keyed by the range's SVG
+    path.
+    """
     bands = page.locator(".band").all()
     return {f"{band.get_attribute('d')}": f"{band.get_attribute('stroke')}" for band in bands}
 
@@ -66,7 +68,9 @@ def test_slot_and_node_details(cluster: RunningCluster) -> None:
 
 
 def a_node(number: int, **more: object) -> dict[str, object]:
-    """Returns a node's description in the format that the page receives."""
+    """Returns the data for one made-up node, in the format that the dashboard's server sends to the
+    browser.
+    """
     port = 17000 + number
     named = {"id": f"{port}", "address": f"127.0.0.1:{port}", "name": f"{port}", "beside": f"{port}"}
     return {**named, "state": "ok", "primary": None, "slots": [], **more}
@@ -74,7 +78,9 @@ def a_node(number: int, **more: object) -> dict[str, object]:
 
 @contextmanager
 def fed(**options: Any) -> Iterator[tuple[Feed, Page]]:
-    """Opens the page with a feed that the test fills, instead of a real cluster."""
+    """Opens the dashboard in a browser without a real cluster. Yields the Feed, through which the test
+    publishes made-up data, and the browser page.
+    """
     feed = Feed()
     with PageServer(0, feed, lambda _: {}) as server, browsing(**options) as page:
         threading.Thread(target=server.serve_forever, daemon=True).start()

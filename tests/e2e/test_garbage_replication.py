@@ -109,7 +109,9 @@ CASES = {
     ),
     "an invalid command stream": (b"+PONG\r\n", b"+CONTINUE\r\n\xff\xfe\0junk\r\n", None),
 }
-"""For each case: the reply to PING, the reply to PSYNC, and the expected log text (None for any warning)."""
+"""The invalid replies that the fake primary sends. Each case has its reply to PING, its reply to PSYNC, and
+the text that the replica must log (None for any warning).
+"""
 
 
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])
@@ -133,7 +135,9 @@ def test_a_primary_that_sends_garbage(
 
 
 def missing_warning(process: Process, at: int, text: str | None) -> str:
-    """Returns "" once the log after line `at` has a warning with `text`, and otherwise those log lines."""
+    """Returns "" if the node has logged a warning that contains `text` since line `at`. Otherwise it returns
+    the lines logged since then, for wait_until()'s timeout message.
+    """
     lines = [line for line in process.lines[at:] if " # " in line]
     wanted = [line for line in lines if text is None or text in line]
     return "" if wanted else str(process.lines[at:])

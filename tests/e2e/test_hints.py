@@ -54,7 +54,9 @@ NEWER = (
     "|IFEQ ifeq-value|IFNE ifne-value|IFDEQ ifdeq-digest|IFDNE ifdne-digest",
     "|COUNT",
 )
-"""Options that Redis 7.0 does not have."""
+"""Command options that Redis 7.0 does not have. They are removed from Starling's hints before the
+comparison.
+"""
 
 
 def without_newer(hint: str) -> str:

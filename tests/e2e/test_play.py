@@ -40,7 +40,9 @@ def test_a_primary_is_killed_by_a_click_and_a_scene_is_played() -> None:
 
 
 def page_data(*, scenes: int, scene: Playing | None = None, doing: str = "") -> dict[str, object]:
-    """Returns the page's data for a nine-node cluster in play mode."""
+    """Returns made-up data for `starling dashboard --play` with nine nodes, as the server would send it to
+    the browser.
+    """
     plays: Description = {
         "actions": [action.to_json(name) for name, action in ACTIONS.items()],
         "scenes": [

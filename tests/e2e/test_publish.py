@@ -1,4 +1,4 @@
-"""Published messages survive a paused node and may be larger than a bus frame."""
+"""Tests that Pub/Sub messages reach a node that was paused, and may be larger than a cluster bus packet."""
 
 from __future__ import annotations
 
@@ -35,7 +35,9 @@ def ports(cluster):
 
 @contextmanager
 def subscribed(cluster, port):
-    """Yields a function that returns the next messages, by type."""
+    """Subscribes to CHANNEL with SUBSCRIBE and SSUBSCRIBE. Yields a function that waits for `count` messages
+    and returns their payloads, grouped by type (`message` or `smessage`).
+    """
     with cluster.redis_to(port) as client, client.pubsub() as subscriber:
 
         def receive(count):

@@ -1,4 +1,6 @@
-"""Real processes: a primary that is killed and restarted at once does not empty its replica."""
+"""Tests that a primary that is killed and restarts at once with old or no data does not wipe its replica's
+data.
+"""
 
 from __future__ import annotations
 

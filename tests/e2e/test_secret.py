@@ -21,7 +21,7 @@ OLD, NEW = "0123456789abcdef", "fedcba9876543210"
 
 @pytest.fixture
 def cluster(tmp_path: Path, request: pytest.FixtureRequest, by_tls: bool) -> Iterator[RunningCluster]:
-    """A cluster that starts with the secret given as the fixture's parameter."""
+    """A cluster whose `cluster-secret` directive is set to the fixture's parameter."""
     options = {"cluster-node-timeout": "5000", "cluster-secret": str(request.param)}
     running = RunningCluster(tmp_path, 3, 1, tls=by_tls, **options)
     yield running

@@ -59,7 +59,9 @@ def call(node, *request):
 
 
 def spin(pool, node, folder, seconds):
-    """Sends the slow SPIN command, and returns a future for its reply once it has started."""
+    """Sends SPIN, a test-only command that uses the CPU for `seconds`. Once the node has started to run it,
+    returns a future for its reply.
+    """
     begun = folder / "begun"
     reply = pool.submit(call, node, "SPIN", "k", str(begun), seconds)
     wait_until("the command to begin", lambda: "" if begun.exists() else "it has not", 30)

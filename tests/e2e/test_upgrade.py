@@ -1,4 +1,4 @@
-"""A cluster of release 41037ec is upgraded node by node, as docs/upgrading.md describes."""
+"""Tests a rolling upgrade from the older release at commit 41037ec, as docs/upgrading.md describes it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,9 @@ OPTIONS = {
 
 
 class Appender(BackgroundClients):
-    """Appends unique numbers to lists. Unlike with SET, a later write cannot hide a lost one."""
+    """A background client that RPUSHes unique numbers to Redis lists. Unlike with SET, a later write cannot
+    hide a lost one.
+    """
 
     def __init__(self, cluster):
         self.acknowledged = defaultdict(list)
@@ -73,15 +75,21 @@ class MixedCluster(RunningCluster):
 
     @contextmanager
     def _spaced_failover(self):
-        """Spaces failovers apart: with write acks, a promoted node confirms no other shard's in-sync replicas
-        for one node timeout.
+        """Delays the failover in the block until one node timeout after the previous one, if
+        `cluster-write-acks` is set.
+
+        With that directive, a new primary accepts writes only after a majority of the primaries has stored
+        its list of in-sync replicas, and a primary promoted less than a node timeout ago refuses to store
+        one.
         """
         self.until("the last failover to settle", lambda: time.monotonic() >= self._next_failover_s)
         yield
         self._next_failover_s = time.monotonic() + self._failover_gap_s
 
     def replace(self, port, *, upgrade):
-        """Stops a node, which hands over to its replica if it is a primary, and starts the other release."""
+        """Restarts a node on the current release, or on the old one if `upgrade` is false. A primary fails
+        over to its replica as it shuts down.
+        """
         self.check_bus(port)
         with self._spaced_failover() if self.myself(port).is_primary else nullcontext():
             self.terminate(port)

@@ -1,4 +1,4 @@
-"""Tests resharding, replication, failover and a restricted application user with the default user
+"""Tests resharding, replication, failover and a restricted ACL user in a cluster whose default user is
 disabled.
 """
 

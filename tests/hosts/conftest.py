@@ -13,7 +13,7 @@ from tests.hosts.network import Network, why_not
 
 @pytest.fixture
 def network(tmp_path: Path) -> Iterator[Network]:
-    """A network with no hosts yet."""
+    """An empty virtual network, to which a test adds emulated hosts (network namespaces)."""
     reason = why_not()
     if reason and REQUIRED:
         pytest.fail(f"STARLING_REQUIRE_REDIS=1, but {NO_HOSTS}: {reason}")

@@ -42,9 +42,10 @@ def run(*args: str, stdin: str = "") -> str:
 
 
 class Host:
-    """A network namespace with its own addresses, host names and firewall, and the node that runs in it.
+    """An emulated machine: a network namespace with its own addresses, /etc/hosts and firewall, and the node
+    that runs in it.
 
-    `address` is the IP address at which other hosts should reach the node.
+    `address` is the IP address at which other machines should reach the node.
     """
 
     def __init__(self, space: str, folder: Path) -> None:
@@ -59,30 +60,32 @@ class Host:
         self.run("ip", "link", "set", "lo", "up")
 
     def run(self, *args: str, stdin: str = "") -> str:
-        """Runs a command on this host."""
+        """Runs a command in this network namespace, asserts that it succeeds and returns its output."""
         return run("ip", "netns", "exec", self.space, *args, stdin=stdin)
 
     def add_address(self, address: str, interface: str = "eth0") -> None:
-        """Adds an address in CIDR notation."""
+        """Adds an IP address, in CIDR notation, to a network interface of this namespace."""
         # Skip IPv6 duplicate address detection, which takes a second.
         options = ["nodad"] if ":" in address else []
         self.run("ip", "address", "add", address, "dev", interface, *options)
         self.address = str(ip_interface(address).ip)
 
     def move(self, address: str) -> None:
-        """Replaces the host's IP address."""
+        """Replaces the IP address of this namespace's eth0 interface."""
         self.run("ip", "address", "flush", "dev", "eth0", "scope", "global")
         self.add_address(address)
 
     def drop(self, *matches: str) -> None:
-        """Drops the incoming packets that match these nft expressions. With none, all packets pass."""
+        """Sets this namespace's firewall to drop the incoming packets that match any of the nftables
+        expressions. With no expressions, all packets pass.
+        """
         rules = "".join(f"{match} drop\n" for match in matches)
         chain = f"chain input {{\ntype filter hook input priority 0\n{rules}}}\n"
         self.run("nft", "-f", "-", stdin=f"flush ruleset\ntable inet firewall {{\n{chain}}}\n")
 
     def translate(self, inside: Host, ports: dict[int, int]) -> None:
-        """Makes this host a NAT router that forwards `ports` to the host `inside` and masquerades its
-        traffic.
+        """Makes this network namespace a NAT router for the namespace `inside`. `ports` maps each public port
+        to the port to which it is forwarded.
         """
         self.run("sysctl", "-qw", "net.ipv4.ip_forward=1")
         rules = "".join(
@@ -96,11 +99,13 @@ class Host:
     # The host's node
 
     def set(self, **options: str) -> None:
-        """Sets options for all later starts of the node."""
+        """Sets configuration directives for all later starts of the node in this network namespace."""
         self._options |= {name.replace("_", "-"): value for name, value in options.items()}
 
     def start(self, **options: str) -> None:
-        """Starts the node from its existing files. `options` apply only to this start."""
+        """Starts the node in this network namespace, keeping any files from earlier starts. `options` are
+        directives that apply only to this start.
+        """
         chosen = {
             "port": str(PORT),
             "cluster-enabled": "yes",
@@ -113,14 +118,16 @@ class Host:
         self.spawn(*server_command(), *args)
 
     def spawn(self, *args: str) -> None:
-        """Starts a node with this command line."""
+        """Starts a node in this network namespace with the given command line, in the background."""
         with (self.folder / "log").open("ab") as log:
             command = ["ip", "netns", "exec", self.space, *args]
             process = subprocess.Popen(command, cwd=self.folder, stdout=log, stderr=log)
         self._processes.append(process)
 
     def kill(self) -> None:
-        """Kills the host's processes with SIGKILL."""
+        """Sends SIGKILL to the nodes that were started in this network namespace, and waits for them to
+        exit.
+        """
         while self._processes:
             process = self._processes.pop()
             process.kill()
@@ -158,7 +165,9 @@ class Host:
 
 
 class Network:
-    """The hosts and their bridges. All are in namespaces, so the machine's own network is not changed."""
+    """A virtual network of emulated machines, each a network namespace, joined by bridges. The bridges are in
+    a namespace too, so the real machine's network is not changed.
+    """
 
     def __init__(self, folder: Path) -> None:
         self.hosts: list[Host] = []
@@ -171,16 +180,17 @@ class Network:
         run("ip", "netns", "add", self._switch)
 
     def host(self, name: str, *addresses: str) -> Host:
-        """Adds a host with one interface per address (eth0, eth1, ...), bridged to the others in its subnet.
+        """Adds an emulated machine for a node, with one interface per address (eth0, eth1, ...), each bridged
+        to the other machines in its subnet.
 
-        Other hosts reach its node at the first address.
+        Other machines reach the node at the first address.
         """
         host = self.router(name, *addresses)
         self.hosts.append(host)
         return host
 
     def router(self, name: str, *addresses: str) -> Host:
-        """Adds a host that runs no node."""
+        """Adds an emulated machine (a network namespace) that runs no node, for use as a router."""
         host = Host(f"{self._prefix}{name}", self._folder / name)
         self._made.append(host)
         for number, address in enumerate(addresses):
@@ -202,7 +212,9 @@ class Network:
         run("ip", "-netns", host.space, "link", "set", interface, "up")
 
     def name_hosts(self) -> None:
-        """Writes each host's /etc/hosts, so that all host names resolve to the current addresses."""
+        """Writes /etc/hosts in each node's network namespace, so that all host names resolve to the current
+        addresses.
+        """
         text = "127.0.0.1 localhost\n" + "".join(f"{host.address} {host.name}\n" for host in self.hosts)
         for host in self.hosts:
             folder = _NAMES / host.space
@@ -210,24 +222,30 @@ class Network:
             (folder / "hosts").write_text(text)
 
     def until(self, what: str, holds: Callable[[], bool]) -> None:
-        """Waits until a condition holds."""
+        """Polls the `holds` callback until it returns true. `what` describes the condition in the timeout
+        error.
+        """
         wait_until(what, lambda: "" if holds() else "not yet", WAIT_SECONDS_MAX)
 
     def start(self, hosts: Sequence[Host]) -> None:
-        """Starts a node on each of these hosts, and waits until all answer."""
+        """Starts a node in each of these network namespaces, and waits until all answer PING."""
         for host in hosts:
             host.start()
         self.until("the nodes to answer", lambda: all(host.cli("PING") == "PONG" for host in hosts))
 
     def create(self, *addresses: str, replicas: int = 0) -> None:
-        """Forms a cluster with redis-cli on the first host, from the nodes of all hosts by default."""
+        """Runs `redis-cli --cluster create` on the nodes at `addresses` (default: all nodes), and waits until
+        the cluster is healthy.
+        """
         wanted = addresses or [f"{host.address}:{PORT}" for host in self.hosts]
         options = ("--cluster-replicas", str(replicas), "--cluster-yes")
         self.hosts[0].run("redis-cli", "--cluster", "create", *wanted, *options)
         self.settle()
 
     def settle(self, hosts: Sequence[Host] = ()) -> None:
-        """Waits until the nodes of these hosts (default: all) are healthy and know each other's addresses."""
+        """Waits until the nodes in these network namespaces (default: all) report cluster_state:ok, flag no
+        node as failing, and know each other's current addresses.
+        """
         wait_until("a healthy cluster", lambda: _problem(hosts or self.hosts), WAIT_SECONDS_MAX)
 
     def close(self) -> None:

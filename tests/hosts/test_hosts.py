@@ -13,7 +13,9 @@ PAGE = Path(__file__).parents[2] / "docs" / "operations.md"
 
 
 def three(network: Network, *, named: bool = False) -> None:
-    """Forms a cluster of three hosts with one primary on each."""
+    """Forms a cluster of three primaries, each in its own network namespace. With `named`, they announce host
+    names.
+    """
     for number in range(1, 4):
         host = network.host(f"host{number}", f"10.77.0.{number}/24")
         if named:
@@ -65,8 +67,8 @@ def test_all_nodes_change_address_and_find_each_other_by_hostname(network: Netwo
 
 
 def test_nodes_behind_nat(network: Network) -> None:
-    """One node announces its public address and remapped ports. The other's address is learned by its
-    peers.
+    """Two nodes are behind NAT. One announces its public address and remapped ports, and the other announces
+    nothing, so its peers must learn its public address.
     """
     outside = network.host("outside", "10.77.0.1/24")
     behind: list[Host] = []

@@ -29,7 +29,7 @@ def folder(tmp_path: Path) -> Path:
 
 
 def check(path: Path, *, fix: bool = False, until_s: int | None = None, answer: bool = True) -> list[str]:
-    """Runs the checker and returns its output lines, followed by a FAILED line if it raised."""
+    """Runs the AOF checker and returns its output lines, followed by a FAILED line if the check failed."""
     lines: list[str] = []
     try:
         Checker(lines.append, lambda _: answer, NOW_MS, fix, until_s).check(path)

@@ -80,7 +80,10 @@ def access(
 
 
 def with_access(subcommand: Callable[..., None]) -> Callable[..., None]:
-    """Decorates a subcommand, replacing its `access` parameter with the options of access()."""
+    """Adds the shared authentication and TLS options (--user, --password, --tls, ...) to a typer subcommand.
+
+    The subcommand receives them combined into one Access object, in its `access` parameter.
+    """
     options = inspect.signature(access, eval_str=True).parameters
     signature = inspect.signature(subcommand, eval_str=True)
     own = {name: parameter for name, parameter in signature.parameters.items() if name != "access"}

@@ -1,4 +1,8 @@
-"""Runs the checks of `redis-cli --cluster check`: nodes agree on the slots, none is open, all are covered."""
+"""Runs the checks of `redis-cli --cluster check`.
+
+All nodes must agree on who owns each slot, every slot must have an owner, and no slot may be MIGRATING or
+IMPORTING.
+"""
 
 from __future__ import annotations
 
@@ -24,11 +28,15 @@ class Health:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether the nodes agree, every slot is covered and closed, and no node is unexpectedly down."""
+        """Whether the nodes agree on the slot owners, every slot has an owner and is not being migrated, and
+        every node responds, except those already flagged `fail`, `noaddr` or `handshake`.
+        """
         return self.agreed and not self.open_slots and not self.uncovered and not self.lost
 
     def lines(self) -> list[str]:
-        """Returns the report, in redis-cli's wording."""
+        """Returns the check's result as the [OK], [WARNING] and [ERR] lines that `redis-cli --cluster check`
+        prints.
+        """
         found = [
             "[OK] All nodes agree about slots configuration."
             if self.agreed
@@ -49,7 +57,9 @@ class Health:
 
 
 def check(cluster: Cluster) -> Health:
-    """Checks the cluster, using every reachable node's CLUSTER NODES output."""
+    """Checks slot agreement, unfinished migrations, unowned slots and unreachable nodes, using the CLUSTER
+    NODES replies that `cluster` has already read.
+    """
     covered: set[int] = set().union(*(member.slots for member in cluster.primaries))
     signatures = {_signature(view) for view in cluster.views.values()}
     # A node that is marked FAIL does not make the cluster unhealthy, but the operator must be warned of it.

@@ -71,7 +71,7 @@ class Access(NamedTuple):
 
 
 NO_AUTH = Access()
-"""Connects without a password and without TLS."""
+"""The default connection settings: no password and no TLS."""
 
 
 class Client:
@@ -136,7 +136,6 @@ class Client:
         return (ours[0], ours[1]), (theirs[0], theirs[1])
 
     def close(self) -> None:
-        """Closes the connection if it is open."""
         if self._socket is not None:
             self._socket.close()
             self._socket = None

@@ -1,7 +1,7 @@
-"""Keys that exist both at a slot's owner and at the node that imports the slot.
+"""Compares and reports keys that exist on both the source and the target node of a slot migration.
 
-Either copy can be the newer one. After a MIGRATE whose reply was lost, the owner's is. After a failover that
-lost the MIGRATING state, clients have recreated the key at the owner, and each copy has writes that the
+Either copy can be the newer one. After a MIGRATE whose reply was lost, the source's is. After a failover that
+lost the MIGRATING state, clients have recreated the key at the source, and each copy has writes that the
 other lacks. The nodes do not record which of these happened.
 """
 
@@ -28,7 +28,9 @@ the encoding, the hash table order and the RDB version.
 
 
 class OnConflict(StrEnum):
-    """What to do with two different copies of a key when neither is provably older."""
+    """Which copy to keep when a key differs between a migrating slot's owner and the node that imports the
+    slot, and neither copy is provably older.
+    """
 
     KEEP_BOTH = "keep-both"
     KEEP_OWNER = "keep-owner"
@@ -51,7 +53,9 @@ class Conflict(NamedTuple):
 
 
 class ConflictError(AdminError):
-    """Some keys differ between two nodes. Both copies of each were kept, and their slots stay open."""
+    """Some keys have different values on the source and the target of a slot migration. Both copies of each
+    were kept, and their slots stay MIGRATING and IMPORTING.
+    """
 
     def __init__(self, conflicts: Sequence[Conflict], entry: Address) -> None:
         shown = ", ".join(map(str, conflicts[:_KEYS_SHOWN]))

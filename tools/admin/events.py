@@ -1,4 +1,6 @@
-"""Reads CLUSTER EVENTS from all nodes of a cluster, either once or continuously."""
+"""Reads the event logs (failures, elections, slot moves) of all nodes, once or continuously, with Starling's
+CLUSTER EVENTS command.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +72,9 @@ class EventReader:
         return found
 
     def _refresh_members(self, new: list[Observation], reporters: list[Client]) -> None:
-        """Refreshes the member list, so that nodes that joined or changed address are polled from now on."""
+        """Reads CLUSTER NODES again after an event reported a node's address, so that nodes that joined or
+        changed address are polled from now on.
+        """
         for one in new:
             if "address" in one.fields:
                 self.names.setdefault(one.fields["node"], one.fields["address"])
@@ -83,7 +87,9 @@ class EventReader:
 
 
 def read_observations(client: Client, last_id: int) -> list[Observation]:
-    """Returns the events that one node has recorded after its event `last_id`. Raises AdminError."""
+    """Returns the entries of one node's CLUSTER EVENTS log whose id is above `last_id`. Raises AdminError if
+    the node is unreachable or replies with an error.
+    """
     node_id, rows = client.call_all([("CLUSTER", "MYID"), ("CLUSTER", "EVENTS", "SINCE", last_id)])
     return [parse_observation(node_id.decode(), row) for row in rows]
 

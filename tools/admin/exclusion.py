@@ -23,13 +23,18 @@ Operation = Literal["move", "repair"]
 
 _EXCLUDED: dict[Operation, tuple[Operation, ...]] = {"move": ("repair",), "repair": ("move", "repair")}
 _TIMEOUT_S = 3.0
-"""How long to wait for another tool to exit. A node may not have noticed its closed connection yet."""
+"""How long to wait for a conflicting `starling fix` or reshard to disappear from CLIENT LIST. If it has just
+exited, a node may not have noticed its closed connection yet.
+"""
 
 
 @contextmanager
 def exclusive_operation(cluster: Cluster, operation: Operation) -> Iterator[None]:
-    """Registers an operation for the duration of the block. Raises AdminError if a conflicting one is
-    running.
+    """Announces a slot move or a repair to other `starling` processes, with CLIENT SETNAME on each primary,
+    for the duration of the block.
+
+    Raises AdminError if a conflicting operation is running: moves may overlap each other, but a repair must
+    run alone.
     """
     clients = [cluster.client(member) for member in cluster.primaries]
     try:

@@ -1,12 +1,12 @@
-"""Repairs the state left by an interrupted slot migration: open slots, and slots without an owner.
+"""Implements `starling fix`, which repairs slots that were left MIGRATING, IMPORTING or without an owner.
 
 Clients may be writing during the repair. They find a key only at the slot's owner, or through ASK at the node
 to which the owner is migrating. A key anywhere else looks deleted to them, and they recreate it. A slot whose
-keys are on two nodes is therefore always moved forward, to the other node, because the first step of that
-move makes those keys visible. SETSLOT STABLE is sent only when no node except the owner has keys.
+keys are on two nodes is therefore always migrated from its owner to the other node, because the first step of
+that migration makes those keys visible. SETSLOT STABLE is sent only when no node except the owner has keys.
 
-Each round reads the cluster's state and takes one step for every slot. The repair ends when a round finds
-nothing to do.
+The repair runs in rounds. Each round reads the cluster's state and takes one step for every affected slot,
+until a round finds nothing to do.
 """
 
 from __future__ import annotations
@@ -32,7 +32,9 @@ Holders = dict[int, list[Member]]
 """Maps each slot to the primaries that have keys in it, ordered from most keys to fewest."""
 
 _ROUNDS_MIN = 8
-"""The round limit is this plus the number of primaries, since a slot needs a round per node with its keys."""
+"""The repair gives up after this many passes over the slots plus one per primary, because a slot needs one
+pass for each node that has keys in it.
+"""
 
 
 def fix(
@@ -43,10 +45,11 @@ def fix(
     with_unreachable_primaries: bool = False,
     on_conflict: OnConflict = OnConflict.KEEP_BOTH,
 ) -> None:
-    """Closes every open slot and assigns every uncovered slot, tolerating failovers during the repair.
+    """Finishes or cancels every interrupted slot migration and assigns every unowned slot, tolerating
+    failovers during the repair.
 
-    Raises ConflictError, after repairing all other slots, if a key has two different copies. Raises
-    AdminError if another tool is moving slots, or if a slot owner is unreachable and
+    Raises ConflictError, after repairing all other slots, if a key has different values on two nodes. Raises
+    AdminError if another `starling` process is moving slots, or if a slot owner is unreachable and
     `with_unreachable_primaries` is not set.
     """
     with exclusive_operation(cluster, "repair"):
@@ -70,8 +73,8 @@ class _Repair:
         self._report = report
         self._forced = forced
         self._watched: set[int] = set()
-        """Every slot that was ever seen open or uncovered. Slots stay in this set because a node can lose its
-        IMPORTING state and still hold keys of the slot.
+        """Every slot that this repair has seen MIGRATING or IMPORTING, or unowned with keys on several nodes.
+        Slots stay in this set because a node can lose its IMPORTING state and still hold keys of the slot.
         """
         self._successors: dict[str, str] = {}
         self._reported: set[str] = set()
@@ -89,7 +92,9 @@ class _Repair:
             self._report(text)
 
     def _round(self) -> bool:
-        """Takes one repair step for every slot. Returns whether there was anything to do."""
+        """Takes the next repair step: assigns unowned slots, or else resumes migrations, or else cancels
+        those that moved no keys. Returns whether there was anything to repair.
+        """
         cluster = self._cluster
         self._require_stable()
         health = check(cluster)
@@ -129,9 +134,10 @@ class _Repair:
                     raise UnstableClusterError(f"{one.title} and {other.title} both claim slot {slot}")
 
     def _find_successors(self, holders: Holders) -> None:
-        """Finds the successor of each migration target that has failed over, by looking for the slot's keys.
+        """For each slot migration whose target node has failed, records which replica was promoted in its
+        place: the primary, other than the owner, that has the slot's keys.
 
-        This is needed on Redis, where the MIGRATING state keeps naming the failed node.
+        This is needed on Redis, where the source's MIGRATING state keeps naming the failed node.
         """
         cluster = self._cluster
         for owner in cluster.primaries:
@@ -142,7 +148,9 @@ class _Repair:
                     self._successors.setdefault(target_id, others[0].id)
 
     def _route(self, slot: int, holding: Sequence[Member]) -> tuple[str, str] | None:
-        """Returns the ids of the source and the target if the slot has to move, or None if it can stay."""
+        """Returns the node ids (source, target) of the migration that repairs the slot, or None if the slot
+        can stay with its owner. `holding` lists the primaries that have keys in the slot.
+        """
         claiming = [member for member in self._cluster.primaries if slot in member.slots]
         owner = max(claiming, key=lambda member: (slot in member.migrating, member.epoch))
         others = [member.id for member in holding if member.id != owner.id]
@@ -166,7 +174,9 @@ class _Repair:
         return not shortage(cluster.client(member), len(cluster.replicas_of(member)) + len(down))
 
     def _target(self, slot: int, owner: Member) -> Member | None:
-        """Returns the current primary of the shard to which the owner is migrating the slot, if any."""
+        """Returns the current primary of the shard to which `owner` is migrating the slot, or None if there
+        is no such migration. Raises UnstableClusterError if that shard is unreachable or failing over.
+        """
         cluster = self._cluster
         named = owner.migrating.get(slot, "")
         by_id = {member.id: member for member in cluster.members}
@@ -203,10 +213,11 @@ class _Repair:
                 self._transfer.run(slots[start : start + SLOTS_AT_ONCE], source, target)
 
     def _close(self, slots: list[int]) -> None:
-        """Sends SETSLOT STABLE for slots in which only the owner has keys.
+        """Cancels, with SETSLOT STABLE, the migration of slots whose keys are all still at their owner.
 
-        The owner is closed one round before the importing nodes, or an interruption would leave clients in a
-        redirect loop. If the owner is migrating such a slot, its target accepts no writes and so stays empty.
+        The owner's MIGRATING state is cleared first, and the other nodes' IMPORTING state in a later call.
+        Otherwise an interruption would leave clients in a redirect loop. If the owner is migrating such a
+        slot, the target node accepts no writes and so stays empty.
         """
         cluster = self._cluster
         # The nodes were read one after the other, so a migration or a failover may have begun in between.
@@ -250,10 +261,12 @@ class _Repair:
             self._progress.add(slots=len(taken))
 
     def _require_abandoned(self, slots: set[int]) -> None:
-        """Raises UnstableClusterError if the slots only look uncovered because a failover is in progress.
+        """Raises UnstableClusterError if the slots only appear to have no owner because a failover is in
+        progress.
 
-        The old primary may already have been a replica when we read it, while the new primary was still a
-        replica. Assigning the shard's slots to other nodes at that point would delete all its keys.
+        The nodes are queried one after the other, so the old primary may already have been a replica while
+        the new primary was still one. Assigning the shard's slots to other nodes at that point would delete
+        all its keys.
         """
         cluster = self._cluster
         replicas = {member.id for member in cluster.members if not member.is_primary}
@@ -267,8 +280,8 @@ class _Repair:
 def _owner_down(cluster: Cluster, listed: Sequence[Member]) -> str:
     """Returns an error message if a slot owner is unreachable, or "" if all are reachable.
 
-    The slots of a primary that is down look uncovered. Reassigning them would lose the data on that primary
-    and on its replicas, which may be about to take over.
+    The slots of a primary that is down appear to have no owner. Reassigning them would lose the data on that
+    primary and on its replicas, which may be about to take over.
     """
     for member in listed:
         if member.slots and member.id not in cluster.views:
@@ -292,11 +305,11 @@ def _holders(cluster: Cluster, slots: Sequence[int]) -> Holders:
 
 
 def _choose_owners(cluster: Cluster, holders: Holders) -> list[tuple[Member, list[int]]]:
-    """Chooses an owner for each uncovered slot, and returns each new owner with its slots.
+    """Chooses an owner for each unowned slot, and returns each new owner with its slots.
 
-    A slot with keys goes to the node that has them. If several nodes have keys, it goes to the second largest
-    holder and then migrates to the largest, so that clients see the keys of both. Empty slots are assigned in
-    contiguous ranges, to even out the primaries that accept writes.
+    A slot with keys goes to the node that has them. If several nodes have keys, it goes to the one with the
+    second most and then migrates to the one with the most, so that clients see the keys of both. Empty slots
+    are assigned in contiguous ranges, to even out the slot counts of the primaries that accept writes.
     """
     primaries = cluster.primaries
     taken: dict[str, list[int]] = {member.id: [] for member in primaries}

@@ -146,7 +146,11 @@ def wait_until_met(
     report: Callable[[str], None] | None,
     bus_port: int,
 ) -> None:
-    """Like wait_until(), but the timeout error lists likely network causes, with `bus_port` as an example."""
+    """Waits for nodes to complete CLUSTER MEET, by polling the `missing` callback until it returns "".
+
+    On timeout it raises an AdminError that suggests checking firewalls and `bind`, and names `bus_port` as an
+    example of a cluster bus port.
+    """
     try:
         wait_until(what, missing, timeout_s, report)
     except WaitTimeoutError as error:
@@ -157,7 +161,9 @@ def wait_until_met(
 
 
 def resolve(address: Address) -> Address:
-    """Resolves the host name, because CLUSTER MEET accepts only IP addresses. Raises AdminError."""
+    """Returns the address with its host name resolved, because CLUSTER MEET accepts only IP addresses. Raises
+    AdminError if the name does not resolve.
+    """
     found = numeric(address)
     if not found:
         raise AdminError(f"'{address[0]}' cannot be resolved to an IP address")

@@ -1,4 +1,4 @@
-"""Counts and addresses keys in every database of a node.
+"""Helpers that count keys and run commands in each numbered database of a cluster node.
 
 Valkey 9 allows several databases in cluster mode. COUNTKEYSINSLOT, GETKEYSINSLOT and MIGRATE see only the
 selected one, but a node that loses a slot deletes its keys in all of them.
@@ -20,9 +20,10 @@ def database_sizes(client: Client) -> dict[int, int]:
 
 
 def databases(client: Client) -> list[int]:
-    """Returns the databases to search for keys.
+    """Returns the numbers of the databases in which the node may have keys to migrate.
 
-    Database 0 is always included, even if it looks empty: Starling lists deleted keys there for MIGRATE.
+    Database 0 is always included, even if it looks empty: Starling's GETKEYSINSLOT also lists deleted keys of
+    which the migration's target node may still have a copy.
     """
     return sorted({0, *database_sizes(client)})
 

@@ -59,7 +59,9 @@ def add_node(
 
 
 def new_secret() -> str:
-    """Returns a random value for `cluster-secret`."""
+    """Returns a random value for the `cluster-secret` directive, the shared key that protects the cluster
+    bus.
+    """
     return secrets.token_hex(32)
 
 
@@ -78,7 +80,9 @@ def set_secret(node: Client, secret: str | bytes, report: Callable[[str], None])
 
 
 def _share_secret(member: Client, new_node: Client, report: Callable[[str], None]) -> bool:
-    """Copies the cluster's secret to a new node, which cannot join without it. Returns whether it did."""
+    """Copies `cluster-secret`, the shared key of the cluster bus, from a member to a new node, which cannot
+    join without it. Returns False if there is no secret or the node already has it.
+    """
     try:
         name, secret = member.call("CONFIG", "GET", "cluster-secret")
     except (ServerError, ValueError):
@@ -90,7 +94,8 @@ def _share_secret(member: Client, new_node: Client, report: Callable[[str], None
 
 
 def _share_functions(member: Client, new_node: Client, report: Callable[[str], None]) -> bool:
-    """Copies the cluster's functions to a new primary, because clients expect them on every primary.
+    """Copies the cluster's Redis Functions (FUNCTION DUMP and RESTORE) to a new primary, because clients
+    expect them on every primary.
 
     Returns whether anything was copied. Raises AdminError if the new node has different functions.
     """
@@ -118,7 +123,9 @@ def _share_functions(member: Client, new_node: Client, report: Callable[[str], N
 
 
 def _first_lagging(clients: list[Client], lags: Callable[[Client], bool]) -> str:
-    """Returns the address of the first node for which `lags` is true, or "" if there is none."""
+    """Returns the address of the first node for which the `lags` predicate is true, or "" if there is
+    none.
+    """
     return next((show(client.address) for client in clients if lags(client)), "")
 
 
@@ -139,11 +146,11 @@ def primary_with_fewest_replicas(cluster: Cluster) -> Member:
 
 
 def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) -> None:
-    """Removes a node from the cluster, and resets it if it is reachable.
+    """Removes a node from the cluster with CLUSTER FORGET, and sends it CLUSTER RESET if it is reachable.
 
     Raises AdminError if the node owns slots, is importing slots or has keys. Its replicas are moved to other
-    primaries first, because a node cannot forget its own primary. The reset comes last: a node that still
-    knew the others would gossip itself back in before their ban on it takes effect.
+    primaries first, because a node cannot forget its own primary. The reset follows, because a node that
+    still knew the others would rejoin through gossip.
     """
     if member.slots and member.id in cluster.absent:
         raise AdminError(
@@ -177,9 +184,10 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
 
 
 def _require_no_keys(cluster: Cluster, member: Member) -> None:
-    """Raises AdminError if removing a node that owns no slots could lose data.
+    """Raises AdminError if the node that is about to be removed is a primary that has keys or is importing
+    slots.
 
-    Such a primary can still hold the only copy of keys in a slot that it is importing.
+    A primary without slots can still hold the only copy of keys in a slot that it is importing.
     """
     incoming = {slot for one in cluster.primaries for slot, to in one.migrating.items() if to == member.id}
     if member.is_primary and (slots := incoming | member.importing.keys()):

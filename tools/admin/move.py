@@ -20,11 +20,13 @@ from starling.tools.admin.transfer import BATCH_KEYS, SLOTS_AT_ONCE, Transfer, s
 
 
 class MoveError(AdminError):
-    """Slots could not be moved and may have been left open."""
+    """A slot migration failed, and may have left slots in the MIGRATING or IMPORTING state."""
 
 
 class _SlotTakenError(AdminError):
-    """Another tool is moving, or has moved, one of the slots. This tool has left none of them open."""
+    """Another process is migrating, or has migrated, one of the slots that this reshard planned to move. This
+    reshard has left none of them half migrated.
+    """
 
 
 def count_keys(cluster: Cluster, moves: Sequence[Move]) -> int:
@@ -39,10 +41,10 @@ def count_keys(cluster: Cluster, moves: Sequence[Move]) -> int:
 def move_slots(
     cluster: Cluster, moves: Sequence[Move], progress: MoveProgress, batch: int = BATCH_KEYS
 ) -> None:
-    """Moves the slots, several at a time, tolerating failovers of the source and the target.
+    """Migrates the planned slots, several at a time, and continues if a source or target primary fails over.
 
-    Raises MoveError on failure; its message names the open slots and the next step. Raises AdminError if
-    `starling fix` is running.
+    Raises MoveError on failure; its message names the half-migrated slots and how to continue. Raises
+    AdminError if `starling fix` is running.
     """
     with exclusive_operation(cluster, "move"):
         _Mover(cluster, Transfer(cluster, progress, batch), moves).run()
@@ -55,7 +57,9 @@ class _Mover:
         self._moves = moves
         self._planned = {member.id: member for member in cluster.members}
         self._shards = {node_id: {node_id} for move in moves for node_id in (move.source_id, move.target_id)}
-        """Maps each primary in the plan to the nodes of its shard, any of which may have replaced it."""
+        """Maps the id of each source and target primary to the ids of all nodes in its shard, any of which
+        may replace it in a failover.
+        """
         self._moved: set[int] = set()
         self._opened: set[int] = set()
 
@@ -143,7 +147,9 @@ class _Mover:
         )
 
     def _taken(self, slot: int, source: Member, target: Member, target_id: str) -> str:
-        """Returns the reason why this tool must not move the slot, or "" if it may."""
+        """Returns why the slot must not be moved, or "" if it may be. It must not if `source` no longer owns
+        it, or is already migrating it to a shard other than the target's.
+        """
         if slot in target.slots:
             return ""
         if slot in source.slots:
@@ -155,7 +161,9 @@ class _Mover:
         return f"{source.title} is not the owner of hash slot {slot}"
 
     def _withdraw(self, slots: list[int], target: Member) -> None:
-        """Clears IMPORTING for slots that the source has refused to open towards our target."""
+        """Clears the IMPORTING state that this reshard set on `target`, for slots that another process is
+        moving elsewhere. Raises AdminError if `target` already has keys in them.
+        """
         client = self._cluster.client(target)
         migrating_to_target = {
             slot for one in self._cluster.primaries for slot, to in one.migrating.items() if to == target.id

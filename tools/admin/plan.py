@@ -19,7 +19,7 @@ class Move:
 
 
 def take(sources: Mapping[str, set[int]], target_id: str, count: int) -> list[Move]:
-    """Plans moving `count` slots to the target.
+    """Plans moving `count` slots from the source nodes to the node `target_id`.
 
     Each source gives its lowest slots, in proportion to how many it owns. Raises AdminError if the sources
     own fewer than `count` slots.

@@ -22,7 +22,7 @@ class MoveProgress(Protocol):
     ) -> None: ...
 
     def add(self, *, keys: int = 0, slots: int = 0) -> None:
-        """Adds keys and slots that have reached the target."""
+        """Advances the progress by this many newly migrated keys and slots."""
 
 
 class BarProgress:
@@ -59,7 +59,9 @@ class BarProgress:
 
 
 class LineProgress:
-    """Prints a progress line every two seconds, and one at the end."""
+    """Prints the number of migrated slots and keys every two seconds and at the end, for non-terminal
+    output.
+    """
 
     def __init__(self, console: Console, *, keys: int, slots: int) -> None:
         self._console = console

@@ -1,4 +1,7 @@
-"""Checks that a primary has the replicas it needs to accept writes, which include migrated keys."""
+"""Checks that a primary has enough replicas for `min-replicas-to-write` and `cluster-write-acks`.
+
+A primary with too few rejects writes, including the keys that a slot migration sends to it.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,9 @@ def in_sync_replicas(primary: Client) -> list[int]:
 
 
 def shortage(primary: Client, replicas: int) -> str:
-    """Explains why a primary with this many replicas can never accept writes, or returns "" if it can."""
+    """Returns an error message if `replicas` is fewer than the primary's `min-replicas-to-write` or
+    `cluster-write-acks` requires for accepting writes, and "" otherwise.
+    """
     limits = {name: value for name, value in _limits(primary).items() if value > replicas}
     if not limits:
         return ""
@@ -26,7 +31,7 @@ def shortage(primary: Client, replicas: int) -> str:
 
 
 def missing(primary: Client) -> str:
-    """Describes the in-sync replicas that a primary lacks for accepting writes, or returns "" if it has
+    """Returns a message if the primary has too few online replicas to accept writes, and "" if it has
     enough.
     """
     limits, ports = _limits(primary), in_sync_replicas(primary)
@@ -36,7 +41,9 @@ def missing(primary: Client) -> str:
 
 
 def _limits(primary: Client) -> dict[str, int]:
-    """Returns the directives that require replicas for writes, if they are set above 0."""
+    """Returns the primary's `cluster-write-acks` and `min-replicas-to-write` by name, omitting those that are
+    0 or unavailable.
+    """
     try:
         pairs = primary.call_all([("CONFIG", "GET", name) for name in _LIMITS])
     except ServerError:

@@ -1,4 +1,7 @@
-"""Repeats a step across failovers, reading the topology again before each new attempt."""
+"""Retries a step of a slot migration or repair that failed for a transient reason, such as a failover.
+
+The cluster's topology is read again before each new attempt.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,9 @@ from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.waiting import WaitTimeoutError, wait_until
 
 RETRY_S = 45.0
-"""How long a step may fail without progress: three times the default cluster-node-timeout."""
+"""How long a failing migration or repair step is retried while it makes no progress. It is three times the
+default cluster-node-timeout.
+"""
 
 _TRANSIENT_CODES = {
     *("NOREPLICAS", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "READONLY", "UNBLOCKED"),
@@ -30,7 +35,9 @@ _FROM_TARGET = "ERR Target instance replied with error: "
 
 
 class UnstableClusterError(AdminError):
-    """The cluster is in a state, such as a failover, in which it is not safe to go on yet."""
+    """A slot migration or repair cannot safely continue yet, for example during a failover, and should
+    retry.
+    """
 
 
 def require_serving(cluster: Cluster, member: Member) -> None:
@@ -40,7 +47,9 @@ def require_serving(cluster: Cluster, member: Member) -> None:
 
 
 def is_transient(error: AdminError) -> bool:
-    """Whether a later attempt may succeed. The failed command may or may not have taken effect."""
+    """Whether the error is temporary (a lost connection, a failover, a stale view of the slots), so that a
+    retry may succeed. The failed command may or may not have taken effect.
+    """
     if not isinstance(error, ServerError):
         return isinstance(error, UnreachableError | UnstableClusterError)
     code = error.reply.removeprefix(_FROM_TARGET).split(" ", 1)[0]
@@ -48,8 +57,11 @@ def is_transient(error: AdminError) -> bool:
 
 
 def retry(cluster: Cluster, attempt: Callable[[], None], work_done: Callable[[], int]) -> None:
-    """Calls `attempt` until it returns. Raises its error if that is permanent, and AdminError once RETRY_S
-    have passed in which `work_done` has not grown."""
+    """Calls `attempt` until it succeeds, reloading the cluster's topology after each transient error.
+
+    Other errors propagate. Raises AdminError once the counter that the `work_done` callback returns has not
+    grown for RETRY_S seconds.
+    """
     failure = ""
 
     def once() -> str:

@@ -47,10 +47,12 @@ EntryNode = Annotated[
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 _SYNC_TIMEOUT_S = 60.0
-"""How long to wait for a target primary's newly added replicas to sync before moving slots to it."""
+"""How long to wait for a primary's newly added replicas to sync, before slots are moved to that primary."""
 
 _MEET_TIMEOUT_S = 30.0
-"""Long enough for a second handshake: a node drops the first after cluster-node-timeout, usually 15 s."""
+"""How long `starling create` waits for CLUSTER MEET. It allows for a second handshake: a node drops the first
+after cluster-node-timeout, usually 15 s.
+"""
 _AGREE_TIMEOUT_S = 5.0
 _WEIGHT_MAX = 1_000_000
 
@@ -66,7 +68,9 @@ def _confirm(question: str, yes: bool) -> None:
 
 
 def _require_healthy(cluster: Cluster) -> None:
-    """Raises AdminError if the cluster check fails, because slots cannot be moved safely then."""
+    """Prints the findings and raises AdminError if `starling check` would fail, because slots cannot be moved
+    safely then.
+    """
     health = check_cluster(cluster)
     if not health.is_healthy:
         for line in health.lines():
@@ -247,9 +251,10 @@ def _move(cluster: Cluster, moves: list[plan.Move], yes: bool, batch: int) -> No
 
 
 def _require_owned(cluster: Cluster, slots: set[int]) -> None:
-    """Waits until every moved slot has an owner, and raises AdminError if one stays uncovered.
+    """Waits until every moved slot has an owner, and raises AdminError on timeout.
 
-    On Redis, if the target fails right after SETSLOT NODE, its successor may never learn of the slots.
+    On Redis, if the receiving primary fails right after SETSLOT NODE, the replica that replaces it may never
+    learn of the slots.
     """
 
     def unowned() -> str:
@@ -351,8 +356,8 @@ def fix(
 
 
 def _disagreement(cluster: Cluster) -> str:
-    """Returns "" once all nodes agree on the slots. Replicas learn of new owners a moment later, by
-    gossip.
+    """Returns "" if all nodes agree on the slot owners, and otherwise a message for wait_until(). Replicas
+    learn of new owners a moment later than primaries, by gossip.
     """
     cluster.reload()
     return "" if check_cluster(cluster).agreed else "their slot maps differ"

@@ -21,15 +21,17 @@ from starling.tools.admin.slots import ranges
 
 WIDTH = 80
 MERGE_WINDOW_MS = 10_000
-"""Slot moves between the same two nodes that are at most this far apart form one event, as on a node."""
+"""Reports of slot moves between the same two nodes are merged into one event if they are at most this far
+apart. Nodes merge the entries of their own event logs in the same way.
+"""
 _LISTED = 3
 
 
 class _Kind(NamedTuple):
-    """How one type of event is described and merged.
+    """The message template for one type of cluster event, and the rules for merging nodes' reports of it.
 
-    `subject` names the opposite event type, if there is one. `detail` names a further field that must be
-    equal for two reports to be the same event.
+    `subject` names the event type that this one reverses, if any, such as `fail` for `fail-cleared`. `detail`
+    names a further field that must be equal for two reports to be the same event.
     """
 
     text: str
@@ -91,9 +93,9 @@ def _plain(reply: Any) -> Any:
 
 @dataclass
 class ClusterEvent:
-    """An event merged from several nodes' reports.
+    """One cluster event, such as a failure or an election, merged from the reports of all nodes that saw it.
 
-    `fields` comes from the earliest report, and `seen_by` holds the ids of all nodes that reported it.
+    `fields` comes from the earliest report, and `seen_by` holds the ids of the reporting nodes.
     """
 
     fields: dict[str, Any]
@@ -116,14 +118,20 @@ class ClusterEvent:
 
 
 class Timeline:
-    """Merges reports into events. It remembers the latest event for each subject and for each slot."""
+    """Merges the nodes' CLUSTER EVENTS entries, so that an event that several nodes report appears once.
+
+    To recognise repeated reports, it remembers the latest event of each type about each node, and the latest
+    move of each slot.
+    """
 
     def __init__(self) -> None:
         self._last: dict[tuple[str, str], ClusterEvent] = {}
         self._moves: dict[int, ClusterEvent] = {}
 
     def add(self, observations: Iterable[Observation]) -> list[ClusterEvent]:
-        """Merges the reports, and returns the events that are new, in time order."""
+        """Merges nodes' event reports into the timeline, and returns the events not seen before, in time
+        order.
+        """
         events: list[ClusterEvent] = []
         for observation in sorted(observations, key=_sort_key):
             (self._add_slot_move if observation.slots else self._add_statement)(observation, events)
@@ -171,7 +179,8 @@ def _has_equal(event: ClusterEvent, observation: Observation, *names: str) -> bo
 
 
 def _continues(event: ClusterEvent, observation: Observation, new_slots: set[int]) -> bool:
-    """Whether a report of slot moves continues an existing event.
+    """Whether a node's report of moved slots belongs to an existing slot-move event: it has the same source
+    and target, and comes within MERGE_WINDOW_MS.
 
     It does not if the event already contains one of the slots, because that slot has moved away and back.
     """

@@ -98,11 +98,11 @@ def _add_slots(member: Member, column: str) -> None:
 
 
 class Cluster:
-    """The topology of a cluster, discovered from one entry node.
+    """The topology of a cluster, discovered from one seed node, `entry`.
 
     `members` holds each reachable node as it describes itself, and `views` each node's whole CLUSTER NODES
-    reply. Nodes that the entry node lists but that did not respond are in `absent`, as the entry node
-    describes them, and in `lost`, with the reason.
+    reply. Nodes that the seed node lists but that did not respond are in `absent`, as the seed node describes
+    them, and in `lost`, with the reason.
     """
 
     def __init__(self, entry: Address, access: Access = NO_AUTH, *, timeout_s: float = 5.0) -> None:
@@ -113,13 +113,16 @@ class Cluster:
         self.load()
 
     def load(self) -> None:
-        """Queries every node. Raises AdminError if the entry node is unreachable or not in cluster mode."""
+        """Reads CLUSTER NODES from the seed node, `entry`, and from every node that it lists. Raises
+        AdminError if the seed node is unreachable or not in cluster mode.
+        """
         self._load_from(self._view(self.entry))
 
     def reload(self) -> None:
-        """Like load(), but starts from another known node if the entry node has failed or left the cluster.
+        """Reads the topology again, starting from the first known node that responds and is still in the
+        cluster.
 
-        Raises UnreachableError if no such node responds.
+        Raises UnreachableError if there is no such node.
         """
         known = [*self.members, *self.absent.values()]
         ids = {member.id for member in known}
@@ -180,7 +183,7 @@ class Cluster:
         return self._clients[address]
 
     def close(self) -> None:
-        """Closes all connections."""
+        """Closes the cached connections to all nodes."""
         for client in self._clients.values():
             client.close()
 
@@ -194,7 +197,9 @@ class Cluster:
         return [member for member in self.members if member.primary_id == primary.id]
 
     def find(self, name: str, *, with_absent: bool = False) -> Member:
-        """Finds a node by id, unique id prefix, or HOST:PORT with any name of the host. Raises AdminError."""
+        """Returns the node that `name` identifies: an id, a unique id prefix, or HOST:PORT with any name of
+        the host. Raises AdminError unless exactly one node matches.
+        """
         members = [*self.members, *(self.absent.values() if with_absent else ())]
         if ":" in name:
             addresses = {parse_address(name), *numeric(parse_address(name))}

@@ -2,7 +2,8 @@
 
 The order is IMPORTING at the target, MIGRATING at the source, MIGRATE until the source is empty, then SETSLOT
 NODE at the target, the source and the other primaries. Each step can be repeated, and none is ever undone: as
-soon as the source answers ASK, clients create keys at the target, and closing the slot would hide those keys.
+soon as the source answers ASK, clients create keys at the target, and cancelling the migration would hide
+those keys.
 """
 
 from __future__ import annotations
@@ -31,7 +32,9 @@ def set_slots(client: Client, slots: Sequence[int], *arguments: str) -> None:
 
 
 class Transfer:
-    """Migrates slots for one run of a tool, and keeps what it learns about them across retries."""
+    """Migrates slots for one `starling reshard`, `rebalance` or `fix`. Across retries, it remembers the keys
+    that differ between source and target, and those whose MIGRATE had an unknown outcome.
+    """
 
     def __init__(
         self,
@@ -41,25 +44,31 @@ class Transfer:
         on_conflict: OnConflict = OnConflict.KEEP_BOTH,
     ) -> None:
         self.conflicts: dict[tuple[int, bytes], Conflict] = {}
-        """The keys whose two different copies were both kept, indexed by database and key name."""
+        """The keys that have different values on the source and the target node and were left on both,
+        indexed by database and key name.
+        """
         self.work_done = 0
-        """Counts the keys and slots that have reached their target, so that retry() can detect progress."""
+        """The number of keys and slots migrated so far. retry() keeps retrying as long as it grows."""
         self._cluster = cluster
         self._progress = progress
         self._batch = batch
         self._on_conflict = on_conflict
         self._clean_since: dict[int, tuple[str, str]] = {}
-        """Maps each slot that was empty at the target when we opened it to the source's node id and
-        replication id at that time.
+        """For each slot that had no keys on the target node when its migration began: the source's node id
+        and replication id at that time. They show later whether the source has restarted or failed over
+        since.
         """
         self._in_doubt: set[tuple[int, bytes]] = set()
-        """Keys that we sent in a MIGRATE with an unknown outcome."""
+        """The (database, key) pairs sent in a MIGRATE whose outcome is unknown, which may now exist on both
+        nodes.
+        """
         self._emptied_at: dict[int, str] = {}
 
     def run(self, slots: Sequence[int], source: Member, target: Member) -> None:
-        """Moves the slots, except that a slot with a key conflict stays open.
+        """Migrates the slots from `source` to `target`. A slot stays MIGRATING if one of its keys has
+        different values on the two nodes.
 
-        The `slots` of both members must be up to date. Raises ServerError, UnreachableError or
+        `source.slots` and `target.slots` must be up to date. Raises ServerError, UnreachableError or
         UnstableClusterError.
         """
         self.conflicts = {name: one for name, one in self.conflicts.items() if one.slot not in slots}
@@ -97,7 +106,9 @@ class Transfer:
         set_slots(source_client, slots, "MIGRATING", target.id)
 
     def _drain(self, database: int, slots: Sequence[int], source: Member, target: Member) -> None:
-        """Migrates the keys that GETKEYSINSLOT lists at the source, until only conflicting keys remain."""
+        """Migrates the slots' keys in one database, until the source has none left except those that were
+        found to have a different value on the target.
+        """
         client = self._cluster.client(source)
         while slots:
             count = self._batch + len(self.conflicts)
@@ -149,17 +160,20 @@ class Transfer:
     def _migrate_singly(
         self, slot: int, database: int, keys: Sequence[bytes], source: Member, target: Member
     ) -> None:
-        """Retries a batch one key at a time, because a BUSYKEY error does not say which key exists."""
+        """Retries a MIGRATE that failed with BUSYKEY one key at a time, because the error does not say which
+        key already exists on the target node.
+        """
         busy = self._migrate(database, [[key] for key in keys], source, target)
         for key, is_busy in zip(keys, busy, strict=True):
             if is_busy:
                 self._resolve(Conflict(slot, database, key, source.address, target.address), source, target)
 
     def _resolve(self, conflict: Conflict, source: Member, target: Member) -> None:
-        """Resolves a key that exists on both nodes, or records it as a conflict.
+        """Decides which copy to keep of a key that exists on both the source and the target of a migration.
 
-        While the source has a key, clients use only that copy, so the target's copy cannot change between the
-        comparison and MIGRATE REPLACE.
+        The source's copy replaces the target's if they are equal or the target's is provably older. Otherwise
+        the `on_conflict` policy keeps one or both. While the source has a key, clients use only that copy, so
+        the target's copy cannot change between the comparison and MIGRATE REPLACE.
         """
         _, database, key, _, _ = conflict
         source_client, target_client = self._cluster.client(source), self._cluster.client(target)
@@ -176,10 +190,11 @@ class Transfer:
         self._migrate(database, [[key]], source, target, "REPLACE")
 
     def _is_own_leftover(self, conflict: Conflict, source: Member) -> bool:
-        """Whether the target's copy of a key is provably older than the source's.
+        """Whether the migration target's copy of a key is provably older than the source's, and so may be
+        replaced.
 
-        That holds if only our own failed MIGRATE can have created it, and the source has served the key ever
-        since. A restart or a failover would have changed the source's replication id.
+        That holds if only this process's own failed MIGRATE can have created it, and the source has served
+        the key ever since. A restart or a failover would have changed the source's replication id.
         """
         if (conflict.database, conflict.key) not in self._in_doubt:
             return False
@@ -187,11 +202,12 @@ class Transfer:
         return self._clean_since.get(conflict.slot) == history
 
     def _confirm(self, slots: Sequence[int], source: Member, target: Member) -> None:
-        """Verifies that the source is still the serving owner of the slots and is migrating them to the
-        target.
+        """Raises UnstableClusterError unless both nodes report cluster_state:ok, and `source` still owns the
+        slots and is migrating them to `target`.
 
-        A node that was demoted, or restarted without its data, also lists no keys. Handing the slots over on
-        that evidence would make the real owner delete them.
+        An empty GETKEYSINSLOT reply does not prove that all keys have moved: a node that was demoted, or
+        restarted without its data, also lists none. Reassigning the slots on that evidence would make the
+        real owner delete its keys.
         """
         require_serving(self._cluster, source)
         require_serving(self._cluster, target)

@@ -11,7 +11,9 @@ _POLL_S = 0.02
 _REPORT_AFTER_S = 2.0
 _REPORT_EVERY_S = 5.0
 _SLEEP_FACTOR = 9
-"""Sleep this many times as long as a poll used the CPU, to leave CPU time to nodes on the same machine."""
+"""Between polls, wait_until() sleeps this many times the CPU time of the last poll, to leave the CPU to nodes
+on the same machine.
+"""
 
 
 class WaitTimeoutError(AdminError):
@@ -21,10 +23,10 @@ class WaitTimeoutError(AdminError):
 def wait_until(
     what: str, missing: Callable[[], str], timeout_s: float, report: Callable[[str], None] | None = None
 ) -> None:
-    """Polls `missing`, which describes what is still missing, until it returns "".
+    """Polls the `missing` callback, which describes what is still missing, until it returns "".
 
     A LOADING error from a node is retried; other exceptions propagate. Raises WaitTimeoutError with the last
-    description on timeout. During a long wait, `report` receives progress messages.
+    description on timeout. During a long wait, the `report` callback receives progress messages.
     """
     deadline_s = time.monotonic() + timeout_s
     report_at_s = time.monotonic() + _REPORT_AFTER_S

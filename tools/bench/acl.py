@@ -16,7 +16,9 @@ from starling.tools.bench.servers import RunningServer, running
 
 
 def run_acl(plan: Plan) -> Rows:
-    """Measures the restricted user's throughput as a multiple of the default user's."""
+    """Measures the SET and GET throughput of an ACL user with key patterns, relative to the default
+    user's.
+    """
     with ExitStack() as stack:
         servers = [stack.enter_context(running(program)) for program in plan.programs]
         for server in servers:

@@ -30,7 +30,9 @@ COMMANDS: Final = {
 
 
 def run_commands(plan: Plan) -> Rows:
-    """Measures each command on preloaded data, so that the first and the last round see the same data set."""
+    """Benchmarks each command in COMMANDS. The data is loaded beforehand, so that the first and the last
+    repetition see the same data set.
+    """
     with ExitStack() as stack:
         servers = [stack.enter_context(running(program)) for program in plan.programs]
         for server in servers:

@@ -1,7 +1,8 @@
-"""Benchmarks SET and GET under varying conditions.
+"""Benchmarks SET and GET with different client and server configurations, called conditions.
 
 The conditions are larger values, RESP3, fewer and more clients, full memory, an AOF, a replica, an ACL user
-with key patterns, TLS, and cluster mode. In cluster mode, DEL represents the multi-key commands.
+with key patterns, TLS, and cluster mode. In cluster mode, DEL is measured too, as an example of a multi-key
+command.
 """
 
 from __future__ import annotations
@@ -31,7 +32,9 @@ _USER = ("bench", "secret")
 _RULES = ("on", f">{_USER[1]}", "~key:*", "%R~other:*", "&*", "+@all")
 
 Setup = Callable[[RunningServer, ExitStack], RunningServer]
-"""Prepares a running server for a condition. Anything that it starts is cleaned up by the ExitStack."""
+"""A function that configures a running server before a benchmark, for example to use TLS or a replica.
+Anything that it starts is cleaned up by the ExitStack.
+"""
 
 
 def _no_setup(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - a Setup
@@ -50,7 +53,7 @@ def _with_replica(server: RunningServer, stack: ExitStack) -> RunningServer:
 
 
 def _with_little_memory(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - a Setup
-    """Sets maxmemory so that about half of the keys fit."""
+    """Sets maxmemory so that about half of the benchmark's keys fit, which forces eviction."""
     limit = int(info(server.client, "memory")["used_memory"]) + _DATA_BYTES // 2
     server.client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
     return server
@@ -78,7 +81,7 @@ def _in_a_cluster(server: RunningServer, stack: ExitStack) -> RunningServer:  # 
 
 @dataclass(frozen=True)
 class Condition:
-    """A variation of the baseline, which is 50 clients, 3-byte values and a server without persistence."""
+    """One configuration to benchmark. The defaults are 50 clients, 3-byte values and no persistence."""
 
     label: str
     setup: Setup = _no_setup
@@ -107,7 +110,9 @@ SECURITY = (Condition("ACL key patterns", as_user), Condition("TLS", _with_tls))
 
 
 def run_conditions(plan: Plan, conditions: tuple[Condition, ...]) -> Rows:
-    """Measures each condition on freshly started servers."""
+    """Benchmarks each configuration in `conditions` on freshly started servers, and yields the result
+    rows.
+    """
     for condition in conditions:
         with ExitStack() as stack:
             yield from _run(plan, condition, stack)

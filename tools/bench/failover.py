@@ -19,19 +19,21 @@ from starling.tools.up.local import HOST
 
 NODE_TIMEOUT_MS = 1000
 ROUNDS_MAX = 3
-"""The cluster has three primaries, and each can be killed only once."""
+"""The most failovers that can be measured: the cluster has three primaries, and each is killed only once."""
 _POLL_S = 0.005
 
 
 def run_failover(plan: Plan) -> Rows:
-    """Measures failover in clusters that have one replica per primary."""
+    """Measures the time from killing a primary until its replica accepts a write, for each server program."""
     with ExitStack() as stack:
         clusters = [stack.enter_context(cluster(each, 1, NODE_TIMEOUT_MS)) for each in plan.programs]
         yield from run_rounds(replace(plan, rounds=min(plan.rounds, ROUNDS_MAX)), clusters, read)
 
 
 def read(nodes: BenchCluster) -> list[Reading]:
-    """Kills the next original primary, and times how long its replica takes to accept a write."""
+    """Kills the first primary that has not been killed yet, and times how long its replica takes to accept a
+    write.
+    """
     node_dir = next(node_dir for node_dir in nodes.local.node_dirs if node_dir.pid() is not None)
     topology = Cluster((HOST, node_dir.port))
     primary = topology.find(f"{HOST}:{node_dir.port}")

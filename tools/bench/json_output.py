@@ -25,18 +25,20 @@ _JSON_WORDING = {
     "SIGKILL to first accepted write, node timeout": "from a kill to the next write, node-timeout",
     "time until a node accepts connections": "until a node listens",
 }
-"""Maps parts of the table's titles to their wording in JSON. A part precedes any part that it contains."""
+"""Maps substrings of the printed benchmark titles to their fixed wording in JSON output. They are replaced in
+order, so a substring must come before any shorter one that it contains.
+"""
 
 
 def json_title(title: str) -> str:
-    """Returns the stable title for JSON output, given a row's title in the table."""
+    """Converts a benchmark's title in the printed table to its title in JSON output, which never changes."""
     for in_table, in_json in _JSON_WORDING.items():
         title = title.replace(in_table, in_json)
     return title
 
 
 def row_json(row: Row) -> dict[str, object]:
-    """Returns a row with the readings of all its rounds, under their stable titles."""
+    """Returns one benchmark result, with the measurements of every repetition, as data for `--json`."""
     rounds = [
         {name: replace(reading, title=json_title(reading.title)) for name, reading in readings.items()}
         for readings in row.rounds

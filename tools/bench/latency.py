@@ -1,4 +1,4 @@
-"""Measures latency at half of the maximum throughput."""
+"""Measures p50 and p99 latency of SET and GET at half of the maximum throughput."""
 
 from __future__ import annotations
 
@@ -16,13 +16,19 @@ from starling.tools.up.processes import environment
 
 REQUESTS = {"SET": ("SET", "key", "abc"), "GET": ("GET", "key")}
 DURATION_FACTOR = 2
-"""Runs are this many times longer than usual, because a percentile needs more samples than an average."""
+"""A latency measurement lasts this many times longer than a throughput measurement, because a percentile
+needs more samples than an average.
+"""
 ROUNDS_FACTOR = 5
-"""There are this many times more rounds, because on a virtual machine p99 varies tenfold between rounds."""
+"""Latency is measured this many times more often than throughput, because on a virtual machine p99 varies
+tenfold between measurements.
+"""
 
 
 def run_latency(plan: Plan) -> Rows:
-    """Sends all servers the same request rate: half of the slowest server's unpipelined throughput."""
+    """Measures the SET and GET latency of each server at the same request rate: half of the slowest server's
+    unpipelined throughput.
+    """
     with ExitStack() as stack:
         servers = [stack.enter_context(running(program)) for program in plan.programs]
         for name, args in REQUESTS.items():
@@ -40,7 +46,9 @@ def run_latency(plan: Plan) -> Rows:
 def paced(
     server: RunningServer, title: str, requests_per_s: float, seconds: float, request: Sequence[str]
 ) -> list[Reading]:
-    """Runs the fixed-rate client in a subprocess, and returns its p50 and p99 latency. Raises AdminError."""
+    """Sends requests at a fixed rate from a subprocess, and returns their p50 and p99 latency. Raises
+    AdminError if the subprocess fails.
+    """
     args = [str(server.port), str(requests_per_s), str(seconds), *request]
     with on_core(LOAD_CORE):
         ended = subprocess.run(

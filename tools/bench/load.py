@@ -14,16 +14,18 @@ from starling.tools.bench.servers import LOAD_CORE, RunningServer, cpu_s, on_cor
 
 CLIENTS = 50
 KEYS = 100_000
-"""The number of distinct keys, fields and members."""
+"""The number of distinct keys, hash fields and set members that the benchmarks choose from at random."""
 PIPELINES = {"": 1, ", pipeline 16": 16}
-"""Maps the suffix of a row's title to its pipeline depth."""
+"""The pipeline depths to benchmark, keyed by the suffix that each adds to a result's title."""
 TIMEOUT_S = 60
 _GROWTH_MAX = 20
 _BATCH_SIZE = 5000
 
 
 def no_preparation(server: RunningServer, count: int) -> None:
-    """The default `prepare` hook of Load, which does nothing."""
+    """Does nothing. It is the default for the `prepare` callback, which Load calls before each
+    benchmark run.
+    """
 
 
 @dataclass(frozen=True)
@@ -36,10 +38,11 @@ class _Run:
 
 
 class Load:
-    """Benchmarks one command, with as many requests as it takes to run for `seconds`.
+    """Benchmarks one command with redis-benchmark, with as many requests as it takes to run for `seconds`.
 
-    The calibrated number of requests is remembered for each server. In `args`, `__rand_int__` is replaced by
-    one of `keys` numbers. `prepare` is called before each run with the server and the number of requests.
+    That number of requests is found by trial, and remembered for each server. In `args`, `__rand_int__` is
+    replaced by one of `keys` numbers. The `prepare` callback is called before each run with the server and
+    the number of requests.
     """
 
     def __init__(
@@ -62,10 +65,11 @@ class Load:
         self._counts: dict[str, int] = {}
 
     def __call__(self, server: RunningServer) -> list[Reading]:
-        """Takes one measurement. Raises AdminError if redis-benchmark fails.
+        """Measures the command's throughput and CPU time per request. Raises AdminError if redis-benchmark
+        fails.
 
-        A minimal run, of one pipeline per client, is subtracted to remove the cost of connecting. With TLS,
-        that cost is mostly handshakes.
+        The time of a minimal run, of one pipeline per client, is subtracted to remove the cost of connecting.
+        With TLS, that cost is mostly handshakes.
         """
         first = self._run(server, self._smallest)
         wanted = self._counts.get(server.name) or self._calibrate(first.count, first.seconds)
@@ -78,8 +82,8 @@ class Load:
                 return [Reading(self._title, count / seconds, cpu_s=cpu_s / count)]
 
     def _calibrate(self, count: int, seconds: float) -> int:
-        """Estimates the number of requests that fill the target duration, given that `count` took
-        `seconds`.
+        """Estimates how many requests make a benchmark run last the configured time, given that `count`
+        requests took `seconds`.
         """
         times = self._seconds / max(seconds, 0.001)
         return max(int(count * min(times, _GROWTH_MAX)), self._smallest)
@@ -131,7 +135,9 @@ def fill_strings(client: Client, count: int, value: str = "abc") -> None:
 
 
 def fill_by(client: Client, command: Sequence[Arg], groups: Iterable[Sequence[Arg]]) -> None:
-    """Fills one key by sending `command` repeatedly, each time followed by thousands of argument groups."""
+    """Fills one collection with a variadic command such as `SADD key`, sending thousands of `groups` (the
+    arguments for one element each) per call.
+    """
     left = iter(groups)
     while some := list(islice(left, _BATCH_SIZE)):
         client.call(*command, *chain.from_iterable(some))

@@ -51,7 +51,9 @@ CONTENTS: dict[str, Callable[[Client, int], None]] = {
 
 
 def run_memory(plan: Plan) -> Rows:
-    """Measures each data type on a fresh server. One round is enough, because the result barely varies."""
+    """Measures the memory per key of each data type, on a fresh server. Each is measured only once, because
+    the result barely varies.
+    """
     for title, make in CONTENTS.items():
 
         def read(

@@ -24,7 +24,10 @@ CONNECTIONS = 50
 
 
 def latencies_s(port: int, requests_per_s: float, seconds: float, args: Sequence[bytes]) -> list[float]:
-    """Returns the sorted latencies of all requests. Raises OSError, also if the replies are not identical."""
+    """Sends the command `args` at a fixed rate for `seconds`, and returns the sorted latencies.
+
+    Raises OSError if a connection fails or a reply differs from the first one.
+    """
     request = encode_command(args)
     with socket.create_connection(("127.0.0.1", port)) as connection:
         connection.sendall(request)

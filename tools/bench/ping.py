@@ -16,7 +16,9 @@ INTERVAL_S = 0.001
 
 
 def longest_ms(port: int, ended: Callable[[], bool]) -> float:
-    """Pings until `ended()` and returns the longest wait. Any reply counts, even -LOADING. Raises OSError."""
+    """Sends PING until the `ended` callback returns true, and returns the longest round trip. Any reply
+    counts, even -LOADING. Raises OSError if the connection fails.
+    """
     longest_s = 0.0
     with socket.create_connection(("127.0.0.1", port)) as connection:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -1,4 +1,4 @@
-"""Plots the ratios of the benchmark table as an SVG file."""
+"""Draws an SVG chart of the benchmark results, as ratios of Starling's performance to redis-server's."""
 
 from __future__ import annotations
 
@@ -24,11 +24,13 @@ _MARKS = {
 _TICKS = (0.05, 0.1, 0.2, 0.5, 1, 2, 5)
 
 Lines = Mapping[str, Mapping[str, float]]
-"""Maps the label of each line of the plot to its ratios, by series name."""
+"""Maps each benchmark's title to its ratios to redis-server, by series, such as "Starling, pipeline 16"."""
 
 
 def lines_of(section: Sequence[Cells]) -> Lines:
-    """Returns one plot line per metric. A pipelined result shares the line of the unpipelined one."""
+    """Extracts the ratios to redis-server from one section of the results table, as one chart row per
+    benchmark. A command's pipelined and unpipelined results share a row.
+    """
     lines: dict[str, dict[str, float]] = {}
     for cells in section[1:]:
         title, suffix = (
@@ -42,7 +44,7 @@ def lines_of(section: Sequence[Cells]) -> Lines:
 
 
 def halves(table: Table) -> Iterator[dict[str, Lines]]:
-    """Splits the sections into two columns of about the same height."""
+    """Distributes the sections of the results table over two chart columns of about the same height."""
     all_lines = {title: lines for title, section in table.items() if (lines := lines_of(section))}
     heights = {title: len(lines) + 2 for title, lines in all_lines.items()}
     left: dict[str, Lines] = {}
@@ -55,7 +57,9 @@ def halves(table: Table) -> Iterator[dict[str, Lines]]:
 
 
 def save(path: Path, table: Table) -> None:
-    """Draws the plot. The same table always produces the same bytes."""
+    """Draws the benchmark results as an SVG chart at `path`. The same results always produce the same
+    bytes.
+    """
     from matplotlib import rc_context
     from matplotlib.backends.backend_svg import FigureCanvasSVG
     from matplotlib.figure import Figure

@@ -12,7 +12,7 @@ TITLE = "SET, pipeline 16: CPU time on the replica"
 
 
 def run_replica_cost(plan: Plan) -> Rows:
-    """Measures the CPU time that the replica uses until it has caught up, divided by the number of writes."""
+    """Sends pipelined SETs to a primary, and measures its replica's CPU time per replicated write."""
     load = Load(TITLE, ["SET", "key:__rand_int__", "abc"], plan.seconds, pipeline=16)
     with ExitStack() as stack:
         primaries = [

@@ -1,4 +1,4 @@
-"""Benchmark results: the readings taken from each server in every round, and the table rows made of them."""
+"""Data types for benchmark results, and the loop that measures all servers repeatedly, in rounds."""
 
 from __future__ import annotations
 
@@ -15,16 +15,18 @@ from starling.tools.bench.servers import REFERENCE, STARLING, Program
 
 @dataclass(frozen=True)
 class Plan:
-    """The parameters of a benchmark run, which are passed to every section."""
+    """The parameters of `starling bench`: which servers to measure, how often, how long, and with how many
+    keys.
+    """
 
     programs: Sequence[Program]
     rounds: int
     seconds: float
-    """The target duration of one measurement of one command."""
+    """How long one measurement of one command should last."""
     keys: int
     """The number of keys for benchmarks whose time or memory is proportional to the data set."""
     deadline_s: float = math.inf
-    """The time.monotonic() value after which no new row or round is started."""
+    """The time.monotonic() value after which no further measurement is started."""
 
 
 PER_SECOND, TIMES = "/s", "x"
@@ -43,7 +45,7 @@ class Reading:
 
 
 class Named(Protocol):
-    """A program, server or cluster under test, identified by its program's name."""
+    """Anything that is benchmarked (a program, server or cluster). Its results are recorded under `name`."""
 
     @property
     def name(self) -> str: ...
@@ -54,22 +56,27 @@ Measured = TypeVar("Measured", bound=Named)
 
 @dataclass(frozen=True)
 class Row:
-    """One metric, measured on all servers. Each round maps a server's name to its reading."""
+    """One row of the results table: one metric, measured repeatedly on all servers. `rounds` has one entry
+    per repetition, which maps each server's name to its measurement.
+    """
 
     title: str
     unit: str
     rounds: Sequence[Mapping[str, Reading]]
 
     def value(self, name: str) -> float | None:
-        """Returns a server's value in the median round, or None if the server was not measured."""
+        """Returns the named server's result, or None if it was not measured. The result comes from the
+        repetition with the median ratio of Starling to redis-server.
+        """
         reading = self._median_round().get(name)
         return reading.value if reading else None
 
     def _median_round(self) -> Mapping[str, Reading]:
-        """Returns the round with the median ratio of Starling to redis-server; of two, the lower one.
+        """Returns the measurements of the repetition (round) with the median ratio of Starling to
+        redis-server. With an even number of rounds, it takes the lower median.
 
-        The machine's speed drifts, so only readings from the same round are comparable. Taking each server's
-        own median would pair readings from different rounds.
+        The machine's speed drifts, so only measurements from the same round are comparable. Taking each
+        server's own median would pair measurements from different rounds.
         """
 
         def ratio_in(readings: Mapping[str, Reading]) -> float | None:
@@ -82,18 +89,22 @@ class Row:
         return ranked[(len(ranked) - 1) // 2]
 
     def cpu_ratio(self, name: str) -> float | None:
-        """Returns the median over the rounds of redis-server's CPU time divided by this server's."""
+        """Returns redis-server's CPU time divided by the named server's, as the median of all repetitions, or
+        None if CPU time was not measured.
+        """
         pairs = [(each[name].cpu_s, each[REFERENCE].cpu_s) for each in self.rounds if name in each]
         ratios = [theirs / ours for ours, theirs in pairs if ours and theirs]
         return median(ratios) if ratios else None
 
 
 Rows: TypeAlias = Generator[Row, None, None]
-"""The rows of a section, yielded as they are measured."""
+"""The result rows of a group of benchmarks, yielded as they are measured."""
 
 
 def ratio(ours: float | None, theirs: float | None, unit: str) -> float | None:
-    """Returns how many times better our value is than redis-server's, or None if either is missing or 0."""
+    """Returns how many times better Starling's result (`ours`) is than redis-server's (`theirs`), or None if
+    either is missing or 0.
+    """
     if not ours or not theirs:
         return None
     return ours / theirs if unit in (PER_SECOND, TIMES) else theirs / ours
@@ -102,10 +113,11 @@ def ratio(ours: float | None, theirs: float | None, unit: str) -> float | None:
 def run_rounds(
     plan: Plan, servers: Sequence[Measured], read: Callable[[Measured], Sequence[Reading]]
 ) -> list[Row]:
-    """Measures the servers one after the other in each round, so that machine noise affects them alike.
+    """Measures every server `plan.rounds` times with the `read` callback, and returns one row per metric.
 
-    `read` must return the same readings in the same order for every server. Raises AdminError if the deadline
-    has passed before the first round.
+    The servers alternate, so that machine noise affects them alike. `read` must return the same metrics in
+    the same order for every server. Raises AdminError if `plan.deadline_s` has passed before the first
+    measurement.
     """
     found: list[dict[str, Sequence[Reading]]] = []
     while len(found) < plan.rounds and time.monotonic() < plan.deadline_s:

@@ -1,4 +1,4 @@
-"""Runs a section of the benchmark, and handles its failures and interrupts."""
+"""Runs one group of benchmarks (a section of the results table), and handles its failures and interrupts."""
 
 from __future__ import annotations
 
@@ -22,9 +22,11 @@ _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def run(section: Section, plan: Plan, report: Callable[[Row], None]) -> str:
-    """Runs a section and passes each row to `report` as soon as it is measured.
+    """Runs one group of benchmarks, and passes each result row to the `report` callback as soon as it is
+    measured.
 
-    An exception ends only this section. Returns its message as one line, or "" on success.
+    Returns "" on success. An exception is caught and its message returned as one line, so that the other
+    groups can still run.
     """
     try:
         with closing(section.run(plan)) as rows:
@@ -63,9 +65,10 @@ def single_interrupt() -> Iterator[None]:
 
 
 def machine(*, for_json: bool = False) -> str:
-    """Describes the hardware and the software versions that the results depend on, in one line.
+    """Describes the hardware and the software versions that the benchmark results depend on, in one line.
 
-    With `for_json`, the build is worded as programs that read the JSON output expect it.
+    With `for_json`, Starling's build (compiled or pure-Python) is described in the fixed wording of `--json`
+    output.
     """
     text = subprocess.run([*redis_server().command, "--version"], capture_output=True, text=True).stdout
     version = re.search(r"v=(\S+)", text)

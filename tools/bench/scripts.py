@@ -46,5 +46,7 @@ def _cpu_of(load: Load, server: RunningServer) -> list[Reading]:
 
 
 def take_locks(server: RunningServer, count: int) -> None:  # noqa: ARG001 - a Load hook
-    """Recreates the lock keys that the previous run released."""
+    """Creates the keys that the lock-release Lua script deletes. It is called before each redis-benchmark
+    run.
+    """
     fill(server.client, (("SET", f"lock:{number:012}", "token") for number in range(KEYS)))

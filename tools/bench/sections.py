@@ -1,4 +1,6 @@
-"""The sections of `starling bench`, indexed by the names that `--only` accepts."""
+"""The groups of benchmarks (sections) that `starling bench` runs, indexed by the names that `--only`
+accepts.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,9 @@ from starling.tools.bench.write_acks import run_write_acks
 
 @dataclass(frozen=True)
 class Section:
-    """A group of rows in the benchmark table, with its time limit."""
+    """A group of related benchmarks: its title in the results table, the function that runs it, and its time
+    limit.
+    """
 
     title: str
     run: Callable[[Plan], Rows]

@@ -187,7 +187,7 @@ def link_is_down(replica: Client) -> str:
 
 @dataclass(frozen=True)
 class BenchCluster:
-    """A running cluster of one program's nodes."""
+    """A running cluster for a benchmark, whose nodes are either all Starling or all redis-server."""
 
     program: Program
     local: LocalCluster

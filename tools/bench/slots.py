@@ -32,7 +32,9 @@ NODE_TIMEOUT_MS = 15_000
 
 
 def run_slots(plan: Plan) -> Rows:
-    """Moves slots in three-node clusters, from the node with the most slots to the one with the fewest."""
+    """Measures slots migrated per second in three-node clusters, with redis-cli and with `starling
+    reshard`.
+    """
     with ExitStack() as stack:
         clusters = [stack.enter_context(cluster(each, 0, NODE_TIMEOUT_MS)) for each in plan.programs]
         for content in ("empty slots", f"slots with {KEYS // 16384} small keys each"):

@@ -39,9 +39,8 @@ def pinged(port: int) -> Iterator[list[float]]:
 
 
 def watch(pids: list[int], is_over: Callable[[], bool]) -> tuple[float, float]:
-    """Waits until `is_over()`, and returns the seconds taken and the processes' peak memory in MB.
-
-    Raises TimeoutError.
+    """Waits until the `is_over` callback returns true. Returns the seconds taken, and the peak total memory
+    of the processes `pids` in MB. Raises TimeoutError after TIMEOUT_S.
     """
     began_s, peak = time.monotonic(), 0
     while not is_over():
@@ -53,7 +52,9 @@ def watch(pids: list[int], is_over: Callable[[], bool]) -> tuple[float, float]:
 
 
 def run_snapshots(plan: Plan) -> Rows:
-    """Measures one program at a time, so that the two nodes of a full sync have the machine to themselves."""
+    """Benchmarks BGSAVE, RDB loading and a full sync. Starling and redis-server run one after the other, so
+    that the two nodes of a full sync have the machine to themselves.
+    """
 
     def read(program: Program) -> list[Reading]:
         with running(program, core=None) as server, running(program, core=None) as replica:
@@ -64,7 +65,7 @@ def run_snapshots(plan: Plan) -> Rows:
 
 
 def background_save(server: RunningServer) -> list[Reading]:
-    """Measures a BGSAVE of the server's current data."""
+    """Runs BGSAVE, and returns its duration, the longest pause that a client saw, and the peak memory."""
     client, before_s = server.client, cpu_s(server.client, with_children=True)
     with pinged(server.port) as waits_ms:
         client.call("BGSAVE", timeout_s=TIMEOUT_S)

@@ -19,12 +19,14 @@ _POLL_S = 0.001
 
 
 def run_startup(plan: Plan) -> Rows:
-    """Starts the programs one after the other, so that each has its core to itself."""
+    """Measures the startup time of each server program. They start one after the other, so that they do not
+    compete for the CPU.
+    """
     yield from run_rounds(replace(plan, rounds=plan.rounds * ROUNDS_FACTOR), plan.programs, read)
 
 
 def read(program: Program) -> list[Reading]:
-    """Measures one start of a program."""
+    """Starts a server once, and measures the elapsed and CPU time until it accepts a connection."""
     began_s = time.monotonic()
     with started(program) as (node_dir, process):
         _wait_until_listening(node_dir, process)

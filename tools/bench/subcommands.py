@@ -26,13 +26,17 @@ from starling.tools.output import say
 app = typer.Typer()
 
 _QUICK = 2 / 15
-"""The fraction of each section's time limit that applies with --quick."""
+"""With --quick, the time limit of each group of benchmarks is multiplied by this factor."""
 _WITH_PURE_PYTHON = 2
-"""The factor on the time limits when the pure-Python build, the slowest server, is measured too."""
+"""The benchmarks' time limits are multiplied by this factor when the slow pure-Python build is measured
+too.
+"""
 
 
 def _names(text: str) -> list[str]:
-    """Parses --only, and returns the section names in table order."""
+    """Parses --only, and returns the names of the selected benchmark groups in the order in which they
+    run.
+    """
     wanted = [name.strip() for name in text.split(",")] if text else list(SECTIONS)
     unknown = [name for name in wanted if name not in SECTIONS]
     if unknown:
@@ -90,13 +94,15 @@ def bench(
 
 
 def _ignore(line: str) -> None:
-    """Discards a line of output."""
+    """Discards a line of the results table. It replaces printing when the output is JSON."""
 
 
 def _measure(
     section: Section, plan: Plan, report: Callable[[str], None]
 ) -> tuple[dict[str, object], list[table.Cells]]:
-    """Runs one section, and returns its results both as JSON data and as lines of the table."""
+    """Runs one group of benchmarks, and returns its results both as JSON data and as lines of the results
+    table.
+    """
     rows: list[Row] = []
     lines = [table.heading(section.title, f"{datetime.now(UTC):%Y-%m-%d}")]
     report(f"\n{section.title}")

@@ -15,7 +15,7 @@ from starling.tools.bench.servers import PURE_PYTHON, REFERENCE, STARLING
 Cells: TypeAlias = tuple[str, ...]
 """One line of the table, as the text of its cells."""
 Table: TypeAlias = Mapping[str, Sequence[Cells]]
-"""Maps each section's title to its lines. The first line of a section is its heading."""
+"""The benchmark results table: maps the title of each group of benchmarks to its lines, heading first."""
 
 COLUMNS: Cells = ("", STARLING.name, REFERENCE, "ratio", "CPU ratio", "pure Python", "ratio")
 RATIO, PURE_PYTHON_RATIO = 3, 6
@@ -24,9 +24,10 @@ BEGIN, END = "<!-- figures: written by starling bench --write -->", "<!-- end of
 
 
 def cells(row: Row) -> Cells:
-    """Formats the row's median round. Each ratio is the quotient of the figures exactly as they are printed.
+    """Formats one benchmark result as table cells: each server's value, and its ratio to redis-server's.
 
-    The CPU ratio, whose operands are not printed, is the median over all rounds.
+    The values come from the repetition with the median ratio, and each ratio is the quotient of the rounded
+    values as printed. The CPU ratio, whose operands are not printed, is the median over all repetitions.
     """
     ours, theirs, pure = (_rounded(row.value(name)) for name in (STARLING.name, REFERENCE, PURE_PYTHON.name))
     return (
@@ -64,17 +65,21 @@ def line(of: Cells) -> str:
 
 
 def heading(title: str, date: str) -> Cells:
-    """Returns the heading line of a section, with the date of the measurement."""
+    """Returns the table line that heads a group of benchmarks, with its title and the date of the
+    measurement.
+    """
     return (f"**{title}**", date, *[""] * (len(COLUMNS) - 2))
 
 
 def remark(text: str) -> Cells:
-    """Returns a line that explains why a section ended early."""
+    """Returns a table line that contains only `text`, the reason why a group of benchmarks ended early."""
     return (text.replace("|", "/"), *[""] * (len(COLUMNS) - 1))
 
 
 def require_page(path: Path) -> None:
-    """Raises AdminError unless the page exists and has both markers. Call it before a long run."""
+    """Raises AdminError unless the Markdown file exists and has the BEGIN and END comments between which the
+    results are written. Call it before the benchmarks, to fail early.
+    """
     _split(path)
 
 
@@ -90,7 +95,8 @@ def _split(path: Path) -> tuple[str, str, str]:
 
 
 def merged(path: Path, machine: str, new: Table, titles: Sequence[str]) -> Table:
-    """Merges new sections into the page's table, and orders the sections by `titles`.
+    """Returns the results table in the Markdown file at `path`, updated with the sections in `new` and
+    ordered by `titles`.
 
     Existing results from another machine or other software versions are dropped.
     """
@@ -113,7 +119,9 @@ def _read(text: str) -> Table:
 
 
 def write(path: Path, machine: str, table: Table) -> None:
-    """Writes the table, and a link to its plot, between the markers of the page."""
+    """Writes the results table, and a link to its chart, between the BEGIN and END comments of a Markdown
+    file.
+    """
     before, _, after = _split(path)
     lines = [each for section in table.values() for each in section]
     # Omit the columns of the pure-Python build unless it was measured.
@@ -125,5 +133,5 @@ def write(path: Path, machine: str, table: Table) -> None:
 
 
 def plot_of(path: Path) -> Path:
-    """Returns the path of a page's plot."""
+    """Returns the path of the SVG chart that accompanies the Markdown results file at `path`."""
     return path.with_suffix(".svg")

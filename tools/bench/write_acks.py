@@ -36,14 +36,18 @@ _WAIT = encode_command([b"WAIT", b"1", b"1000"])
 
 
 def run_write_acks(plan: Plan) -> Rows:
-    """Measures each server with one replica and 50 unpipelined clients."""
+    """Measures the throughput of SETs that wait for one replica's acknowledgement, with 50 unpipelined
+    clients.
+    """
     with ExitStack() as stack:
         servers = [_with_replica(program, stack) for program in plan.programs]
         yield from run_rounds(plan, servers, lambda server: [read(server, plan.seconds)])
 
 
 def read(server: RunningServer, seconds: float) -> Reading:
-    """Measures the rate of acknowledged writes. Raises AdminError."""
+    """Measures the rate of SETs that a replica has acknowledged. Raises AdminError if one fails or none
+    completes.
+    """
     request, lines = (_SET + _WAIT, 2) if server.name == REFERENCE else (_SET, 1)
     before_s = cpu_s(server.client)
     count = write_for(server.port, request, lines, seconds)
@@ -53,7 +57,9 @@ def read(server: RunningServer, seconds: float) -> Reading:
 
 
 class Writer(asyncio.Protocol):
-    """A client that repeats `request`, each time after receiving the `lines` lines of its reply."""
+    """A benchmark client that sends `request` again as soon as the previous reply, which is `lines` lines
+    long, has arrived.
+    """
 
     def __init__(self, request: bytes, lines: int) -> None:
         self._request = request
@@ -85,8 +91,10 @@ class Writer(asyncio.Protocol):
 
 
 def write_for(port: int, request: bytes, lines: int, seconds: float) -> int:
-    """Writes for `seconds` and returns the number of replies. Raises AdminError on a failed write, or
-    OSError.
+    """Sends `request` repeatedly from 50 connections for `seconds`, and returns how many were answered.
+
+    Each reply is `lines` lines long. Raises AdminError if a write is refused, and OSError if connecting
+    fails.
     """
 
     async def run() -> list[Writer]:

@@ -10,8 +10,8 @@ from starling.tools.live.rows import NodeRow
 
 _KEPT_S = 180
 _GAP_S = 5
-"""The longest interval between points that is drawn as a continuous line. A busy machine can cause shorter
-gaps; a longer one means that no page was open.
+"""The longest interval between samples that a chart draws as a continuous line. A busy machine can cause
+shorter gaps; a longer one means that sampling stopped because no browser had the dashboard open.
 """
 _LINES_MAX = 10
 """The maximum number of lines per chart. More cannot be told apart, and drawing fifty takes a third of a
@@ -29,7 +29,7 @@ class Charts:
         self._points: deque[tuple[int, dict[str, tuple[int | None, int | None]]]] = deque()
 
     def add(self, now_s: int, rows: Sequence[NodeRow]) -> None:
-        """Records a point for each primary that owns slots, at most once a second."""
+        """Records the request rate and memory of each primary that owns slots, at most once a second."""
         points = self._points
         while points and points[0][0] <= now_s - _KEPT_S:
             points.popleft()
@@ -39,7 +39,9 @@ class Charts:
             points.append((now_s, {row.id: (row.requests, row.memory_bytes) for row in rows if row.slots}))
 
     def to_json(self) -> dict[str, Any]:
-        """Returns the timestamps and, per metric, a series for each of the top nodes, with None for gaps."""
+        """Returns the chart data: the timestamps, and series of request rate and memory for the ten primaries
+        with the highest values. None marks a missing sample.
+        """
         points = [points for _, points in self._points]
         return {
             "times": [at_s for at_s, _ in self._points],

@@ -1,6 +1,6 @@
-"""Distributes the latest value of each part of the page state to the open browser pages.
+"""Passes the dashboard's data, in named parts such as `cluster` and `events`, to the connected browser tabs.
 
-A page that is slow or was suspended skips intermediate values and gets the latest, so no queue builds up.
+A tab that is slow or was suspended skips intermediate values and gets the latest, so no queue builds up.
 """
 
 from __future__ import annotations
@@ -13,7 +13,9 @@ from typing import Any
 
 
 class Feed:
-    """Holds each named part with the sequence number of its last change. `readers` counts the open pages."""
+    """Holds the latest JSON of each named part of the dashboard's data, such as `cluster` or `events`, with
+    the sequence number of its last change. `readers` counts the connected browser tabs.
+    """
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -22,7 +24,9 @@ class Feed:
         self.readers = 0
 
     def publish(self, parts: Mapping[str, Any]) -> None:
-        """Stores JSON-serialisable parts, and wakes the readers if any part has changed."""
+        """Stores new values for named parts of the dashboard's data. If any has changed, it wakes the threads
+        that stream updates to browsers.
+        """
         texts = {name: json.dumps(part, separators=(",", ":")) for name, part in parts.items()}
         with self._changed:
             changes = {
@@ -35,7 +39,7 @@ class Feed:
 
     @contextmanager
     def reading(self) -> Iterator[None]:
-        """Counts a page as open for the duration of the block."""
+        """Counts one more connected browser tab in `readers` for the duration of the block."""
         with self._changed:
             self.readers += 1
         try:
@@ -45,7 +49,8 @@ class Feed:
                 self.readers -= 1
 
     def after(self, number: int, timeout_s: float) -> tuple[int, dict[str, str]]:
-        """Returns the current sequence number and the JSON of each part that has changed after `number`.
+        """Returns the current sequence number, and the JSON of each named part of the dashboard's data that
+        has changed since sequence number `number`.
 
         It waits up to `timeout_s` for a change, and returns no parts if there is none.
         """

@@ -14,24 +14,29 @@ from starling.tools.admin.topology import parse_nodes
 from starling.tools.live.monitor import NodeStatus
 
 _MEMBERS_MAX = 200
-"""Larger clusters are not polled for migrations. A node reports open slots only in its own CLUSTER NODES
-reply, which has a line for every member, so polling all nodes would be too expensive.
+"""Clusters with more nodes than this are not polled for slot migrations. A node reports its migrating slots
+only in its own CLUSTER NODES reply, which has a line for every member, so polling all nodes would be too
+expensive.
 """
 _SHOWN_S = 5.0
-"""How long a migration stays on the page after its last open slot was seen. No slot is open for a moment
-between two batches.
+"""How long the dashboard keeps showing a migration after it last saw a MIGRATING slot. This bridges the
+moment between two batches of slots, in which none is MIGRATING.
 """
 
 
 class _Open(NamedTuple):
-    """A node's migrating slots and the number of keys left in them, both indexed by the target's id."""
+    """A node's migrating slots and the number of keys left in them, both indexed by the receiving
+    node's id.
+    """
 
     slots: dict[str, list[int]]
     keys: Counter[str]
 
 
 class Moves:
-    """The migrations in progress. Each node's polling thread calls poll() for its own node."""
+    """Tracks the slot migrations in progress. Each node has a polling thread, which calls poll() for that
+    node.
+    """
 
     def __init__(self) -> None:
         self._open: dict[str, _Open] = {}
@@ -52,7 +57,9 @@ class Moves:
         self._seen_s |= {(me.id, target_id): time.monotonic() for target_id in found.slots}
 
     def to_json(self, events: Sequence[ClusterEvent]) -> list[dict[str, Any]]:
-        """Returns, for each source and target, the open slots, their keys, and how many slots have moved."""
+        """Returns one entry per slot migration in progress: its source and target node, the slots that are
+        MIGRATING now, the number of keys left in them, and the number of slots already moved.
+        """
         now_s = time.monotonic()
         found = []
         for (source_id, target_id), seen_s in list(self._seen_s.items()):
@@ -72,7 +79,9 @@ class Moves:
 
 
 def _moved(events: Sequence[ClusterEvent], source_id: str, target_id: str) -> int:
-    """Returns the number of slots in the ongoing slot-move event between two nodes, or 0 if there is none."""
+    """Returns how many slots the current migration between two nodes has moved so far, according to the
+    nodes' CLUSTER EVENTS logs, or 0 if none has moved recently.
+    """
     since_ms = time.time() * 1000 - MERGE_WINDOW_MS
     for event in reversed(events):
         is_same_route = (event.fields.get("from"), event.fields.get("node")) == (source_id, target_id)

@@ -23,7 +23,10 @@ _EVENTS_SHOWN = 50
 
 
 class PageState:
-    """Monitors the cluster that `entry` belongs to. Raises AdminError if `entry` is not a reachable node."""
+    """Polls the cluster and builds the data that the dashboard shows. `entry` is the address of any node.
+
+    Raises AdminError if that node is unreachable.
+    """
 
     def __init__(
         self, entry: Address, connect: Callable[[Address], Client], play: Play | None = None
@@ -39,9 +42,10 @@ class PageState:
         self._moves.poll(node, client)
 
     def parts(self) -> dict[str, Any]:
-        """Returns the parts by name, with `cluster` first because the page needs it to draw the others.
+        """Returns the dashboard's current data as named parts (`cluster`, `events`, ...). `cluster` comes
+        first, because the browser needs it to draw the others.
 
-        Each call also samples the charts, so they have a point for every second in which this was called.
+        Each call also adds a sample to the request and memory charts, at most one per second.
         """
         monitor, rows = self.monitor, rows_of(self.monitor)
         self._charts.add(int(time.time()), rows)

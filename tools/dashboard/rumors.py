@@ -1,4 +1,7 @@
-"""Reconstructs how each gossip rumor spread from node to node, using every node's CLUSTER RUMORS reply."""
+"""Reconstructs how each rumor, a gossiped update about one node, spread through the cluster.
+
+Each Starling node reports in CLUSTER RUMORS when and from whom it received each rumor.
+"""
 
 from __future__ import annotations
 
@@ -12,20 +15,22 @@ from starling.tools.admin.client import Address, Client, ServerError
 from starling.tools.live.monitor import NodeStatus
 
 _KEPT = 500
-"""The number of rumors kept. It exceeds what the nodes report in one poll, so that no rumor is dropped before
-all nodes have reported it.
+"""The number of rumors (gossip updates) kept. It exceeds what the nodes report in one poll, so that no rumor
+is dropped before all nodes have reported receiving it.
 """
 _SHOWN = 20
 _SETTLING_S = 1.0
-"""How long to collect reports of a rumor before showing it. All nodes are polled at the same moment, so their
-reports arrive within this time.
+"""How long to wait for all nodes to report receiving a rumor (a gossip update) before the dashboard shows it.
+All nodes are polled at the same moment, so their reports arrive within this time.
 """
 
 _Key: TypeAlias = tuple[str, str, int]
 
 
 class Delivery(NamedTuple):
-    """The arrival of a rumor at one node. `sender` is empty for the node where the rumor originated."""
+    """The arrival of a rumor (a gossip update) at one node. `sender` is empty for the node where it
+    originated.
+    """
 
     receiver: str
     sender: str
@@ -34,10 +39,10 @@ class Delivery(NamedTuple):
 
 @dataclass
 class Rumor:
-    """A rumor and its deliveries so far.
+    """One gossiped update about a node, and which nodes have received it so far.
 
-    `fields` comes from CLUSTER RUMORS. `due_s` is the time from which the rumor may be shown, and `alive` is
-    the number of nodes that were responding at that time.
+    `fields` comes from CLUSTER RUMORS. `due_s` is the time.monotonic() value from which the dashboard may
+    show it, and `alive` is the number of nodes that were responding at that time.
     """
 
     fields: dict[str, Any]
@@ -47,7 +52,9 @@ class Rumor:
 
 
 class Rumors:
-    """Collects the latest rumors. Each node's polling thread calls poll() for its own node."""
+    """Collects the latest rumors (gossip updates) that the nodes have received. Each node has a polling
+    thread, which calls poll() for that node.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -55,7 +62,9 @@ class Rumors:
         self._rumors: dict[_Key, Rumor] = {}
 
     def poll(self, node: NodeStatus, client: Client) -> None:
-        """Reads the rumors that a node has received since the previous call. Raises AdminError."""
+        """Reads, with CLUSTER RUMORS, the gossip updates that a node has received since the previous call.
+        Raises AdminError if the node is unreachable.
+        """
         last_id = self._last_ids.get(node.address, 0)
         if last_id < 0:
             return
@@ -80,7 +89,7 @@ class Rumors:
             self._rumors[key].deliveries.setdefault(receiver, delivery)
 
     def to_json(self, names: Mapping[str, str], alive: int) -> list[dict[str, Any]]:
-        """Returns the latest rumor of each kind about each node, oldest first.
+        """Returns the latest rumor (gossip update) of each kind about each node, oldest first.
 
         Each lists which node received it from which, and after how many milliseconds. `alive` is the number
         of nodes that currently respond.
@@ -97,8 +106,8 @@ class Rumors:
             return [_to_json(rumor, names) for rumor in list(latest.values())[-_SHOWN:]]
 
     def _is_redundant(self, rumor: Rumor) -> bool:
-        """Whether this is a mere liveness rumor that accompanies a slot claim of the same node and
-        version.
+        """Whether the gossip update only says that a node is alive, and the same node announced its slots or
+        role in the same version. The dashboard then shows only that announcement.
         """
         fields = rumor.fields
         return fields["rumor"] == "member" and ("claim", fields["node"], fields["version"]) in self._rumors

@@ -46,7 +46,7 @@ _HEADERS = {
 
 
 def _read_page() -> dict[str, bytes]:
-    """Returns the page's static files by URL path. No other file is ever served."""
+    """Returns the dashboard's HTML, CSS and JavaScript files by URL path. No other file is ever served."""
     folder = resources.files("starling.tools.dashboard") / "page"
     files = {f"/{file.name}": file.read_bytes() for file in folder.iterdir() if file.is_file()}
     files["/"] = files.pop("/index.html")
@@ -54,10 +54,10 @@ def _read_page() -> dict[str, bytes]:
 
 
 class PageServer(ThreadingHTTPServer):
-    """Serves each request, and each open page's stream, in its own thread.
+    """The dashboard's HTTP server, with one thread per request or open event stream.
 
-    `inspect_slot` returns the details of a slot as JSON data. Port 0 picks a free port. Raises AdminError if
-    the port cannot be bound.
+    The `inspect_slot` callback returns the details of a slot as JSON data. Port 0 picks a free port. Raises
+    AdminError if the port cannot be bound.
     """
 
     daemon_threads = True
@@ -82,7 +82,6 @@ class PageServer(ThreadingHTTPServer):
 
     @property
     def url(self) -> str:
-        """The URL of the dashboard."""
         return f"http://{HOST}:{self.server_port}/"
 
     def handle_error(self, request: object, client_address: object) -> None:

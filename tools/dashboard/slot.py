@@ -1,4 +1,6 @@
-"""Collects the details of one slot: its keys, how many were used recently, and its neighbours' key counts."""
+"""Collects the details of one slot for the dashboard: its keys, how many were used recently, and the key
+counts of the adjacent slots.
+"""
 
 from __future__ import annotations
 

@@ -14,14 +14,19 @@ from starling.tools.live.processes import Process, is_paused, paused_process_at
 
 
 class Action(NamedTuple):
-    """An action that is ready to run. `run` blocks for at most one node reply, and can raise AdminError."""
+    """An operation on a node, such as a kill or a failover, with the question that asks the user to confirm
+    it.
+
+    Calling `run` performs it. That waits for at most one reply from a node, and can raise AdminError.
+    """
 
     question: str
     run: Callable[[], None]
 
 
 def failover(monitor: ClusterMonitor, member: Member) -> Action:
-    """Prepares a failover to the given replica or, for a primary, to its most up-to-date replica.
+    """Returns an action that sends CLUSTER FAILOVER to `member` if it is a replica, or to its most up-to-date
+    replica if it is a primary.
 
     Raises AdminError if a primary has no healthy replica.
     """
@@ -44,13 +49,16 @@ def failover(monitor: ClusterMonitor, member: Member) -> Action:
 
 
 def pause(monitor: ClusterMonitor, member: Member) -> Action:
-    """Prepares sending SIGSTOP. Raises AdminError if the node is not a process on this machine."""
+    """Returns an action that sends SIGSTOP to the node. Raises AdminError if it does not run on this
+    machine.
+    """
     process = _process(monitor, member)
     return _signal("Pause", "SIGSTOP", member, process, process.suspend)
 
 
 def wake(monitor: ClusterMonitor, member: Member) -> Action:
-    """Prepares sending SIGCONT. Raises AdminError if the node is not a paused process on this machine.
+    """Returns an action that sends SIGCONT to the node. Raises AdminError if it is not a paused process on
+    this machine.
 
     A node that has been paused since before we connected cannot report its pid, so it is found by its port.
     That is reliable enough for resuming a process, but not for killing one.
@@ -62,7 +70,9 @@ def wake(monitor: ClusterMonitor, member: Member) -> Action:
 
 
 def kill(monitor: ClusterMonitor, member: Member) -> Action:
-    """Prepares sending SIGKILL. Raises AdminError if the node is not a process on this machine."""
+    """Returns an action that sends SIGKILL to the node. Raises AdminError if it does not run on this
+    machine.
+    """
     process = _process(monitor, member)
     return _signal("Kill", "SIGKILL", member, process, process.kill)
 

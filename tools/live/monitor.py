@@ -58,11 +58,12 @@ class NodeStatus:
 
 
 class ClusterMonitor:
-    """Polls all nodes of the cluster that `entry` belongs to, until they leave the cluster.
+    """Polls every node of a cluster in background threads, starting from the node at `entry`.
 
-    `members` is the cluster as the reference node sees it, `names` maps node ids to addresses, and `events`
-    is the merged timeline. Polling is suspended while `is_idle` is set. `on_poll` is called after each
-    successful poll, in that node's thread. Raises AdminError if `entry` does not answer CLUSTER NODES.
+    `members` is the CLUSTER NODES reply of one healthy node, `names` maps node ids to addresses, and `events`
+    merges all nodes' CLUSTER EVENTS logs. Polling is suspended while `is_idle` is set. The `on_poll` callback
+    runs after each successful poll, in that node's thread. Raises AdminError if `entry` does not answer
+    CLUSTER NODES.
     """
 
     def __init__(
@@ -100,7 +101,9 @@ class ClusterMonitor:
         return self._connect(member.address)
 
     def state(self, member: Member) -> str:
-        """Returns the node's most severe condition, `ok` if it is healthy, or "" before its first reply."""
+        """Returns the node's most severe problem, such as `paused`, `FAIL` or `loading`. Returns `ok` if it
+        is healthy, and "" before its first reply.
+        """
         node = self.of(member)
         if is_paused(node.process):
             return "paused"
@@ -125,7 +128,9 @@ class ClusterMonitor:
 
     @property
     def events_unsupported(self) -> bool:
-        """Whether every node that has responded lacks CLUSTER EVENTS."""
+        """Whether every node that has responded lacks Starling's CLUSTER EVENTS command, as redis-server
+        does.
+        """
         return {node.supports_events for node in list(self._nodes.values())} - {None} == {False}
 
     @property
@@ -139,7 +144,9 @@ class ClusterMonitor:
         return self._nodes.get(self._reference) or NodeStatus(self._reference)
 
     def _rebuild_timeline(self) -> None:
-        """Rebuilds the timeline whenever reports arrive, because a late report can change earlier events."""
+        """Merges the nodes' CLUSTER EVENTS entries into `events` until stop() is called. It starts from
+        scratch whenever entries arrive, because a late entry can change earlier events.
+        """
         merged: list[Observation] = []
         while not self._has_ended.wait(_POLL_S / 2):
             if merged is not self._observations:
@@ -203,9 +210,10 @@ class ClusterMonitor:
                 self._observations = known[-_OBSERVATIONS_MAX:]
 
     def _choose_reference(self) -> None:
-        """Chooses a reference node that responds, reports cluster_state:ok and has the highest epoch.
+        """Chooses the node whose CLUSTER NODES reply provides the member list.
 
-        The current reference node is kept as long as no other node is better.
+        It prefers a node that responds, then one that reports cluster_state:ok, then the highest epoch. The
+        current choice is kept as long as no other node is better.
         """
 
         def rank(node: NodeStatus) -> tuple[bool, bool, int, bool]:

@@ -7,7 +7,9 @@ import psutil
 from starling.tools.admin.client import Address, Client
 
 Process = psutil.Process
-"""psutil remembers a process's start time, and sends no signal if another program has reused the pid."""
+"""A handle on a local process. psutil remembers the process's start time, and sends no signal if another
+program has reused the pid.
+"""
 
 
 def process_of(client: Client, pid: int) -> Process | None:

@@ -1,4 +1,4 @@
-"""Summarises the monitor's latest data as one row per node."""
+"""Summarises the latest polled state and metrics of each node as one row, for `top` and the dashboard."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def address_sort_key(address: Address) -> tuple[list[tuple[int, str]], int]:
 
 
 def rows_of(monitor: ClusterMonitor) -> list[NodeRow]:
-    """Returns one row for each member of the cluster."""
+    """Returns the latest state and metrics of each node in the monitored cluster."""
     members = {member.id: member for member in monitor.members}
     return [_row(monitor, member, members.get(member.primary_id or "")) for member in members.values()]
 

@@ -1,1 +1,3 @@
-"""`starling dashboard --play`: fault injection and guided scenes on a cluster on this machine."""
+"""`starling dashboard --play`: fault injection and step-by-step failure demos on a cluster on this
+machine.
+"""

@@ -1,4 +1,7 @@
-"""The actions that the dashboard offers with --play. Each one expands to one or two chaos scenario steps."""
+"""The buttons that `starling dashboard --play` offers, such as kill, pause and partition.
+
+Each one is defined by one or two lines in the scenario language of `starling chaos`.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +15,11 @@ PRIMARY: Argument = {"name": "node", "kind": "primary"}
 
 
 class ActionSpec(NamedTuple):
-    """The definition of one action.
+    """The definition of one dashboard button, such as Kill or Partition.
 
-    `lines` are scenario lines with argument names in braces; `{new}` is the number that the next added node
-    will get. `valid_states` lists the node states (running, paused, dead) in which the action is offered.
+    `lines` are the `starling chaos` scenario lines that it runs, with argument names in braces; `{new}` is
+    the number that the next added node will get. `valid_states` lists the node states (running, paused, dead)
+    in which the button is offered.
     """
 
     title: str
@@ -27,7 +31,9 @@ class ActionSpec(NamedTuple):
     """Whether the action is available only in a cluster that --play started itself."""
 
     def to_json(self, name: str) -> Action:
-        """Returns the action in the form that the dashboard expects."""
+        """Returns the name, title, tooltip and arguments from which the browser draws this action's
+        button.
+        """
         return {"name": name, "title": self.title, "hint": self.hint, "arguments": self.arguments}
 
 

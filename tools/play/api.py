@@ -1,4 +1,5 @@
-"""The interface between the dashboard and `--play`, which injects faults, writes data and plays scenes.
+"""The interface between the dashboard and its `--play` mode, which injects faults, writes test data and runs
+step-by-step failure demos, called scenes.
 
 All types are JSON-serialisable. Nodes are identified by their address, HOST:PORT.
 """
@@ -9,7 +10,7 @@ from typing import Literal, NotRequired, Protocol, TypedDict
 
 
 class Argument(TypedDict):
-    """An argument that the page collects before it runs an action.
+    """An input that the dashboard asks the user for before it runs an action such as Kill or Partition.
 
     The kinds are `node` (one node), `primary` (one primary), `nodes` (a comma-separated list) and `number`
     (an integer up to `most`). `title` is the field's label and `default` its initial value.
@@ -23,8 +24,8 @@ class Argument(TypedDict):
 
 
 class Action(TypedDict):
-    """A button. It appears in a node's details if its first argument is a node, and with the scenes
-    otherwise.
+    """A dashboard button that injects a fault or changes the cluster. It appears in the selected node's panel
+    if its first argument is a node, and under "Manual faults" otherwise.
     """
 
     name: str
@@ -34,7 +35,9 @@ class Action(TypedDict):
 
 
 class Scene(TypedDict):
-    """A guided scene, which the `scene` action starts by `name`. `captions` has one text for each step."""
+    """A step-by-step failure demo, such as "A primary dies". The browser starts it by sending the `scene`
+    action with its `name`. `captions` has one text for each step.
+    """
 
     name: str
     title: str
@@ -42,17 +45,17 @@ class Scene(TypedDict):
 
 
 class Description(TypedDict):
-    """The available actions and scenes, which do not change while the dashboard runs."""
+    """The buttons and step-by-step demos (scenes) that `--play` offers. They never change while it runs."""
 
     actions: list[Action]
     scenes: list[Scene]
 
 
 class Load(TypedDict):
-    """Counters of the background writers.
+    """Counters of the background clients that write to the cluster during `starling dashboard --play`.
 
-    `writes` counts acknowledged writes, `lost` those that later went missing, and `late` those that were
-    slow. `refusal` is the error with which writes are currently failing, if any.
+    `writes` counts acknowledged writes, `lost` those that later went missing, and `late` those that took more
+    than a second. `refusal` is the error with which writes are currently failing, if any.
     """
 
     is_running: bool
@@ -64,11 +67,11 @@ class Load(TypedDict):
 
 
 class Playing(TypedDict):
-    """The progress of the current scene.
+    """The progress of the step-by-step failure demo (scene) that the dashboard is showing.
 
-    `step` is the index of its caption. `text` holds further paragraphs for this step; one that starts with
-    `## ` is a heading. `is_busy` is true while the step is running. After that, the `next` action advances
-    until `is_over`. The `stop` action ends the scene at any time.
+    `step` is the index of the current step. `text` holds paragraphs to show below its caption; one that
+    starts with `## ` is a heading. `is_busy` is true while the step is running. After that, the browser sends
+    the `next` action to advance, until `is_over`. The `stop` action ends the demo at any time.
     """
 
     name: str
@@ -79,10 +82,10 @@ class Playing(TypedDict):
 
 
 class State(TypedDict):
-    """The changing state of a play session.
+    """The changing state of `starling dashboard --play`, as it is sent to the browser.
 
-    `offers` maps each node's address to the actions that currently apply to it. `faults` describes each
-    active fault, and `doing` the operation in progress.
+    `offers` maps each node's address to the names of the actions (kill, pause, ...) that currently apply to
+    it. `faults` describes each injected fault that is active, and `doing` the operation in progress.
     """
 
     load: Load | None
@@ -93,17 +96,20 @@ class State(TypedDict):
 
 
 class Play(Protocol):
-    """A play session, as the dashboard uses it. Its methods are called from several threads."""
+    """The interface through which the dashboard injects faults and runs demos in `--play` mode. Its methods
+    are called from several threads.
+    """
 
     def describe(self) -> Description:
-        """Returns the available actions and scenes."""
+        """Returns the buttons and step-by-step demos that the dashboard should offer."""
 
     def state(self) -> State:
-        """Returns the current state. It is called twice a second while a page is open, so it must not
-        block.
+        """Returns the active faults, write counters and demo progress. It is called twice a second while a
+        browser shows the dashboard, so it must not block.
         """
 
     def act(self, name: str, arguments: dict[str, str]) -> None:
-        """Runs or starts an action, while the page keeps updating. Raises AdminError, which the page
-        shows.
+        """Runs the action, such as `kill`, that the user clicked. state() may be called in the meantime.
+
+        Raises AdminError on failure, and the browser shows its message.
         """

@@ -1,4 +1,6 @@
-"""Runs a play session for the dashboard: manual faults, guided scenes, and writers that detect data loss."""
+"""Implements `starling dashboard --play`: it injects the faults that the user clicks, runs step-by-step
+failure demos (scenes), and keeps clients writing to detect data loss.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +28,17 @@ _CHECK = "check the writes"
 
 
 def course() -> list[Page]:
-    """Returns the guided scenes of docs/course, in order. The HTTP API identifies them by file name."""
+    """Reads the step-by-step failure demos from the Markdown files in docs/course, in order. The HTTP
+    API identifies them by file name.
+    """
     return [read_page(path) for path in sorted(COURSE.glob("[0-9]*.md"))]
 
 
 @dataclass
 class Scene:
-    """The scene being played. `step` is the index of its current part, and `output` that part's log lines."""
+    """The state of the running step-by-step failure demo. `page` is its parsed Markdown file, `step` the
+    index of the current step, and `output` that step's log lines.
+    """
 
     page: Page
     step: int = 0
@@ -42,10 +48,11 @@ class Scene:
 
 
 class ClusterPlay:
-    """Applies the dashboard's actions to a cluster, one at a time.
+    """Applies the actions that the user clicks in the dashboard (kill, pause, ...) to a cluster, one at a
+    time.
 
-    It is a context manager, inside which the background writers run. On exit it heals the cluster, unless the
-    cluster was started for this session.
+    It is a context manager, inside which background clients keep writing to the cluster. On exit it undoes
+    all injected faults, unless the cluster is a temporary one that `--play` started.
     """
 
     def __init__(self, cluster: RunningCluster, pages: Sequence[Page]) -> None:
@@ -75,7 +82,9 @@ class ClusterPlay:
         self._load.end()
 
     def _check_periodically(self) -> None:
-        """Periodically verifies and deletes the written keys, which would otherwise fill the memory."""
+        """Once a minute, if no fault is active, checks that the background clients' writes still exist and
+        then deletes their keys, which would otherwise fill the memory.
+        """
         while not self._has_ended.wait(_CHECK_EVERY_S):
             if not self._faults():
                 with suppress(AdminError), self._exclusive(_CHECK):
@@ -101,7 +110,7 @@ class ClusterPlay:
             self._scene.output.append(line)
 
     def describe(self) -> Description:
-        """Returns the available actions and scenes."""
+        """Returns the buttons and step-by-step demos that the dashboard should offer for this cluster."""
         return {
             "actions": [action.to_json(name) for name, action in self._actions.items()],
             "scenes": [
@@ -111,7 +120,9 @@ class ClusterPlay:
         }
 
     def state(self) -> State:
-        """Returns the current state of the session for the dashboard."""
+        """Returns the write counters, demo progress, active faults and per-node actions that the dashboard
+        shows.
+        """
         load = self._load
         return {
             "load": {
@@ -146,7 +157,7 @@ class ClusterPlay:
         }
 
     def _faults(self) -> list[str]:
-        """Returns a description of each active fault."""
+        """Returns one line for each dead or paused node and each injected network fault."""
         nodes, faults = list(self._cluster.nodes), self._cluster.faults
         found = [f"{node.port} is {_state_of(node)}" for node in nodes if _state_of(node) != RUNNING]
         if sides := set(faults.sides.values()):
@@ -162,7 +173,11 @@ class ClusterPlay:
         return found
 
     def act(self, name: str, arguments: dict[str, str]) -> None:
-        """Runs an action and returns when it has finished. Raises AdminError."""
+        """Runs an action that the user clicked, such as `kill` or a demo's `next`, and returns when it has
+        finished.
+
+        Raises AdminError if the action is invalid or fails, or if another one is still running.
+        """
         if name == "scene":
             self._begin_scene(arguments.get("name", ""))
         elif name == "next":
@@ -184,7 +199,9 @@ class ClusterPlay:
             raise AdminError(f"there is no action '{name}'")
 
     def _scenario_argument(self, spec: Argument, value: str) -> str:
-        """Validates an argument from the dashboard and converts it to scenario syntax."""
+        """Validates a number or node addresses entered in the dashboard, and returns them as they are written
+        in a `starling chaos` scenario line, such as `node 2`. Raises AdminError if they are invalid.
+        """
         if spec["kind"] == "number":
             if not value.isdecimal() or int(value) > spec["most"]:
                 raise AdminError(f"'{value}' is not an integer from 0 to {spec['most']}")
@@ -220,8 +237,8 @@ class ClusterPlay:
 
     @contextmanager
     def _running(self, scene: Scene) -> Iterator[None]:
-        """Marks the scene as busy during the block. An AdminError ends the scene and is shown below its
-        caption.
+        """Marks the step-by-step demo `scene` as busy during the block. An AdminError ends the demo, and is
+        added to the output that the dashboard shows.
         """
         scene.is_busy = True
         try:

@@ -1,4 +1,6 @@
-"""Background clients that keep writing to the cluster during a play session, to detect lost writes."""
+"""Background clients that keep writing to the cluster during `starling dashboard --play`, to detect lost
+writes.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ class Load:
 
     @property
     def is_running(self) -> bool:
-        """Whether the writers are running."""
+        """Whether the background clients are writing to the cluster."""
         return bool(self._unchecked)
 
     @property
@@ -32,7 +34,7 @@ class Load:
 
     @property
     def late(self) -> int:
-        """The number of acknowledged writes that count as late; see Writes.late."""
+        """The number of writes that were acknowledged more than a second after they were due to be sent."""
         return sum(writes.late for writes in self._rounds)
 
     @property
@@ -63,9 +65,11 @@ class Load:
         self._unchecked.append(writes)
 
     def check(self) -> None:
-        """Waits for a healthy cluster, then verifies and deletes everything written so far.
+        """Waits for a healthy cluster, reads back all acknowledged writes to count the lost ones, and deletes
+        their keys.
 
-        The clients keep writing to new keys in the meantime. Raises AdminError.
+        The background clients keep writing to new keys in the meantime. Raises AdminError if the cluster does
+        not become healthy.
         """
         self._cluster.wait_ok()
         written = list(self._unchecked)

@@ -20,9 +20,11 @@ from starling.tools.testing.running import RunningCluster
 
 @contextmanager
 def play_session(where: Address | None, access: Access) -> Iterator[tuple[Address, ClusterPlay]]:
-    """Yields the address of a node and the controller for the cluster. Raises AdminError.
+    """Sets up `starling dashboard --play` for the cluster at `where`, or for a new temporary cluster if that
+    is None.
 
-    On exit, a temporary cluster is deleted and an existing cluster is healed.
+    Yields one node's address and the object that injects faults. On exit, a temporary cluster is deleted, and
+    an existing cluster has all injected faults undone. Raises AdminError if the setup fails.
     """
     if find_spec("redis") is None:
         raise AdminError("redis-py is missing: pip install 'PATH-TO-STARLING[testing]'")

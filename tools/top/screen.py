@@ -28,7 +28,7 @@ _EVENT_WIDTH_MIN = 40
 _BAD = "bold white on red"
 _WARNING = "bold black on yellow"
 _STATE_WIDTH = 9
-"""Wide enough for every state, so that the columns do not shift."""
+"""The width of the node state column. It fits every state, so that the other columns do not shift."""
 _TRANSIENT_STATES = {"PFAIL", "loading", "syncing"}
 _NO_EVENTS = "no events: only Starling nodes record them"
 
@@ -53,7 +53,9 @@ class ConfirmDialog(ModalScreen[bool]):
 
 
 class Top(App[None]):
-    """The Textual application. It displays the monitor's latest data and never blocks on a node itself."""
+    """The Textual application of `starling top`. It displays data that background threads poll, so a hung
+    node never blocks the screen.
+    """
 
     ENABLE_COMMAND_PALETTE = False
     CSS = """
@@ -102,7 +104,7 @@ class Top(App[None]):
             self._table.add_column(_cell(column, column.title, style), key=column.title)
 
     def refresh_nodes(self) -> None:
-        """Redraws the screen from the monitor's latest data."""
+        """Redraws the summary line, the node table and the events from the latest polled data."""
         if not self.is_running:  # The timer can fire once more while the widgets are being removed.
             return
         rows = ordered(rows_of(self._monitor), self._sorted_by)
@@ -155,7 +157,9 @@ class Top(App[None]):
         self._show_rows(ordered(rows_of(self._monitor), column), selected)
 
     def action_ask(self, name: str) -> None:
-        """Asks for confirmation, and then runs the named action on the selected node."""
+        """Asks for confirmation, and then runs the action `name` (failover, pause, wake or kill) on the
+        selected node.
+        """
         plan: Callable[[ClusterMonitor, Member], actions.Action] = getattr(actions, name)
         selected = self._selected_id()
         member = next((member for member in self._monitor.members if member.id == selected), None)

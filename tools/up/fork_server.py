@@ -26,7 +26,9 @@ _POLL_S = 0.002
 
 
 class Process(Protocol):
-    """The part of subprocess.Popen's interface that we use, so that forked nodes can implement it too."""
+    """The part of subprocess.Popen's interface that is used to manage a node. ForkedNode implements it
+    too.
+    """
 
     @property
     def pid(self) -> int: ...
@@ -42,7 +44,9 @@ class Process(Protocol):
 
 
 class ForkServer:
-    """Starts the fork server process and sends requests to it, until close() is called."""
+    """Starts and controls the fork server, a helper process that has already imported Starling and forks new
+    nodes on request.
+    """
 
     def __init__(self, environment: Mapping[str, str]) -> None:
         self._lock = Lock()
@@ -57,8 +61,8 @@ class ForkServer:
         atexit.register(self.close)
 
     def send(self, request: object) -> Any:
-        """Sends a request to serve() and returns the reply. Raises BrokenPipeError if the server has
-        exited.
+        """Sends a JSON request to the fork server process and returns its reply. Raises BrokenPipeError if
+        that process has exited.
         """
         assert self._process.stdin is not None
         assert self._process.stdout is not None
@@ -77,7 +81,9 @@ class ForkServer:
         return json.loads(reply)
 
     def start(self, args: Sequence[str], folder: Path, log: Path) -> ForkedNode:
-        """Forks a node in its own session, as if the command `args` had been run. Raises BrokenPipeError."""
+        """Forks a node in its own session, as if the command `args` had been run. Raises BrokenPipeError if
+        the fork server has exited.
+        """
         return ForkedNode(self, self.send([args, str(folder.absolute()), str(log.absolute())]))
 
     def has_ended(self) -> bool:
@@ -125,8 +131,10 @@ class ForkedNode:
 
 
 def _poll_orphan(pid: int) -> int | None:
-    """Polls a node whose fork server is gone. Like subprocess, it returns 0 when the real exit code is
-    lost.
+    """Returns None if the process is still running, and 0 if it has exited.
+
+    It is used for a node whose parent, the fork server, is gone, so the real exit code is lost. subprocess
+    also reports 0 in that case.
     """
     try:
         Path(f"/proc/{pid}/exe").readlink()  # This fails for a zombie too.

@@ -20,8 +20,8 @@ from starling.tools.up.tls import TlsFiles, tls_files
 HOST = "127.0.0.1"
 DEFAULTS = {"bind": HOST, "cluster-node-timeout": "5000", "shutdown-on-sigterm": "failover"}
 _TIMEOUT_MS_PER_NODE = 300
-"""The default node timeout per node, which takes effect above 16 nodes. The nodes share this machine's CPUs,
-and a node that is waiting for a CPU must not be considered dead.
+"""The default cluster-node-timeout is this times the number of nodes, but at least 5 s. The nodes share this
+machine's CPUs, and a node that is waiting for a CPU must not be considered dead.
 """
 _LAYOUT = "cluster.json"
 _TIMEOUT_S = 60.0
@@ -49,8 +49,8 @@ class Layout:
 
 
 def read_layout(folder: Path) -> Layout | None:
-    """Returns the layout saved in a directory, or None if there is none. Raises AdminError if it is
-    invalid.
+    """Returns the settings that `starling up` saved in the directory's cluster.json, or None if there is no
+    such file. Raises AdminError if it is invalid.
     """
     path = folder / _LAYOUT
     try:
@@ -62,12 +62,12 @@ def read_layout(folder: Path) -> Layout | None:
 
 
 class LocalCluster:
-    """The nodes of the cluster in one directory.
+    """Starts and stops a cluster on this machine whose files are all in one directory.
 
     `command` starts a node and takes redis-server's arguments. A new cluster gets `secret` as its
     cluster-secret, if one is given. `login` holds the AUTH arguments if they differ from the nodes'
-    requirepass. `explicit` holds the options that were given for this start; only they override a node's
-    config file. `report` receives progress messages.
+    requirepass. `explicit` holds the directives that were given for this start; only they override a node's
+    config file. The `report` callback receives progress messages.
     """
 
     def __init__(
@@ -98,14 +98,16 @@ class LocalCluster:
         self.processes: dict[int, Process] = {}
 
     def _setting(self, node_dir: NodeDir, name: str) -> str:
-        """Returns a directive's value from the explicit options, the config file or the layout, or "" if
-        unset.
+        """Returns a directive's value for a node, or "" if it is unset. The options given for this start come
+        first, then the node's config file, then the options saved in cluster.json.
         """
         kept = node_dir.saved(name) if node_dir.overrides(name) else self.layout.options.get(name, "")
         return self._explicit.get(name, kept)
 
     def _tls_of(self, node_dir: NodeDir) -> TlsFiles | None:
-        """Returns a node's TLS files: the generated ones, unless the node is configured with others."""
+        """Returns a node's certificate files, or None if the cluster does not use TLS. They are the files
+        that `starling up --tls` generated, unless the node is configured with others.
+        """
         if not self.layout.tls:
             return None
         made = tls_files(self.folder)
@@ -181,12 +183,16 @@ class LocalCluster:
         self.processes[node_dir.port] = start(node_dir, {**tls, **remaining, **self._explicit}, self._command)
 
     def defaults(self) -> dict[str, str]:
-        """Returns the directives that apply unless the layout or a config file overrides them."""
+        """Returns the default directives for the nodes. The user's options and a node's config file override
+        them.
+        """
         timeout_ms = max(int(DEFAULTS["cluster-node-timeout"]), _TIMEOUT_MS_PER_NODE * len(self.node_dirs))
         return {**DEFAULTS, "cluster-node-timeout": str(timeout_ms)}
 
     def wait_until_serving(self, node_dir: NodeDir, *, timeout_s: float = _TIMEOUT_S) -> None:
-        """Waits until a started node answers PING. Raises AdminError."""
+        """Waits until a started node answers PING. Raises AdminError if it exits, rejects the password or
+        times out.
+        """
         process = self.processes[node_dir.port]
         wait_until_serving(
             self.client(node_dir),
@@ -226,7 +232,9 @@ class LocalCluster:
                 (node_dir.folder / name).unlink(missing_ok=True)
 
     def down(self) -> int:
-        """Stops every running node and returns how many there were. Raises AdminError."""
+        """Stops every running node and returns how many there were. Raises AdminError if one does not exit in
+        time.
+        """
         return self._stop(self.node_dirs)
 
     def _stop(self, node_dirs: Sequence[NodeDir]) -> int:

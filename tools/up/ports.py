@@ -38,10 +38,12 @@ def require_free(port: int) -> None:
 
 
 def free_port(count: int = 1) -> int:
-    """Returns the first of `count` consecutive free ports whose bus ports are also free. Raises AdminError.
+    """Returns the first of `count` consecutive free ports whose bus ports are also free. Raises AdminError if
+    there are none.
 
-    The ports lie below the kernel's ephemeral range, so outgoing connections cannot take them before they are
-    used. A port is returned again only after this process has cycled through its whole block.
+    The ports come from a range that is reserved for this process. It lies below the kernel's ephemeral range,
+    so outgoing connections cannot take them before they are used. A port is returned again only after the
+    whole range has been used.
     """
     global _start, _next
     if count > BLOCK_SIZE:
@@ -64,7 +66,8 @@ def free_port(count: int = 1) -> int:
 
 
 def _claim_block() -> int:
-    """Locks a block of ports until this process exits, and returns the block's number.
+    """Reserves a range of BLOCK_SIZE ports with a lock file until this process exits, and returns the range's
+    index.
 
     Without the lock, another process could start a server on the port of a node that is briefly down. That
     server would answer the node's clients, and acknowledge writes that the cluster never receives.

@@ -42,7 +42,7 @@ class NodeDir:
 
     @property
     def pidfile(self) -> Path:
-        """The pidfile, which start() writes."""
+        """The file that holds the node's process id. It is written by start(), not by the node."""
         return self.folder / "node.pid"
 
     @property
@@ -65,8 +65,8 @@ class NodeDir:
         return bool(self.saved("cluster-secret"))
 
     def saved(self, directive: str) -> str:
-        """Returns the first argument of a directive's last line in the config file, or "" if it has no
-        line.
+        """Returns a directive's value in the node's config file, or "" if it is absent. The value is the
+        first argument on the last line that sets the directive.
         """
         for line in reversed(self._config_lines()):
             args = split_args(line.encode()) or []
@@ -90,7 +90,9 @@ class NodeDir:
             return []
 
     def pid(self) -> int | None:
-        """Returns the pid of the node running here, or None. A pid reused by another program is ignored."""
+        """Returns the pid from the pidfile, or None if the node is not running or another program has reused
+        the pid.
+        """
         try:
             pid = int(self.pidfile.read_text())
         except (OSError, ValueError):
@@ -169,13 +171,17 @@ def _execute(args: Sequence[str], node_dir: NodeDir) -> Process:
 
 
 def prepare(command: Sequence[str] = NODE_COMMAND) -> None:
-    """Starts the fork server in the background, so that a later start() is faster."""
+    """Starts the fork server, the helper process from which nodes are forked, so that a later start() is
+    faster.
+    """
     if _can_fork(command):
         _get_fork_server()
 
 
 def _get_fork_server() -> ForkServer:
-    """Returns this process's fork server, starting it on first use or if it was killed."""
+    """Returns the helper process from which nodes are forked, starting it on first use or if it was
+    killed.
+    """
     global _fork_server
     if _fork_server is None or _fork_server.has_ended():
         _fork_server = ForkServer(environment())
@@ -219,7 +225,9 @@ def wait_until_serving(
 
 
 def last_lines(log: Path) -> str:
-    """Returns the last two non-empty lines of a log. An error about a directive takes two lines."""
+    """Returns the last two non-empty lines of a node's log, to show why it did not start. It takes two
+    because a configuration error spans two lines.
+    """
     try:
         lines = [line.strip() for line in log.read_text(errors="replace").splitlines() if line.strip()]
     except OSError:

@@ -119,7 +119,9 @@ def _layout(
     *,
     tls: bool,
 ) -> Layout:
-    """Returns the saved layout, or a new one. Raises AdminError if the arguments contradict the saved one."""
+    """Returns the cluster's settings (ports, node counts, options): those saved in `folder`, or new ones made
+    from the arguments. Raises AdminError if the arguments contradict the saved settings.
+    """
     kept = read_layout(folder)
     if kept is None:
         replicas = _REPLICAS if replicas is None else replicas

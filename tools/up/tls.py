@@ -17,8 +17,8 @@ _FOLDER = "tls"
 
 @dataclass(frozen=True)
 class TlsFiles:
-    """The TLS files of a local cluster. All nodes and clients share one certificate, since one user owns
-    them.
+    """The CA certificate, certificate and key files of a local cluster. All nodes and clients share one
+    certificate, since they all run as the same user.
     """
 
     ca_file: Path
@@ -47,7 +47,7 @@ class TlsFiles:
         }
 
     def context(self) -> ssl.SSLContext:
-        """Returns a TLS context for our own connections to the nodes."""
+        """Returns a client TLS context for connecting to the nodes with these certificates."""
         return tls_context(self.ca_file, self.certificate, self.key)
 
     def cli_args(self) -> list[str]:

@@ -1,4 +1,6 @@
-"""Celery: tasks, chains, chords, retries, countdowns and revocation. The port is the first argument."""
+"""Exercises Celery's tasks, chains, chords, retries, countdowns and revocation. The server's port is the
+first argument.
+"""
 
 import os
 import subprocess

@@ -1,4 +1,6 @@
-"""django-redis: Django's cache, locks and sessions. Arguments: the port, and `node` or `cluster`."""
+"""Exercises Django's cache, locks and sessions through django-redis. Arguments: the port, and `node` or
+`cluster`.
+"""
 
 import sys
 
@@ -63,7 +65,9 @@ def matching(pattern: str) -> list[str]:
 
 
 def many_keys() -> None:
-    """In a cluster, a multi-key read needs keys with the same hash tag."""
+    """Checks django-redis's multi-key operations. The keys that are read together share a hash tag, as a
+    cluster requires.
+    """
     cache.set_many({f"{{user}}:{number}": number for number in range(50)}, timeout=30)
     assert cache.get_many(["{user}:1", "{user}:2", "{user}:none"]) == {"{user}:1": 1, "{user}:2": 2}
     cache.set_many({f"page:{number}": "text" for number in range(50)})

@@ -41,7 +41,7 @@ def run_by_rq() -> None:
 
 
 def run_by_huey() -> None:
-    """Runs one huey task, with the calls that huey's consumer makes in a loop."""
+    """Enqueues one huey task, runs it in this process as huey's consumer would, and checks its result."""
     tasks = RedisHuey("tasks", port=int(port))
     result = tasks.task()(operator.mul)(3, 4)
     tasks.execute(tasks.dequeue())

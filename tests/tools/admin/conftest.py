@@ -5,12 +5,12 @@ from starling.tools.admin import retry, waiting
 
 @pytest.fixture
 def no_retries(monkeypatch):
-    """Makes the tools give up after the first failed attempt."""
+    """Makes slot migrations and repairs give up after the first failed attempt."""
     monkeypatch.setattr(retry, "RETRY_S", -1.0)
 
 
 @pytest.fixture
 def no_pauses(monkeypatch):
-    """Makes the tools retry without sleeping, since the fake cluster recovers instantly."""
+    """Makes slot migrations and repairs retry without sleeping, since the fake cluster recovers instantly."""
     monkeypatch.setattr(waiting, "_POLL_S", 0)
     monkeypatch.setattr(waiting, "_SLEEP_FACTOR", 0)

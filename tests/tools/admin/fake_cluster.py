@@ -44,10 +44,10 @@ class FakeNode:
 
 
 class FakeCluster:
-    """The fake nodes, indexed by port.
+    """An in-memory fake cluster, whose `nodes` are indexed by port.
 
     `fail_once` maps (port, request prefix) to an error that the next matching request gets. `idle_s` holds
-    the idle time of keys. `before` is a hook that is called with the port and text of each request.
+    each key's OBJECT IDLETIME. `before` is a hook that is called with the port and text of each request.
     """
 
     def __init__(self, *ports: int) -> None:
@@ -64,8 +64,8 @@ class FakeCluster:
     def fail_over(self, port: int, *, keeps_marks: bool) -> None:
         """Kills a primary and promotes its replica.
 
-        With `keeps_marks`, the MIGRATING and IMPORTING states carry over as in Valkey; without it they are
-        lost as in Redis.
+        With `keeps_marks`, the promoted replica inherits the slots' MIGRATING and IMPORTING states, as in
+        Valkey. Without it they are lost, as in Redis.
         """
         old = self.nodes[port]
         new = next(node for node in self.nodes.values() if node.primary_id == old.id)
@@ -79,7 +79,9 @@ class FakeCluster:
                     marks.update({slot: new.id for slot, other in marks.items() if other == old.id})
 
     def serving(self, slot: int, key: bytes) -> dict[bytes, bytes] | None:
-        """Returns the slot's keys on the node where a client's redirects end, or None if they never end."""
+        """Follows redirects for `key` as a cluster client would, and returns the slot's keys and values on
+        the node that serves it. Returns None if no node would serve it.
+        """
         owners = [node for node in self.nodes.values() if slot in node.slots]
         if not owners:
             return None
@@ -359,7 +361,9 @@ class FakeClient(Client):
 
 
 def _after(last_id: int, rows: list[dict[str, Any]]) -> list[Any]:
-    """Returns the rows after `last_id`, encoded as in a node's reply."""
+    """Returns the CLUSTER EVENTS or CLUSTER RUMORS entries whose id is above `last_id`, as a node would reply
+    them.
+    """
     return [
         [arg.encode() if isinstance(arg, str) else arg for pair in row.items() for arg in pair]
         for row in rows
@@ -382,7 +386,7 @@ def three_primaries() -> FakeCluster:
 
 
 class CountingProgress:
-    """A MoveProgress that only counts keys and slots."""
+    """A stand-in for the slot migration's progress bar, which only counts the moved keys and slots."""
 
     def __init__(self) -> None:
         self.keys = self.slots = 0

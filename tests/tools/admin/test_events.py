@@ -18,7 +18,9 @@ def fake(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
 
 
 def follow(fake: FakeCluster, port: int = 1) -> Iterator[tuple[str, int]]:
-    """Follows the cluster's events, yielding each event's type and how many nodes observed it."""
+    """Streams the fake cluster's events like `starling events --follow`, yielding each event's type and how
+    many nodes reported it.
+    """
     reader = EventReader(fake.cluster(port))
     return ((event.fields["event"], len(event.seen_by)) for event in stream_events(reader, follow=True))
 

@@ -59,7 +59,11 @@ def test_migration_to_an_empty_target_that_rejects_writes_is_undone() -> None:
 
 
 def opened(fake, migrating, importing, holders):
-    """Opens slot 0 of node 1 in the given states, and creates a counter key on node 1 and on each holder."""
+    """Sets up an interrupted migration of slot 0, which node 1 owns, and returns the fake cluster.
+
+    Node 1 is MIGRATING it to the node `migrating`, if any, and the nodes in `importing` are IMPORTING it.
+    Node 1 and the nodes in `holders` each get one counter key in the slot.
+    """
     if migrating:
         fake.nodes[1].migrating[0] = fake.nodes[migrating].id
     for port in importing:
@@ -70,9 +74,10 @@ def opened(fake, migrating, importing, holders):
 
 
 class Writer:
-    """A client that increments the keys of slot 0 before each request of the tool.
+    """A fake client that increments the keys of slot 0 before each command that `fix` sends, to detect lost
+    writes.
 
-    It starts incrementing an existing key only once that key has been visible to it.
+    It starts incrementing an existing key only once redirects have led it to that key.
     """
 
     def __init__(self, fake):

@@ -147,7 +147,9 @@ def test_failure_names_the_slots_and_the_next_step() -> None:
 
 
 def test_migrate_uses_the_targets_address_as_the_source_knows_it() -> None:
-    """We may know the target as `localhost`, which the source would take to mean its own host."""
+    """The admin tool may know the migration's target node as `localhost`, which the source node would take to
+    mean its own machine.
+    """
     fake = three_primaries()
     cluster = fake.cluster(1)
     cluster.find(fake.nodes[2].id).address = ("localhost", 2)

@@ -27,7 +27,9 @@ def report(
 
 
 def brief(events: list[ClusterEvent]) -> list[tuple[int, str, str]]:
-    """Summarises each event as its time, its type, and the first letter of each observer's id."""
+    """Summarises each event as its time, its type, and the first letter of the id of each node that reported
+    it.
+    """
     return [
         (one.fields["time"], one.fields["event"], "".join(id_[0] for id_ in one.seen_by)) for one in events
     ]

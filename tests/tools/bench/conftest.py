@@ -25,7 +25,7 @@ needs_redis_benchmark = pytest.mark.skipif(
 
 @pytest.fixture
 def plan(monkeypatch: pytest.MonkeyPatch) -> Plan:
-    """Returns a plan for one short round on one server, with little data."""
+    """Returns benchmark parameters for a single short measurement of one server, with little data."""
     for module in (conditions, commands, load, scripts, acl):
         monkeypatch.setattr(module, "KEYS", 100)
     return Plan((REDIS_STAND_IN,), 1, 0.01, 100)

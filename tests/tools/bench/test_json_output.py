@@ -1,4 +1,6 @@
-"""Programs identify benchmark rows by their titles in JSON, so those titles must never change."""
+"""Tests that the benchmark titles in `starling bench --json` never change, because programs identify results
+by them.
+"""
 
 from __future__ import annotations
 

@@ -14,7 +14,9 @@ PAUSE_S = 0.3
 
 
 def serve(listener: socket.socket, answers: list[bytes], pauses_at: int) -> None:
-    """Serves two connections in sequence on one thread, and pauses once before reply number `pauses_at`."""
+    """A fake server that answers PINGs on two connections in sequence, and sleeps once before reply number
+    `pauses_at`.
+    """
     served = 0
     for _ in range(2):
         link, _ = listener.accept()
@@ -43,7 +45,9 @@ def ask(answers: list[bytes], pauses_at: int = 0) -> list[float]:
 
 
 def test_every_request_due_during_a_pause_counts_as_delayed() -> None:
-    """A client that waited for each reply would record only one slow request."""
+    """The latency client keeps sending while the server is stalled. A client that waited for each reply would
+    record only one slow request.
+    """
     found_s = ask([b"+PONG\r\n"], pauses_at=20)
     assert len(found_s) == 100
     assert found_s[-1] >= PAUSE_S * 0.9

@@ -65,7 +65,7 @@ def test_each_ratio_is_the_quotient_of_the_printed_figures(
 
 
 def test_sections_are_merged_into_the_page_in_order(page: Path) -> None:
-    """Sections can be written one at a time, over several runs."""
+    """Separate `starling bench --write` runs can each add one group of results to the same Markdown file."""
     scripts = [heading("Scripts", "2026-01-02"), cells(row("EVAL", 1, 2))]
     write(page, MACHINE, merged(page, MACHINE, {"Scripts": scripts}, TITLES))
     requests = [heading("Requests", "2026-01-03"), cells(row("SET", 3, 2)), remark("a | b")]

@@ -20,8 +20,8 @@ Serve = Callable[..., int]
 
 @pytest.fixture
 def answering() -> Iterator[Serve]:
-    """Yields a function that starts a server and returns its port. The server answers anything with
-    `parts`.
+    """Yields a function that starts a fake server and returns its port. The server answers every request with
+    the byte strings passed to that function.
     """
     with contextlib.ExitStack() as stack:
 

@@ -17,7 +17,9 @@ from starling.tools.testing.node import MisuseError
 
 
 class FakePlay:
-    """A fake play session that records the actions it receives."""
+    """A stand-in for the fault injector of `starling dashboard --play`, which records the actions that it
+    receives.
+    """
 
     def __init__(self) -> None:
         self.acts: list[tuple[str, dict[str, str]]] = []

@@ -5,5 +5,5 @@ import pytest
 
 @pytest.fixture(autouse=True)
 def fast_polling(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Shortens the monitor's polling interval."""
+    """Shortens the interval at which ClusterMonitor polls the nodes."""
     monkeypatch.setattr("starling.tools.live.monitor._POLL_S", 0.2)

@@ -22,7 +22,7 @@ def four_nodes() -> FakeCluster:
 
 @contextmanager
 def monitored(fake: FakeCluster) -> Iterator[ClusterMonitor]:
-    """Yields a monitor of the fake cluster, once every node has been polled."""
+    """Yields a ClusterMonitor that polls the fake cluster, once it has polled every node."""
     monitor = ClusterMonitor((HOST, 1), fake.client)
     try:
         wait_for(lambda: all(monitor.of(member).fields for member in monitor.members))
@@ -32,7 +32,9 @@ def monitored(fake: FakeCluster) -> Iterator[ClusterMonitor]:
 
 
 def member_at(monitor: ClusterMonitor, port: int) -> Member:
-    """Finds a member by port, because the order of the members depends on the current reference node."""
+    """Returns the monitored node with this port. Tests cannot use an index, because the order of the members
+    depends on which node the monitor last asked for CLUSTER NODES.
+    """
     return next(member for member in monitor.members if member.address[1] == port)
 
 

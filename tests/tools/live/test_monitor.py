@@ -79,7 +79,9 @@ def test_idle_monitor_does_not_poll() -> None:
     fake = three_primaries()
 
     def is_quiet() -> bool:
-        """Whether no request is sent for longer than one polling interval."""
+        """Whether the monitor sends no request to the fake cluster during a wait longer than its polling
+        interval.
+        """
         requests = len(fake.log)
         time.sleep(0.3)
         return len(fake.log) == requests

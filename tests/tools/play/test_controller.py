@@ -35,7 +35,9 @@ def test_scene_names_in_the_http_api_are_stable() -> None:
 
 @pytest.mark.parametrize("name", [page.name for page in PAGES])
 def test_each_scene_of_the_course_plays_without_losing_writes(play: ClusterPlay, name: str) -> None:
-    """A step fails if the outcome that it waits for does not happen, so this checks the captions' claims."""
+    """Plays each of the dashboard's step-by-step failure demos. A step fails if the outcome that it waits for
+    does not happen, so this also checks what the demo's text claims.
+    """
     play.act("scene", {"name": name})
     while (scene := play.state()["scene"]) and not scene["is_over"]:
         play.act("next", {})

@@ -19,7 +19,9 @@ from tests.tools.live.helpers import four_nodes, monitored
 
 
 def run(fake: FakeCluster, use: Callable[[Top, Pilot[None]], Awaitable[None]]) -> None:
-    """Runs `use` against the application on an 80x24 screen."""
+    """Starts `starling top` for the fake cluster on a simulated 80x24 screen, and runs the coroutine function
+    `use` against it.
+    """
 
     async def drive() -> None:
         with monitored(fake) as monitor:

@@ -25,7 +25,9 @@ def test_certificate_lists_its_hosts_and_its_key_is_private(tmp_path: Path) -> N
 
 
 def test_strict_clients_accept_the_certificate(tmp_path: Path) -> None:
-    """Python 3.13 enables VERIFY_X509_STRICT by default."""
+    """The certificates must pass OpenSSL's VERIFY_X509_STRICT checks, which Python 3.13 enables by
+    default.
+    """
     ca = CertificateAuthority(tmp_path, datetime.now(UTC))
     node = ca.issue("node", ("localhost",))
     strict = ssl.create_default_context(cafile=str(ca.file))

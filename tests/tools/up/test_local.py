@@ -1,4 +1,6 @@
-"""Tests the saved layout and failed starts of a local cluster. Real clusters are started in tests/e2e."""
+"""Tests the settings that `starling up` saves, and its failed starts. Real clusters are started in
+tests/e2e.
+"""
 
 from __future__ import annotations
 

@@ -21,7 +21,9 @@ from tests.support.certificates import Certificates
 
 @pytest.fixture
 def layouts(monkeypatch: pytest.MonkeyPatch) -> list[Layout]:
-    """Replaces LocalCluster.up(), and collects the layouts of the clusters that would have been started."""
+    """Replaces LocalCluster.up() so that no node starts, and collects the settings of each cluster that would
+    have.
+    """
     found: list[Layout] = []
 
     def up(self: LocalCluster) -> None:
