@@ -1,5 +1,5 @@
 """The cluster state machine. It does no I/O, and `Core` (core.py) is its only entry point.
 
-The top-level modules hold the entry point, its inputs and outputs, and the shared state. The components are
-grouped by duty into membership, gossip, failover, slots and pubsub. See docs/internals/gossip.md.
+The top-level modules hold the entry point, its inputs and outputs, and the shared state. The subpackages
+implement membership, gossip, failover, slot ownership and Pub/Sub. See docs/internals/gossip.md.
 """

@@ -1,4 +1,6 @@
-"""The commands that Core.execute() accepts: CLUSTER subcommands, and status reports from the node."""
+"""The commands that the server passes to the cluster state machine (Core.execute): CLUSTER subcommands, and
+reports about its data and replication.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +62,9 @@ class SetSlotStable:
 
 @value
 class SetSlotNode:
-    """CLUSTER SETSLOT NODE. `keys_left` counts our keys in the slot; the owner refuses unless it is 0."""
+    """CLUSTER SETSLOT NODE. `keys_left` is the number of keys that this node has in the slot. The slot's
+    owner refuses to give the slot away unless that is 0.
+    """
 
     slot: int
     node_id: str
@@ -69,9 +73,10 @@ class SetSlotNode:
 
 @value
 class MarksChanged:
-    """The replication stream has changed this replica's copy of its primary's migrating and importing slots.
+    """Reports that the replication stream has changed this replica's copy of its primary's migrating and
+    importing slots (`State.replicated_marks`).
 
-    That copy is `State.replicated_marks`. `claim` is the primary's slot claim at that point in the stream.
+    `claim` holds the primary's slots and config epoch at that point in the stream.
     """
 
     claim: ClaimFact | None
@@ -84,14 +89,20 @@ class MarksLoaded:
 
 @value
 class MarksReplicated:
-    """The in-sync replicas know that SETSLOT NODE assigned these slots (a slotset) to this primary."""
+    """Reports that the in-sync replicas have learned that SETSLOT NODE assigned the slots in this bitmap to
+    their primary, which may now announce that it owns them.
+    """
 
     slots: int = field(repr=False)
 
 
 @value
 class KeysLoaded:
-    """Reports the slots that contain keys. The node sends it after loading its data and after a promotion."""
+    """Reports which slots contain keys, so that keys in slots that this node does not own can be made
+    reachable.
+
+    The server sends it after loading its data and after a promotion.
+    """
 
     slots: tuple[int, ...]
 
@@ -149,9 +160,10 @@ class SaveConfig:
 
 @value
 class ReplicationStatus:
-    """The state of replication, which the node reports before each tick.
+    """The state of replication, which the server reports to the cluster state machine before each timer tick.
 
-    - `fresh_ms`: when the last byte arrived from our primary; 0 means just now.
+    - `fresh_ms`: the time at which the last byte arrived from our primary. The special value 0 stands for
+      now.
     - `syncing`: a full sync is being received.
     - `void`: the old data has been discarded for a full sync that is not loaded yet.
     - `primary_is_comparing`: our primary has restarted, and refuses to sync until it has compared its data
@@ -172,16 +184,20 @@ class ReplicationStatus:
 
 @value
 class DataLoaded:
-    """Describes the data that the node has loaded from its files. It is sent once, at startup."""
+    """Reports the replication position of the data that the server has loaded from disk. Sent once, at
+    startup.
+    """
 
     data: DataReport
 
 
 @value
 class ReplicaReported:
-    """A replica has described its data in a replication handshake.
+    """Reports the replication position that a replica gave when it connected. A restarted primary uses it to
+    find out whether the replica has newer data.
 
-    `is_estimate` is set if the replica runs an older release, so that the report is inferred from its PSYNC.
+    `is_estimate` is set if the replica runs an older Starling release, so that this is inferred from its
+    PSYNC.
     """
 
     node_id: str
@@ -191,7 +207,8 @@ class ReplicaReported:
 
 @value
 class ProposeInSync:
-    """Asks the voters to record that these replicas have every acknowledged write (cluster-write-acks).
+    """Asks the slot-owning primaries to record that these replicas have every acknowledged write, and so are
+    the only ones that may be elected (cluster-write-acks).
 
     If `members` is only this node's id, no replica is in sync. An empty tuple withdraws the guarantee, so
     that any replica may be elected.
@@ -202,7 +219,7 @@ class ProposeInSync:
 
 @value
 class HostnameResolved:
-    """The result of a Resolve effect: the addresses that a member's hostname resolves to."""
+    """Reports the IP addresses that a member's hostname resolves to, in answer to a Resolve request."""
 
     node_id: str
     hosts: tuple[str, ...]

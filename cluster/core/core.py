@@ -1,11 +1,12 @@
-"""The entry point of the cluster state machine. It takes inputs with the current time and returns effects.
+"""The entry point of the cluster state machine. It takes inputs with the current time and returns *effects*:
+I/O for the server to perform, such as sending a message or saving nodes.conf.
 
-After each input (receive, execute or tick), the node carries out take_effects() in order and sets its timer
-to deadline_ms(). The core is deterministic: the same inputs at the same times, with the same random seed,
-produce the same effects.
+After each input (receive, execute or tick), the server carries out take_effects() in order and sets its timer
+to deadline_ms(). The state machine is deterministic: the same inputs at the same times, with the same random
+seed, produce the same effects.
 
 A node that was suspended (SIGSTOP, a paused VM, a slow command) must not serve from an outdated view. The
-node therefore calls tick() before it serves a client at any time after `lease_ends_ms`.
+server therefore calls tick() before it serves a client at any time after `lease_ends_ms`.
 """
 
 from __future__ import annotations
@@ -85,11 +86,11 @@ LATE_MIN_MS = 100
 
 
 class Core(Queries):
-    """One node's view of the cluster, and the components that maintain it.
+    """One node's cluster state machine: its view of the cluster, and the protocols that maintain that view.
 
-    Commands may read these attributes of State: `me`, `peers` (by id, including this node), `current_epoch`,
-    `last_vote_epoch`, `is_ok`, `owners`, `migrating`, `importing`, and `messages_sent` and
-    `messages_received` (by kind). `serving` has a 1 for each slot whose requests need no routing check.
+    Command handlers may read these attributes of State: `me`, `peers` (by id, including this node),
+    `current_epoch`, `last_vote_epoch`, `is_ok`, `owners`, `migrating`, `importing`, and `messages_sent` and
+    `messages_received` (by kind). `serving` has a 1 for each slot whose requests need no redirection check.
     """
 
     def __init__(
@@ -154,9 +155,10 @@ class Core(Queries):
         self.lease_ends_ms = now_ms + settings.node_timeout_ms
 
     def _build_components(self) -> None:
-        """Creates the components, each after those that it calls directly.
+        """Creates the objects that implement gossip, membership, failover, slots and Pub/Sub, in dependency
+        order.
 
-        A call in the other direction goes through a callback to one of the methods at the end of this class.
+        One that must call an object created later does so through a callback to a method of this class.
         """
         self._round_trip = RoundTrip()
         self._gossip = Gossip(self, self._round_trip, self._merge_rumor)
@@ -209,7 +211,9 @@ class Core(Queries):
         self._publishing = Publishing(self)
 
     def _collect_timers(self) -> None:
-        """Lists the components that have timers, in the order in which tick() runs them."""
+        """Collects the tick() and deadline_ms() methods of the gossip, failover and other protocol objects,
+        in the order in which Core.tick() runs them.
+        """
         timed_components = (
             self._gossip,
             self._membership,
@@ -259,7 +263,9 @@ class Core(Queries):
     # Inputs
 
     def receive(self, now_ms: int, source: Address, message: bus.Message) -> None:
-        """Handles a cluster bus message. Non-members may send only a Meet, or the Welcome to our own Meet."""
+        """Handles a cluster bus message. From a node that is not a member, only the messages of the CLUSTER
+        MEET handshake are accepted.
+        """
         self._begin(now_ms)
         self.messages_received[message.kind] = self.messages_received.get(message.kind, 0) + 1
         if isinstance(message, bus.Meet):
@@ -348,9 +354,9 @@ class Core(Queries):
                 self._grants.receive_grant(peer, message)
 
     def execute(self, now_ms: int, command: AdminCommand) -> str:
-        """Runs an admin command and returns its status reply: "OK", except for CLUSTER BUMPEPOCH.
+        """Runs a CLUSTER subcommand or status report, and returns "OK", or the reply of CLUSTER BUMPEPOCH.
 
-        Raises CommandRefused.
+        Raises CommandRefused if the command is rejected.
         """
         self._begin(now_ms)
         try:
@@ -418,7 +424,7 @@ class Core(Queries):
         return "OK"
 
     def tick(self, now_ms: int) -> None:
-        """Runs the timers of all components that are due."""
+        """Runs all timers that are due, such as those for probes, gossip retransmissions and elections."""
         self._begin(now_ms)
         for tick in self._ticks:
             tick()
@@ -435,11 +441,15 @@ class Core(Queries):
 
     @property
     def is_settled(self) -> bool:
-        """Whether no effect is pending and no input has arrived since the last call of deadline_ms()."""
+        """Whether the server has nothing to do for the state machine: no I/O is pending, and the last result
+        of deadline_ms() still holds.
+        """
         return self._deadline_ms is not None and not self.effects
 
     def take_effects(self) -> list[Effect]:
-        """Removes and returns the pending effects, which the node must carry out in order."""
+        """Removes and returns the pending effects: the messages to send, files to write and other actions
+        that the server must carry out, in order.
+        """
         due_ms = self._publishing.flush()
         if due_ms is not None and self._deadline_ms is not None:
             self._deadline_ms = min(self._deadline_ms, due_ms)
@@ -466,8 +476,11 @@ class Core(Queries):
     # Before and after each input
 
     def _begin(self, now_ms: int) -> None:
-        """Advances the clock before an input is handled, and reacts if this node was stalled past its
-        deadline.
+        """Advances the clock before a message, command or timer is handled, and checks whether this node
+        stalled.
+
+        After a short stall the probe timeouts restart. After one longer than the node timeout, a primary
+        stops serving until a majority confirms that it was not replaced.
         """
         late_ms = now_ms - self.deadline_ms() if now_ms > self.now_ms else 0
         self.now_ms = max(now_ms, self.now_ms)
@@ -486,7 +499,9 @@ class Core(Queries):
         self._deadline_ms = None
 
     def _settle(self) -> None:
-        """Updates derived state after an input, sends pending rumors, and saves nodes.conf if that is due."""
+        """Finishes handling a message, command or timer: recomputes the cluster state, sends queued gossip,
+        and requests a write of nodes.conf if one is due.
+        """
         self._slot_failover.update()
         self._grants.settle_collision()
         self._slot_claims.update()
@@ -497,10 +512,11 @@ class Core(Queries):
         self._effects_seen = len(self.effects)
 
     def _persist(self) -> None:
-        """Inserts a Persist effect before the effects of the current input.
+        """Queues a write of nodes.conf ahead of the messages that the current message, command or timer
+        produced.
 
-        A vote, epoch or incarnation is therefore on disk before any other node learns of it. Inputs whose
-        effects are taken together share one write, because the text is rendered only when it is written.
+        A vote, epoch or incarnation number is therefore on disk before any other node learns of it. Several
+        changes in one batch of output share one write, because the text is rendered only when it is written.
         """
         durable = self.save_durable
         self.save_now = self.save_durable = False
@@ -520,7 +536,9 @@ class Core(Queries):
     # Events that concern several components
 
     def _merge(self, fact: bus.Fact, source: Peer) -> bool:
-        """Merges a fact into the view and returns whether it was new."""
+        """Applies a gossiped update about a node's address, slots or failure, and returns whether it
+        was new.
+        """
         if not bus.is_credible(fact, self.current_epoch):
             return False
         match fact:
@@ -545,7 +563,9 @@ class Core(Queries):
         return news
 
     def _member_changed(self, peer: Peer) -> None:
-        """Handles a member's new incarnation, whether it arrived by gossip or in a handshake."""
+        """Rechecks a member's supported features and clears any suspicion of it, after it has joined or
+        announced a higher SWIM incarnation number.
+        """
         self._capabilities.member_changed(peer)
         self._suspicion.came_back(peer)
 
@@ -585,7 +605,9 @@ class Core(Queries):
         self._compare(peer, message.view)
 
     def _send_current_owners(self, peer: Peer) -> None:
-        """Sends a member the claims of the current owners of the slots that it still claims."""
+        """Corrects a member that still claims slots it has lost, by sending it the slots and config epochs of
+        their current owners.
+        """
         lost = slotset.without(peer.claims, peer.owned)
         for node_id in sorted(self.owners.among(lost)):
             owner = self.peers[node_id]
@@ -672,15 +694,15 @@ class Core(Queries):
 
     @property
     def agreed_in_sync(self) -> tuple[str, ...] | None:
-        """The in-sync replicas that a majority of primaries has stored, or None before the first
-        agreement.
+        """The ids of this primary's in-sync replicas (those with every acknowledged write), as stored by a
+        majority of primaries. It is None until a majority has stored a list.
         """
         return self._in_sync.agreed
 
     @property
     def proposed_in_sync(self) -> tuple[str, ...] | None:
-        """The in-sync replicas that this primary last proposed. Equals `agreed_in_sync` once they are
-        agreed.
+        """The ids of the replicas that this primary last asked the other primaries to store as in sync
+        (having every acknowledged write). It equals `agreed_in_sync` once a majority has done so.
         """
         return self._in_sync.proposed
 
@@ -691,20 +713,22 @@ class Core(Queries):
 
     @property
     def has_in_sync_record(self) -> bool:
-        """Whether this node is a primary with an in-sync record, which restricts who may replace it."""
+        """Whether this node is a primary for which a list of in-sync replicas is stored (cluster-write-acks).
+        Only those replicas may replace it.
+        """
         record = self._records.about(self.me)
         return not self.me.is_replica and record is not None and bool(record.members)
 
     def leased_until_ms(self) -> int:
-        """Returns the time, on the core's clock, until which no other node can acknowledge writes to our
-        slots.
+        """Returns the time until which this primary may serve reads, because no replica can have replaced it
+        and acknowledged a write before then.
         """
         return self._in_sync.leased_until_ms()
 
     @property
     def loaded_data(self) -> DataReport | None:
-        """The data that this restarted primary loaded, or None once no replica with newer data can replace
-        it.
+        """The replication position of the data that this primary loaded at startup, or None once it no longer
+        needs to check whether a replica has newer data.
         """
         return self._restart.loaded
 
@@ -713,7 +737,7 @@ class Core(Queries):
         return self._suspicion.failure_reports(node_id)
 
     def fail_voters(self, node_id: str) -> list[str]:
-        """Returns the voters behind a member's FAIL, or an empty list if the member list has changed
-        since.
+        """Returns the ids of the primaries whose failure reports made a member FAIL. The list is empty if
+        nodes have joined or left since.
         """
         return self._suspicion.voters_of(self.peers[node_id])

@@ -1,4 +1,7 @@
-"""The outputs of the core. The node must carry them out in order, before it passes in the next input."""
+"""The outputs of the cluster state machine: requests for I/O, such as sending a message or saving nodes.conf.
+
+The server must carry them out in order, before it passes in the next message, command or timer tick.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +13,8 @@ from starling.protocol.values import value
 
 
 class Address(NamedTuple):
-    """The host and port of a node's cluster bus. `by_link` is set on the source of a message received
-    by TCP.
+    """The host and port of a node's cluster bus. In the source address of a received message, `by_link` is
+    set if the message came over TCP rather than UDP.
     """
 
     host: str
@@ -32,11 +35,12 @@ class Send:
 
 @value
 class Persist:
-    """Write nodes.conf before carrying out any later effect, so that the change survives a process crash.
+    """Write nodes.conf before carrying out any later output, so that the change survives a process crash.
 
     With `durable`, the file must also be fsynced first, to survive a power loss. This is required for values
-    that must never be reused: votes, epochs and incarnations. Other writes are fsynced in the background.
-    `render` produces the text, and must be called before the core's next input.
+    that must never be reused: votes, epochs and SWIM incarnation numbers. Other writes are fsynced in the
+    background. The `render` callback produces the text, and must be called before the cluster state changes
+    again.
     """
 
     render: Callable[[], str]
@@ -76,7 +80,9 @@ class DataDiscarded:
 
 @value
 class ServingChanged:
-    """The role, slots or cluster state that routing depends on has changed. Retry the postponed requests."""
+    """Tells the server that its role, its slots or the cluster state has changed, so it should retry the
+    client requests that it has postponed.
+    """
 
 
 @value
@@ -88,7 +94,9 @@ class PauseWrites:
 
 @value
 class InSyncChanged:
-    """The agreed in-sync replicas or the read lease have changed, so held replies may now be sent."""
+    """Tells the server that the list of in-sync replicas, or the time until which it may serve reads, has
+    changed. Client replies that were waiting for that (cluster-write-acks) may now be sent.
+    """
 
 
 @value
@@ -117,12 +125,12 @@ EventKind: TypeAlias = Literal[
 
 @value
 class ClusterEvent(Trace):
-    """A log line about a change in the cluster. It is also recorded for CLUSTER EVENTS.
+    """A log line about a change in the cluster. It is also recorded for Starling's CLUSTER EVENTS command.
 
     `node_id` is the node that the event is about, or "" for the whole cluster. `other_id` is the primary that
     the node replicates or wants to replace. In a "slots" event they are the new and the previous owner, and
     "" means unassigned. `epoch` is the epoch of an election, or 0 for the current epoch. `voters` lists some
-    of the voters behind a FAIL, if this node can identify them.
+    of the primaries whose failure reports led to a FAIL, if this node can identify them.
     """
 
     kind: EventKind

@@ -1,13 +1,13 @@
-"""Computes the cluster state (ok or fail) and the slots that can be served without a routing check.
+"""Computes the cluster state (ok or fail) and the slots that can be served without a redirection check.
 
 A primary that cannot reach a majority of the primaries must stop accepting writes, because a replica on the
 other side of the partition may be taking over. It notices when its probes go unanswered for the node timeout.
-A suspended process (SIGSTOP, a paused VM) notices nothing, and could resume long after it was replaced.
 
-A node therefore loses its lease when a tick is more than the node timeout late, or when it restarts with
-saved slots. It regains the lease when a majority has acked probes sent after that moment without calling its
-claim stale. That majority shares a primary with any majority that elected a successor, and that primary
-remembers its own vote.
+A suspended process (SIGSTOP, a paused VM) notices nothing, and could resume long after it was replaced. A
+primary therefore loses its *lease*, its right to serve, when its timer fires more than the node timeout late,
+or when it restarts with saved slots. It regains the lease when a majority has acked probes sent after that
+moment without disputing its slots. That majority shares a primary with any majority that elected a successor,
+and that primary remembers its own vote.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ RESTART_DELAY_MS = 2000
 
 
 class Health:
-    """Maintains `is_ok`, `serving` and `reading` in the State."""
+    """Keeps the cluster state (`State.is_ok`) up to date, along with the per-slot tables of what this node
+    serves as a primary (`serving`) and as a replica (`reading`).
+    """
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -42,13 +44,19 @@ class Health:
         self._lease_lost = True
 
     def lose_lease(self, next_probe: int) -> None:
-        """Stops serving until a majority of primaries has acked probes numbered `next_probe` or higher."""
+        """Stops serving after a long stall, in which a replica may have taken over. Serving resumes once a
+        majority of primaries has acked probes numbered `next_probe` or higher.
+        """
         self._lease_lost = True
         self._lease_probe = next_probe
         self._confirmed_by.clear()
 
     def answered(self, node_id: str, probe: int, stale: bool) -> None:
-        """Counts an ack toward the majority that lets this node serve again, unless it disputes our slots."""
+        """Counts a probe ack toward the majority that this node needs to serve again after a stall or
+        restart.
+
+        An ack with `stale` set says that our slots may have a new owner, and does not count.
+        """
         if self._lease_lost and probe >= self._lease_probe:
             if stale:
                 self._confirmed_by.discard(node_id)
@@ -56,7 +64,9 @@ class Health:
                 self._confirmed_by.add(node_id)
 
     def deadline_ms(self) -> int | None:
-        """Returns when the rejoin or restart delay ends, after which the cluster state may become ok."""
+        """Returns when this node's wait after a partition or restart ends and the cluster state may become
+        ok, or None if it is not waiting.
+        """
         if self._state.is_ok:
             return None
         now_ms = self._state.now_ms
@@ -68,7 +78,9 @@ class Health:
         return min((end for end in ends if end > now_ms), default=None)
 
     def update(self) -> None:
-        """Recomputes the cluster state and the served slots. Called after each input."""
+        """Recomputes the cluster state (ok or fail) and the slots that this node serves. Called after every
+        message, command and timer.
+        """
         state = self._state
         ok = self._is_covered()
         # A replica needs no lease, because it owns no slots that could have been taken over.
@@ -112,8 +124,8 @@ class Health:
     def _must_wait(self) -> bool:
         """Returns whether a primary that was partitioned or restarted must still wait before it serves.
 
-        An election may be in progress while a majority still confirms the old claim, and the delay lets it
-        finish. As in Redis, a restart has its own delay, counted from the start of the process.
+        A replica's election may be in progress while a majority still considers this node the owner, and the
+        delay lets it finish. As in Redis, a restart has its own delay, counted from the start of the process.
         """
         now_ms = self._state.now_ms
         if self._restarted_ms is not None and now_ms - self._restarted_ms < RESTART_DELAY_MS:
@@ -145,7 +157,9 @@ class Health:
 
 
 def _mark(slots: bytearray, before: int, now: int) -> None:
-    """Updates a table with one byte per slot after its slot set has changed from `before` to `now`."""
+    """Updates `slots`, a table with a 0 or 1 byte per slot, from the slot bitmap `before` to the bitmap
+    `now`.
+    """
     changed = now ^ before
     for first, last in slotset.to_ranges(changed & now):
         slots[first : last + 1] = b"\1" * (last - first + 1)

@@ -1,7 +1,8 @@
 """Indexes of a node's peers: by id, in id order, by slot, and by primary.
 
-Each index is copy-on-write over a SharedView, so a node pays only for the members that it has touched. That
-lets one process simulate ten thousand nodes that all know each other.
+In a simulation all nodes start from one immutable list of members (SharedView). Each index is copy-on-write
+over it, so a node pays only for the members that it has touched. That lets one process simulate ten thousand
+nodes that all know each other.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ class SharedView:
 
     @cached_property
     def view(self) -> ViewHash:
-        """The hash of the cluster view of a node that knows exactly these members."""
+        """The hash of this membership and slot map, which nodes compare to detect that their views differ."""
         found = ViewHash()
         for peer in self.peers.values():
             found.change(peer.node_id, 0, peer.record_hash)
@@ -119,8 +120,8 @@ class PeerTable(MutableMapping[str, Peer]):
         return default if own is None else own
 
     def peek(self, node_id: str) -> Peer:
-        """Returns a peer without copying it from the SharedView, so it must not be modified. Raises
-        KeyError.
+        """Returns a peer for reading only, since the object may be shared by all nodes of a simulation.
+        Raises KeyError for an unknown id.
         """
         own = self._own.get(node_id)
         return self._base[node_id] if own is None and node_id not in self._gone else self[node_id]
@@ -150,7 +151,9 @@ class PeerTable(MutableMapping[str, Peer]):
 
 
 class Ordered(Sequence[Peer]):
-    """A read-only sequence of the peers with the sorted `ids`, leaving out the id `without`."""
+    """A read-only sequence of Peer objects in the order of the sorted `ids`, optionally skipping the one
+    whose id is `without`.
+    """
 
     __slots__ = ("_ids", "_peers", "_skip")
 
@@ -185,7 +188,9 @@ class Ordered(Sequence[Peer]):
 
 
 class Owners:
-    """Maps each slot to its owner. The table is copied from the SharedView on the first change."""
+    """Maps each slot to its owner. Simulated nodes share one initial table, which is copied on the first
+    change.
+    """
 
     __slots__ = ("_ids", "_peers", "_shared")
 
@@ -228,8 +233,8 @@ class Owners:
 
 
 class ReplicaIndex:
-    """Maps each primary to the sorted ids of its replicas. Only differences from the SharedView are
-    stored.
+    """Maps each primary's id to the sorted ids of its replicas. Simulated nodes share one initial map, and
+    each stores only its differences from it.
     """
 
     __slots__ = ("_base", "_count", "_own")

@@ -82,8 +82,9 @@ _shown = attrgetter(
     "node_id", "host", "bus_port", "hostname", "is_replica", "primary_id", "handshake", "failed", "suspected",
     "no_address", "no_failover", "ping_sent_ms", "pong_received_ms", "reachable", "owned",
 )  # fmt: skip
-"""The Peer fields in a line's cache key. Each slot move rewrites nodes.conf but changes only a line or
-two.
+"""Reads the Peer fields that a line of CLUSTER NODES shows, as the key under which the line is cached.
+
+Caching pays because each slot move rewrites nodes.conf but changes only a line or two.
 """
 
 
@@ -97,7 +98,7 @@ def _line(state: State, peer: Peer, port: int, more: str, primary_id: str, epoch
 
 
 def _slots_text(slots: int) -> str:
-    """Formats a slotset as ranges.
+    """Formats a slot bitmap as the ranges in a CLUSTER NODES line, such as " 0-99 200".
 
     Randomly assigned slots form thousands of ranges. Their text is built from cached chunks of the slot
     space, since moving a slot changes only one or two chunks.
@@ -113,8 +114,8 @@ def _slots_text(slots: int) -> str:
 
 @lru_cache(maxsize=1024)
 def _bounds_text(start: int, firsts: int, lasts: int) -> str:
-    """Formats the range starts (" N") and range ends ("-N") that fall in the chunk beginning at slot
-    `start`.
+    """Formats the slot ranges in one chunk of the slot space, which begins at slot `start`. The bitmaps
+    `firsts` and `lasts` mark where ranges start (" N") and end ("-N").
     """
     bounds = [(slot, f" {start + slot}") for slot in slotset.to_slots(firsts)]
     bounds += [(slot, f"-{start + slot}") for slot in slotset.to_slots(lasts)]

@@ -12,14 +12,16 @@ from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, FailFa
 
 @dataclass(eq=False, slots=True)
 class Peer:
-    """This node's knowledge of one member. Times are milliseconds on the World's clock, and 0 means never.
+    """This node's knowledge of one member. Fields ending in `_ms` are timestamps, in which 0 means never.
 
     Address:
+
     - `port`, `tls_port`: the client ports, or 0 if the member has no such port.
     - `handshake`: the peer is not a member yet, and its id is a random placeholder.
-    - `capabilities`: None until the member has answered a query (membership/capabilities.py).
+    - `capabilities`: the optional bus features that it supports, or None until it has told us.
 
     Liveness:
+
     - `incarnation`: SWIM's incarnation number. Only the member raises it, to refute a suspicion or to
       announce a change.
     - `suspected`: this node considers the member unreachable (PFAIL).
@@ -28,16 +30,19 @@ class Peer:
     - `ping_sent_ms`: when the oldest unanswered probe was sent.
 
     Slots and role:
-    - `claims`: the slotset that the member claims, as of `claim_version`.
-    - `owned`: the slotset that it owns after conflicting claims are resolved.
+
+    - `claims`: the bitmap of the slots that the member announces as its own, as of `claim_version`.
+    - `owned`: the bitmap of the slots that it owns after conflicting claims are resolved.
     - `shard_id`: the id of a primary's shard, or "" if that is the primary's own id.
     - `wants_replicas`: the primary had or should have replicas, so a spare replica may migrate to it.
     - `is_loading`: the replica has no usable copy of its primary's data.
 
     Failover:
+
     - `voted_epoch`: the last epoch in which this node voted in an election about the member.
-    - `granted_epoch`: the greatest config epoch that this node has granted to it (failover/epoch_grants.py).
-    - `confirmed_ms`: when this node last acked its probe without calling its claim stale.
+    - `granted_epoch`: the greatest config epoch that this node has approved for it
+      (failover/epoch_grants.py).
+    - `confirmed_ms`: when this node last acked its probe without disputing its slots.
     - `demoted_ms`: when this node saw it change from a primary to a replica.
 
     `line` caches the member's line of CLUSTER NODES, and `line_key` holds the values it was built from.
@@ -91,15 +96,19 @@ class Peer:
         return Peer(*_values(self))
 
     def supports(self, capability: Capability) -> bool:
-        """Returns whether the member is known to have this capability. It is False while that is unknown."""
+        """Returns whether the member is known to support an optional cluster bus feature. Returns False if it
+        has not told us its features yet.
+        """
         return self.capabilities is not None and capability in self.capabilities
 
     def lacks(self, capability: Capability) -> bool:
-        """Returns whether the member is known to lack this capability. It is False while that is unknown."""
+        """Returns whether the member is known not to support an optional cluster bus feature. Returns False
+        if it has not told us its features yet.
+        """
         return self.capabilities is not None and capability not in self.capabilities
 
     def member_fact(self) -> MemberFact:
-        """Returns the member's incarnation and address as a fact for gossip."""
+        """Returns the gossip record with the member's address and SWIM incarnation number."""
         return MemberFact(
             self.node_id,
             self.incarnation,
@@ -121,7 +130,7 @@ class Peer:
         return self.tls_port or self.port if by_tls else self.port or self.tls_port
 
     def claim_fact(self) -> ClaimFact:
-        """Returns the member's role, config epoch and claimed slots as a fact for gossip."""
+        """Returns the gossip record with the member's role, config epoch and claimed slots."""
         return ClaimFact(
             self.node_id,
             self.claim_version,
@@ -132,7 +141,7 @@ class Peer:
         )
 
     def fail_fact(self) -> FailFact:
-        """Returns the member's FAIL as a fact for gossip, including the voters that prove it."""
+        """Returns the gossip record that says the member is FAIL, including which primaries reported it."""
         return FailFact(
             self.node_id,
             self.failed_incarnation,
@@ -142,7 +151,9 @@ class Peer:
         )
 
     def fail_holds(self) -> bool:
-        """Returns whether the member is FAIL and has not refuted that with a higher incarnation."""
+        """Returns whether the member is FAIL and has not since shown that it is alive, by announcing a higher
+        SWIM incarnation number.
+        """
         return self.failed and self.failed_incarnation >= self.incarnation
 
     @property
@@ -155,7 +166,9 @@ class Peer:
         return self.claims | self.owned != self.owned
 
     def digest(self) -> int:
-        """Returns a 64-bit hash of the versions of this member's facts, which goes into the view hash."""
+        """Returns a 64-bit hash of what we know about this member: the versions of its address and slots, and
+        whether it is FAIL. Nodes combine these hashes to compare their views of the cluster.
+        """
         text = f"{self.node_id} {self.incarnation} {self.claim_version} {int(self.fail_holds())}"
         if not self.claim_version:
             # A claim loaded from nodes.conf has no version, so hash its contents.

@@ -12,7 +12,9 @@ from starling.protocol.gossip import slotset
 
 
 class Queries(State):
-    """Adds read-only queries to the State."""
+    """Extends a node's cluster state with the read-only queries that command handlers use, such as slot
+    counts, CLUSTER NODES and request routing.
+    """
 
     def slot_ranges(self, node_id: str) -> list[tuple[int, int]]:
         """Returns the inclusive ranges of the slots that a node owns."""

@@ -1,4 +1,4 @@
-"""The configuration directives that the core uses."""
+"""The configuration directives that the cluster state machine uses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The state that all components of the core share: the cluster view and the pending effects."""
+"""The state that all parts of the cluster state machine share: this node's view of the cluster, and the I/O
+that it has queued for the server.
+"""
 
 from __future__ import annotations
 
@@ -128,7 +130,9 @@ class State:
 
     @property
     def view_hash(self) -> int:
-        """The hash of all facts on which the members must agree."""
+        """A hash of every member's address, slots and FAIL state. Nodes compare it to detect that their views
+        of the cluster differ.
+        """
         return self.view.whole
 
     def member(self, node_id: str) -> Peer | None:
@@ -149,8 +153,8 @@ class State:
         return bool(self.me.owned) or (bool(self.importing) and self._voters_support_slot_failover())
 
     def claims_need_consent(self) -> bool:
-        """Returns whether this node must wait for its replicas and a majority before it claims an imported
-        slot.
+        """Returns whether this node may take ownership of an imported slot only after its replicas know of it
+        and a majority of primaries has approved a new config epoch (cluster-write-acks).
         """
         return bool(self.settings.write_acks) and self._voters_support_slot_failover()
 
@@ -171,8 +175,8 @@ class State:
         return len(self.primary_ids) // 2 + 1
 
     def needs_every_vote(self) -> bool:
-        """Returns whether a majority needs the vote of the primary being replaced, as with one or two
-        primaries.
+        """Returns whether there are so few primaries (one or two) that a failover majority must include the
+        primary being replaced.
         """
         return len(self.primary_ids) <= 2
 
@@ -191,7 +195,9 @@ class State:
         self.effects.append(Trace(level, text))
 
     def send(self, to: Peer | Address, message: Message, *, reliable: bool = False) -> None:
-        """Emits a Send effect for a member or an address. Nothing is sent if the address is unknown."""
+        """Queues a cluster bus message for a member or an address. Nothing is sent if the address is
+        unknown.
+        """
         if isinstance(to, Peer):
             reliable = reliable or to.node_id in self.by_link
             address = Address(to.host, to.bus_port)
@@ -203,14 +209,17 @@ class State:
         self.effects.append(Send(address, message, reliable))
 
     def answer(self, to: Peer, message: Message) -> None:
-        """Replies to the current message, over TCP if it arrived over TCP, because UDP may be blocked."""
+        """Replies to the cluster bus message being handled. The reply uses TCP if the message did, because
+        UDP may be blocked.
+        """
         self.send(to, message, reliable=self.came_by_link)
 
     def save(self, *, now: bool = False, durable: bool = False) -> None:
         """Schedules a write of nodes.conf, by default within SAVE_DELAY_MS.
 
-        With `now`, the file is written before this input's messages are sent, so the change survives a
-        process crash. With `durable`, it is also fsynced first, so the change survives a power loss.
+        With `now`, the file is written before the messages that result from the current event are sent, so
+        the change survives a process crash. With `durable`, it is also fsynced first, to survive a power
+        loss.
         """
         if now or durable:
             self.save_now = True
@@ -219,7 +228,9 @@ class State:
             self.save_due_ms = self.now_ms + SAVE_DELAY_MS
 
     def rehash(self, peer: Peer) -> None:
-        """Updates the view hash after a member's facts have changed."""
+        """Updates the hash of our cluster view. Call it after a member's address, slots or FAIL state has
+        changed.
+        """
         before = peer.record_hash
         peer.record_hash = 0 if peer.handshake else peer.digest()
         if before != peer.record_hash:
@@ -320,8 +331,8 @@ class State:
         self.primaries = Ordered(self.peers, ids)
 
     def sees_epoch(self, epoch: int) -> None:
-        """Raises our currentEpoch to one seen in a message. Beyond COUNTER_MAX it rises only in limited
-        steps.
+        """Raises our currentEpoch to an epoch seen in a message. Above COUNTER_MAX it rises only in limited
+        steps, so that a bogus message cannot exhaust the counter.
         """
         accepted = min(epoch, max(COUNTER_MAX, self.current_epoch + EPOCH_STEP_MAX))
         if accepted > self.current_epoch:

@@ -104,7 +104,9 @@ class KeySpec:
 
 
 SHORT_USEC = 32
-"""Durations below this are counted in an array, because most calls are short and a dict lookup is slower."""
+"""Command durations below this many microseconds are counted in an array instead of a dict, because most
+calls are short and a dict lookup is slower.
+"""
 
 
 class CommandStats:
@@ -169,7 +171,7 @@ class CommandSpec:
 
     @cached_property
     def arguments(self) -> tuple[Argument, ...]:
-        """The arguments parsed from the declared syntax."""
+        """The command's arguments, parsed from the syntax string in its `@command` declaration."""
         return syntax.parse(self.syntax_text)
 
     @cached_property
@@ -183,7 +185,9 @@ class CommandSpec:
 
     @cached_property
     def key_specs(self) -> tuple[KeySpec, ...]:
-        """The key specifications. Positions come from the syntax unless the declaration gives them."""
+        """The command's Redis key specifications. Key positions are derived from the syntax string in its
+        `@command` declaration, unless the `keys` parameter gives them.
+        """
         parts = [part.strip() for part in self.key_text.split(";") if part.strip()]
         return tuple(self._key_spec(index, part) for index, part in enumerate(parts))
 
@@ -194,10 +198,10 @@ class CommandSpec:
 
     @cached_property
     def categories(self) -> tuple[str, ...]:
-        """The sorted ACL categories, without the @.
+        """The command's sorted ACL categories, without the @.
 
-        They are those implied by the group and flags, plus the declared ones. A declared `-KEYSPACE` removes
-        that category.
+        They are those implied by its group and flags, plus those in the `acl` parameter of `@command`. An
+        entry such as `-KEYSPACE` there removes a category.
         """
         declared = {token.lower() for token in self.acl_text.split()}
         found = {token for token in declared if not token.startswith("-")}
@@ -280,10 +284,10 @@ class CommandSpec:
         return found
 
     def flagged_keys(self, argv: list[bytes]) -> list[tuple[int, tuple[str, ...]]]:
-        """Returns each key's index with its access flags for this request.
+        """Returns the index of each key in a request, with its access flags (such as RW or access).
 
-        A key that only `key_finder` finds follows an option such as STORE, and gets the flags of the last key
-        specification.
+        A key that no key specification finds, only the command's `key_finder` callback, follows an option
+        such as STORE. It gets the flags of the last key specification.
         """
         flags = {index: each.flags for each in self.key_specs for index in each.positions(argv)}
         indexes = self.key_positions(argv)
@@ -292,7 +296,11 @@ class CommandSpec:
         return [(index, flags.get(index) or self.key_specs[-1].flags) for index in indexes]
 
     def _key_spec(self, index: int, text: str) -> KeySpec:
-        """Parses "RW ACCESS", "RO ACCESS @ index:2 keynum:0,1,1" or "OW @ keyword:STORE,6 range:0,1,0"."""
+        """Parses one key specification from the `keys` parameter of `@command`: flags, then optional
+        positions.
+
+        Examples: "RW ACCESS", "RO ACCESS @ index:2 keynum:0,1,1", "OW @ keyword:STORE,6 range:0,1,0".
+        """
         head, _, notes = text.partition("#")
         flag_text, _, where = head.partition("@")
         flags = _key_flags(flag_text)
@@ -341,7 +349,7 @@ def _find(text: str) -> tuple[int | str, ...] | None:
 
 
 HIDDEN_FLAGS = frozenset(("may_replicate", "protected", "runs_scripts"))
-"""Flags that only the engine uses. COMMAND does not show them."""
+"""Command flags that only Starling's command dispatch uses. COMMAND INFO does not show them."""
 
 
 def _flags(text: str) -> tuple[frozenset[str], frozenset[str]]:

@@ -95,7 +95,9 @@ def _oom_scores(args: tuple[str, ...]) -> str | None:
 
 
 _TITLE_MAYBE_EMPTY = r"\{(title|server-mode|unixsocket)\}"
-"""Template variables that can expand to nothing. A title needs more than these."""
+"""The variables of `proc-title-template` that can expand to nothing. A valid template needs more than
+these.
+"""
 _TITLE_NEVER_EMPTY = r"\{(listen-addr|port|tls-port|config-file)\}|\{\{"
 
 

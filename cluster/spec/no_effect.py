@@ -42,4 +42,4 @@ _REASONS: Final = {
 }
 
 NO_EFFECT: Final = {name: reason for reason, names in _REASONS.items() for name in names.split()}
-"""Maps the name of each directive without effect to the reason."""
+"""Maps each directive that Starling accepts but ignores to the reason why it has no effect."""

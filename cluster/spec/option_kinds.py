@@ -88,7 +88,9 @@ class Option(Generic[T]):
         raise NotImplementedError
 
     def add(self, present: T | None, args: list[str]) -> T:
-        """Applies another config file line to the `present` value. By default the last line wins."""
+        """Returns a directive's value after one more config file line for it, given its `present` value. By
+        default the last line wins.
+        """
         del present
         return self.parse(args)
 
@@ -129,7 +131,9 @@ class Boolean(Option[bool]):
 
 
 class Integer(Option[int]):
-    """An integer from `low` to `high`. An accepted value is then clamped to `least` and `most`."""
+    """An integer directive. Values outside `low` to `high` are rejected, and accepted ones are then clamped
+    to the range `least` to `most`.
+    """
 
     def __init__(
         self,
@@ -219,9 +223,10 @@ class MemoryOrPercent(Option[int]):
 
 
 class Choice(Option[str]):
-    """One of a fixed set of keywords, or several in any order if `combines` is set.
+    """A directive whose value is one of a fixed set of keywords, or several in any order if `combines` is
+    set.
 
-    `check` returns an error message for an invalid combination, or None.
+    The `check` callback returns an error message for an invalid combination, or None.
     """
 
     def __init__(
@@ -254,7 +259,7 @@ class Choice(Option[str]):
 
 
 class Text(Option[str]):
-    """A string. `check` returns an error message for an invalid one, or None."""
+    """A string directive. The `check` callback returns an error message for an invalid value, or None."""
 
     def __init__(
         self, default: str = "", *, check: Callable[[str], str | None] | None = None, **rest: Any
@@ -277,7 +282,9 @@ class File(Text):
 
 
 class TextList(Option[tuple[str, ...]]):
-    """A list of strings, such as the addresses of `bind`. `check` validates the whole list."""
+    """A directive with a list of strings, such as the addresses of `bind`. The `check` callback validates the
+    whole list.
+    """
 
     several = True
 

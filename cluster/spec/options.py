@@ -97,7 +97,9 @@ class ServerOptions(Directives):
         return self.__dict__[option.attribute]
 
     def get(self, names: Iterable[str]) -> dict[str, str]:
-        """Returns the CONFIG GET values for these names or aliases, omitting those that CONFIG cannot see."""
+        """Returns the CONFIG GET values for these directive names or aliases. Directives that exist only in
+        config files, such as `include`, are left out.
+        """
         options = ((name, BY_NAME[name]) for name in names)
         return {name: option.show(self.value(option)) for name, option in options if option.shown}
 

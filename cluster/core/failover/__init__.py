@@ -1,1 +1,3 @@
-"""Elections, manual failover, config epochs, and the in-sync records behind cluster-write-acks."""
+"""Failover: elections, CLUSTER FAILOVER, config epochs, and the rules that restrict promotion to replicas
+with every acknowledged write (cluster-write-acks).
+"""

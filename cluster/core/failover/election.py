@@ -65,11 +65,13 @@ class ManualFailoverStatus:
     """The progress of a manual failover. ManualFailover updates it, and Election reads it."""
 
     ends_ms: int | None = None
-    """When the manual failover times out, or None if there is none."""
+    """The time at which the manual failover times out, or None if no manual failover is in progress."""
     can_start: bool = False
     """Whether this replica may start its election now, although its primary is not FAIL."""
     is_chosen: bool = False
-    """Whether our restarted primary has asked for this failover, because we have the newest data."""
+    """Whether this replica's primary has asked for the failover because it restarted with older data than
+    this replica has.
+    """
 
     @property
     def is_pending(self) -> bool:
@@ -129,9 +131,10 @@ class Election:
             state.send(voter, ElectionEnded(state.me.node_id, state.current_epoch, primary_id, epoch))
 
     def note_doubts(self, voter: Peer, doubted: tuple[str, ...]) -> None:
-        """Resends ElectionEnded to a voter that still holds a vote against our primary.
+        """Asks a voting primary again to withdraw its vote for this replica, if our election is over.
 
-        The first message may have been lost, or this node may have restarted during the election.
+        `doubted` comes from the voter's probe ack and lists the primaries that it has voted to replace. Our
+        first request (ElectionEnded) may have been lost, or this node may have restarted during the election.
         """
         state = self._state
         if state.me.is_replica and state.me.primary_id in doubted and self._epoch is None:
@@ -228,10 +231,11 @@ class Election:
             self._request_votes(primary)
 
     def _is_hopeless(self, primary: Peer) -> bool:
-        """Returns whether an election against a live primary cannot win because too few voters are reachable.
+        """Returns whether an election to replace a primary that is not FAIL lacks a reachable majority of
+        voters.
 
-        With cluster-write-acks such an election does harm: the votes would stop the primary from counting as
-        a voter, without replacing it.
+        This is checked only with cluster-write-acks. There, a primary that others have voted to replace no
+        longer counts toward any majority, so an election that cannot be won does harm.
         """
         state = self._state
         if not state.settings.write_acks or primary.failed:
@@ -331,10 +335,10 @@ class Election:
                 state.send(voter, request)
 
     def _relay_record(self, voter: Peer, primary: Peer) -> None:
-        """Forwards the primary's newest in-sync record, as seen in other votes, to a voter that has not
-        voted.
+        """Forwards our primary's newest list of in-sync replicas to a primary that has not voted for us yet.
 
-        A voter that missed that record would otherwise refuse us forever.
+        The list comes from the votes received so far. A voter with an older list that leaves this replica out
+        would otherwise refuse it forever.
         """
         known = (each for records in self._voters_records.values() for each in records)
         own = [record for record in known if record.primary_id == primary.node_id and record.version]
@@ -346,9 +350,9 @@ class Election:
         """Returns whether the primary that is being replaced is asked for its vote too.
 
         In a manual failover it is, because a cluster of two primaries has no majority without it. With
-        cluster-write-acks it is not: its vote would block its own in-sync records, so it could not
-        acknowledge writes if the election then failed. A restarted primary acknowledges nothing anyway, so it
-        votes if its vote is needed.
+        cluster-write-acks it is not: after that vote it could not update its list of in-sync replicas, and so
+        could not acknowledge writes if the election failed. The exception is a primary that has restarted and
+        is not serving yet, which votes if no majority is possible without it.
         """
         return self._is_unanimous() or (self._manual.can_start and not self._state.settings.write_acks)
 
@@ -392,8 +396,10 @@ class Election:
             self._backoffs += 1
 
     def _must_back_off(self, primary: Peer, votes: dict[str, tuple[str, ...]]) -> bool:
-        """Returns whether to yield to another election against a live primary. The smaller primary id goes
-        first.
+        """Returns whether this candidate should give up for now, so that another shard's election can finish.
+
+        With cluster-write-acks, a primary's vote does not count while others have voted to replace it, so two
+        elections against live primaries can block each other. The one against the smaller node id goes first.
         """
         blocked = {node_id for doubted in votes.values() for node_id in doubted} & votes.keys()
         is_live = primary.node_id not in self._unreachable()
@@ -413,7 +419,10 @@ class Election:
             self._take_epoch(primary, skip=state.rng.randint(0, 2) if self._manual.can_start else 0)
 
     def _absent_voters(self, primary: Peer | None) -> set[str]:
-        """Returns the voters that will not vote: unreachable ones, and our primary unless it is asked."""
+        """Returns the ids of the slot-owning primaries from which this candidate can expect no vote.
+
+        They are the unreachable ones, and the primary being replaced unless it is asked to vote.
+        """
         if primary is None or not primary.owned or self._asks_primary():
             return self._unreachable()
         return self._unreachable() | {primary.node_id}
@@ -434,8 +443,10 @@ class Election:
     # The voter
 
     def receive_request(self, source: Peer, message: VoteRequest) -> None:
-        """Grants or denies a vote. A candidate with an outdated claim is sent the claim of the current
-        owner.
+        """Handles a candidate's request for a failover vote, and sends the vote if it is granted.
+
+        If the candidate asks for slots that have a newer owner, it is sent that owner's slots and config
+        epoch.
         """
         state = self._state
         if not state.me.owned or state.me.is_replica:
@@ -468,8 +479,10 @@ class Election:
 
     @staticmethod
     def _is_outdated(primary: Peer, epoch: int) -> bool:
-        """Returns whether `epoch` is too low. Votes and epoch grants about one primary need increasing
-        epochs.
+        """Returns whether `epoch` is too low for an election to replace `primary`.
+
+        It must exceed the primary's config epoch, our last vote about it, and any config epoch that we
+        granted it.
         """
         return epoch <= max(primary.config_epoch, primary.voted_epoch, primary.granted_epoch)
 
@@ -488,7 +501,7 @@ class Election:
     def _has_voted(self, epoch: int) -> bool:
         """Returns whether this node, or the primary that it replaced, may have voted in `epoch`.
 
-        The predecessor may have voted in any epoch up to this node's config epoch.
+        The replaced primary may have voted in any epoch up to this node's config epoch.
         """
         return epoch in self._voted or epoch <= max(self._voted_up_to or 0, self._state.me.config_epoch)
 
@@ -500,9 +513,10 @@ class Election:
         self._state.answer(source, vote)
 
     def _primary_to_replace(self, source: Peer) -> Peer | None:
-        """Returns the primary that an election is about, or None if there is none.
+        """Returns the primary whose slots the candidate `source` asks for, or None if there is none.
 
-        That is the candidate's primary, or the candidate itself if it is a primary that runs for re-election.
+        That is normally the candidate's primary. With cluster-write-acks, a primary can also be the candidate
+        for its own slots, to obtain a new config epoch.
         """
         if source.is_replica:
             return self._state.peers.get(source.primary_id or "")

@@ -1,13 +1,13 @@
 """Lets a primary obtain a greater config epoch from a majority of the primaries (cluster-write-acks).
 
-A primary needs a new epoch to claim an imported slot or to resolve an epoch collision. The danger is a
-failover that it has not heard of: its new epoch must not beat its successor's. The majority that grants the
-epoch shares a voter with the majority that elects a successor. If that voter voted first, it refuses the
-grant. If it granted first, it votes only in a greater epoch.
+A primary needs a new epoch to claim an imported slot or to resolve an epoch collision. The danger is that a
+replica has replaced it without its knowledge: its new epoch must not beat that replica's. The majority that
+grants the epoch and the majority that elects the replica have a primary in common. If that primary voted
+first, it refuses the grant. If it granted first, it votes only in a greater epoch.
 
-Unlike an election, a grant replaces no primary and sets no fence, and the requester counts its own grant. If
-a request has no majority after the election timeout although the cluster is up, the primary falls back to
-having itself re-elected (in_sync.py).
+Unlike a failover vote, a grant replaces no primary and blocks no primary's writes, and the requester counts
+its own grant. If a request has no majority after the election timeout although the cluster is up, the primary
+instead runs a failover election for its own slots, which also yields a new epoch (in_sync.py).
 """
 
 from __future__ import annotations
@@ -26,7 +26,9 @@ REPEAT_MS = 100
 
 
 class EpochGrants:
-    """Requests config epochs for this primary, and grants them to other primaries."""
+    """Asks a majority of the primaries to approve a new config epoch for this node, and answers such requests
+    from other primaries. Used only with cluster-write-acks.
+    """
 
     def __init__(
         self, state: State, records: SyncRecords, announcer: Announcer, epochs: Epochs, in_sync: InSyncSets
@@ -45,12 +47,16 @@ class EpochGrants:
         return self._next_ms if self._epoch else None
 
     def cancel(self) -> None:
-        """Cancels the current request, unless an epoch collision still needs it."""
+        """Cancels the pending request for a new config epoch, unless it is needed to resolve an epoch
+        collision.
+        """
         if self._epochs.collided_epoch is None:
             self._epoch = 0
 
     def settle_collision(self) -> None:
-        """Moves this primary off a config epoch that another primary also has. Called after each input."""
+        """Obtains a new config epoch if another primary has the same one as this node. Called after every
+        message, command and timer.
+        """
         state, epochs = self._state, self._epochs
         if epochs.collided_epoch is None:
             return
@@ -64,9 +70,9 @@ class EpochGrants:
             epochs.collided_epoch = None
 
     def request(self) -> bool:
-        """Starts or continues a request, and returns whether this node now has the new config epoch.
+        """Asks the other primaries to approve a new config epoch, and returns whether this node now has it.
 
-        Call it after each input until it returns True.
+        The caller repeats the call after every message, command and timer until it returns True.
         """
         state = self._state
         if self._epoch and self._is_granted():
@@ -110,7 +116,9 @@ class EpochGrants:
             self._grants[source.node_id] = message.doubted
 
     def receive_request(self, source: Peer, message: EpochRequest) -> None:
-        """Grants the epoch unless the sender has been replaced, or this node has voted to replace it."""
+        """Approves another primary's request for a new config epoch, unless that primary has been replaced or
+        this node has voted to replace it.
+        """
         state, epoch = self._state, message.config_epoch
         if not state.me.owned or source.is_replica or epoch > state.current_epoch:
             return

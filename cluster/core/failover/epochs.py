@@ -21,15 +21,16 @@ class Epochs:
         self._state = state
         self._announcer = announcer
         self.collided_epoch: int | None = None
-        """A colliding config epoch that this node may leave only with a majority's grant
-        (epoch_grants.py).
+        """Our config epoch while another primary has the same one, otherwise None.
+
+        It is set only with cluster-write-acks, where a majority must approve the new epoch (epoch_grants.py).
         """
 
     def take_greatest(self) -> bool:
-        """Gives this node the greatest config epoch, and returns False if it already had it.
+        """Gives this node the greatest config epoch in the cluster, and returns False if it already had it.
 
-        The caller announces the change. No known node has a config epoch above the current epoch, because
-        every claim that is received raises the current epoch.
+        The caller announces the change. Comparing with currentEpoch is enough, because every config epoch
+        that this node learns of raises currentEpoch.
         """
         epoch = self._state.me.config_epoch
         if epoch != 0 and epoch == self._state.current_epoch:

@@ -1,8 +1,8 @@
 """The failover votes that this node has granted since it started, and that their candidates may still use.
 
-A vote against a primary has lasting effects: the voter refuses other candidates for a while, and with
-cluster-write-acks it fences that primary (sync_records.py). These effects guard against a winner that the
-voter has not heard of. They can be undone if the candidate reports that it has not won.
+After voting to replace a primary, this node refuses other candidates for a while. With cluster-write-acks it
+also rejects that primary's updates to its list of in-sync replicas (sync_records.py). Both guard against a
+winner that this node has not heard of, and both can be undone if the candidate reports that it has not won.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from starling.protocol.values import value
 class _Vote:
     epoch: int
     slots_by_epoch: tuple[tuple[int, int], ...]
-    """The slots that the candidate requested, as (epoch, slotset) pairs.
+    """The slots that the candidate asked to take over, as (election epoch, slot bitmap) pairs.
 
     The last pair is this vote. The others hold slots that the candidate requested only in earlier epochs.
     """
@@ -25,17 +25,18 @@ class _Vote:
 
 
 class GrantedVotes:
-    """Stores this node's latest failover vote for each primary and candidate.
+    """Stores the latest failover vote that this node gave to each candidate, by the primary to be replaced.
 
-    A primary that runs for re-election counts as its own candidate.
+    A primary that runs an election for its own slots, to get a new config epoch, counts as its own candidate.
     """
 
     def __init__(self) -> None:
         self._votes: dict[str, dict[str, _Vote]] = {}
         self._permanent_fences: dict[str, int] = {}
-        """For each primary in `_votes`, the highest epoch of a vote against it that cannot be withdrawn.
+        """By primary id, the highest epoch of a vote to replace that primary that cannot be withdrawn.
 
-        That vote is known from nodes.conf or from other voters, so its candidate is unknown.
+        Only a vote's candidate can withdraw it, and the candidate is unknown for votes that were loaded from
+        nodes.conf or reported by other primaries.
         """
 
     def add(self, primary_id: str, candidate_id: str, epoch: int, slots: int, now_ms: int) -> None:
@@ -50,11 +51,15 @@ class GrantedVotes:
         return primary_id in self._votes
 
     def add_permanent_fence(self, primary_id: str, fence: int) -> None:
-        """Records a vote against this primary that cannot be withdrawn, because its candidate is unknown."""
+        """Records a vote in epoch `fence` to replace this primary. Its candidate is unknown, so it can never
+        be withdrawn.
+        """
         self._permanent_fences[primary_id] = max(fence, self._permanent_fences.get(primary_id, 0))
 
     def withdraw(self, primary_id: str, candidate_id: str, up_to_epoch: int) -> bool:
-        """Forgets a vote that its candidate will not use, and returns whether there was one."""
+        """Forgets our failover vote for a candidate that has given up, unless the vote is newer than
+        `up_to_epoch`. Returns whether a vote was removed.
+        """
         votes = self._votes.get(primary_id, {})
         if candidate_id not in votes or votes[candidate_id].epoch > up_to_epoch:
             return False
@@ -62,11 +67,15 @@ class GrantedVotes:
         return True
 
     def last_epoch(self, primary_id: str) -> int:
-        """Returns the latest epoch in which we voted to replace or re-elect this primary."""
+        """Returns the epoch of our latest failover vote about this primary's slots, whether the candidate was
+        a replica or the primary itself.
+        """
         return self._latest(primary_id, self._votes[primary_id].values())
 
     def last_epoch_against(self, primary_id: str) -> int:
-        """Returns the latest epoch in which we voted to replace this primary rather than re-elect it."""
+        """Returns the epoch of our latest vote for a replica to replace this primary, or 0. Votes for the
+        primary itself, which give it a new config epoch, are ignored.
+        """
         return self._latest(primary_id, self._except(primary_id, primary_id))
 
     def last_epoch_for_slots(self, slots: int) -> int:
@@ -74,7 +83,8 @@ class GrantedVotes:
         return max((at for vote in votes for at, voted in vote.slots_by_epoch if voted & slots), default=0)
 
     def has_rival(self, primary: Peer, candidate_id: str, since_ms: int) -> bool:
-        """Returns whether another replica got our vote after `since_ms` and could still use it to take over.
+        """Returns whether a replica other than `candidate_id` got our vote after `since_ms` and could still
+        use it to replace `primary`.
 
         A vote is useless once the primary's config epoch has reached the vote's epoch.
         """

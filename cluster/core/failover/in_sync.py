@@ -1,24 +1,26 @@
 """The primary's side of cluster-write-acks: agreeing on its in-sync replicas, and holding a read lease.
 
-The node proposes the replicas that it considers in sync (ProposeInSync). This component gets a majority of
-the voters, the primaries that own slots, to store that record (sync_records.py). Until they have, a voter may
-go by either the old set or the new one, so writes wait for the replicas of both. A *term* is the primary's
-config epoch. A newly promoted primary starts with no agreed set, and a new term repeats the proposal.
+With cluster-write-acks, a write is acknowledged only once the *in-sync* replicas have it, and only they may
+be elected. The server proposes that list (ProposeInSync). This module gets a majority of the voters, the
+primaries that own slots, to store it as a record (sync_records.py). Until they have, a voter may go by either
+the old list or the new one, so writes wait for the replicas of both. A *term* is the primary's config epoch.
+A newly promoted primary starts with no agreed list, and a new term repeats the proposal.
 
-A voter that has voted against this primary rejects its records for the rest of the term. If that election
-failed, the primary has itself re-elected: it requests votes as a replica would, and the epoch that it wins is
-its new term. A re-election also resolves an epoch collision if the voters do not support epoch grants. A
-replica that did win the earlier election unnoticed now loses the slots, but it cannot have acknowledged any
-write. It would have needed a majority to store its record, that majority shares a voter with ours, and this
-voter rejects records of a term below ours.
+A voter that has voted to replace this primary rejects its records for the rest of the term. If that election
+failed, the primary has itself *re-elected*: it requests votes as a replica would, and the epoch that it wins
+is its new term. A re-election also resolves an epoch collision if the voters are too old to support
+epoch_grants.py. A replica that did win the earlier election unnoticed now loses the slots, but it cannot have
+acknowledged any write. It would have needed a majority to store its record, that majority shares a voter with
+ours, and this voter rejects records of a term below ours.
 
 The primary learns of a vote against it from the replies to its proposals, and also from probe acks. It may
-have nothing to propose, and if most primaries stayed fenced, no record could ever be agreed again.
+have nothing to propose, and if votes against most primaries stayed in force, no record could be agreed again.
 
-The lease protects reads. When a majority acks our probes, none of those voters knows of a successor. They
-reject a successor's record for one node timeout, so no successor can acknowledge a write in that time, and
-our data is the newest. This primary is part of that majority, and its successor inherits its vote. The
-successor therefore does not count itself for the same period, unless it has seen this primary step down.
+The *read lease* is the time during which this primary's data is certain to be the newest. When a majority
+acks our probes, none of those voters knows of a successor. They reject a successor's record for one node
+timeout, so no successor can acknowledge a write in that time. This primary is part of that majority, and its
+successor inherits its vote. The successor therefore does not count itself for the same period, unless it has
+seen this primary step down.
 """
 
 from __future__ import annotations
@@ -43,10 +45,13 @@ REMIND_MS = 1000
 
 
 class InSyncSets:
-    """Proposes this primary's in-sync record to the voters, and tracks its re-elections and its lease.
+    """Gets a majority of the primaries to store which of this primary's replicas have every acknowledged
+    write.
 
-    `agreed` is the set of replicas that a majority has stored, or None before the first agreement. `proposed`
-    is the set in the latest record. It equals `agreed` when no proposal is pending.
+    `agreed` is the list of replicas that a majority has stored, or None before the first agreement.
+    `proposed` is the list sent last, and equals `agreed` when no proposal is pending. The class also tracks
+    how long this primary may serve reads, and runs an election for its own slots when it needs a new config
+    epoch.
     """
 
     def __init__(self, state: State, records: SyncRecords, announcer: Announcer, prober: Prober) -> None:
@@ -72,14 +77,18 @@ class InSyncSets:
     # Agreement
 
     def propose(self, members: tuple[str, ...]) -> None:
-        """Asks the voters to store these replicas as in sync. Does nothing while another proposal is
-        pending.
+        """Asks the slot-owning primaries to store `members` as the replicas that have every acknowledged
+        write.
+
+        Does nothing while an earlier proposal is still waiting for a majority.
         """
         if self._is_active_primary() and not self.is_proposing() and not self._state.is_comparing_data:
             self._propose(members)
 
     def is_proposing(self) -> bool:
-        """Returns whether a proposal is still waiting for a majority."""
+        """Returns whether our latest list of in-sync replicas has yet to be stored by a majority of
+        primaries.
+        """
         return self._record is not None and self.proposed != self.agreed
 
     def _is_active_primary(self) -> bool:
@@ -111,7 +120,10 @@ class InSyncSets:
                 state.send(voter, message)
 
     def receive_ack(self, source: Peer, message: InSyncAck) -> None:
-        """Handles a voter's reply, which says whether it has stored our record."""
+        """Counts another primary's confirmation that it has stored our list of in-sync replicas.
+
+        If it refused because it has voted to replace us, the epoch of that vote is remembered.
+        """
         record = self._record
         if record is None or (message.term, message.version) != (record.term, record.version):
             return
@@ -191,7 +203,10 @@ class InSyncSets:
     # Re-election
 
     def renew_soon(self) -> None:
-        """Schedules an election in which this primary runs for its own slots, to get a new config epoch."""
+        """Schedules an election in which this primary runs for its own slots, to get a new config epoch.
+
+        It needs one after a failed attempt to replace it, whose voters reject its current config epoch.
+        """
         self._renews = True
 
     def _renew(self) -> None:
@@ -218,7 +233,9 @@ class InSyncSets:
                 state.send(voter, request)
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
-        """Counts a vote for this primary's re-election."""
+        """Counts a vote in the election that this primary runs for its own slots, to get a new config
+        epoch.
+        """
         if (
             not self._renewal_epoch
             or message.election_epoch != self._renewal_epoch
@@ -228,7 +245,11 @@ class InSyncSets:
         self._count_renewal(source.node_id)
 
     def receive_refusal(self, message: VoteRefused) -> None:
-        """Schedules a retry after a random delay when another candidate has taken our re-election's epoch."""
+        """Handles a vote that was refused because the election epoch is already used, by retrying after a
+        random delay.
+
+        This concerns only an election that this primary runs for its own slots, to get a new config epoch.
+        """
         state = self._state
         if message.election_epoch == self._renewal_epoch:
             retry_ms = state.now_ms + state.rng.randint(REPEAT_MS, 4 * REPEAT_MS)
@@ -249,11 +270,11 @@ class InSyncSets:
     # The read lease
 
     def probe_confirmed(self, voter: Peer, sent_ms: int, doubted: tuple[str, ...]) -> None:
-        """Extends the read lease after a member has acked the probe sent at `sent_ms` and accepted our slot
-        claim.
+        """Extends the time for which this primary may serve reads, after a member has acked the probe sent at
+        `sent_ms` without disputing our slots.
 
         `doubted` lists the primaries that the member has voted to replace. If this primary is among them, it
-        starts a re-election.
+        runs an election for its own slots, to get a config epoch above that vote.
         """
         state = self._state
         if (
@@ -271,8 +292,8 @@ class InSyncSets:
                 state.emit(InSyncChanged())
 
     def leased_until_ms(self) -> int:
-        """Returns the time, on the core's clock, until which this primary's data is known to be the
-        newest.
+        """Returns the time until which this primary may serve reads, because no replica can have replaced it
+        and acknowledged a write before then.
         """
         state = self._state
         return (
@@ -301,7 +322,9 @@ class InSyncSets:
     # After a restart (restart.py)
 
     def holders(self) -> set[str]:
-        """Returns the other nodes that had every acknowledged write, according to our last record."""
+        """Returns the ids of the other nodes that have every write acknowledged by this shard, according to
+        the last stored list of in-sync replicas.
+        """
         record = self._records.about(self._state.me)
         if record is None or not record.members:
             return set()
@@ -310,9 +333,11 @@ class InSyncSets:
         return {record.primary_id, *record.members} - {me} or {*self._state.last_in_sync} - {me}
 
     def allow_election_of(self, successor_id: str) -> None:
-        """Proposes an in-sync record that names the successor, so that the voters may elect it.
+        """Asks the other primaries to store `successor_id` as an in-sync replica, so that they may vote for
+        it.
 
-        Our last record may not have reached them before the restart.
+        A restarted primary calls this before it asks that replica to take over, because its last list of
+        in-sync replicas may not have reached them before the restart.
         """
         record = self._records.about(self._state.me)
         if record is not None and record.members and successor_id not in (self.proposed or ()):

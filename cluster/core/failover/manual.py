@@ -51,7 +51,11 @@ class ManualFailover:
         self._paused_status = 0
 
     def replace_restarted_primary(self) -> None:
-        """Starts a forced failover, unless one is under way. Raises CommandRefused."""
+        """Starts a forced failover because our primary has restarted with older data and asked us to take
+        over.
+
+        A failover that is already under way continues. Raises CommandRefused if none can start.
+        """
         if not self._status.can_start:
             self.start("FORCE")
         self._status.is_chosen = True
@@ -85,8 +89,8 @@ class ManualFailover:
         self._status.can_start = forced
 
     def hand_over(self, command: HandOver) -> None:
-        """Asks the first eligible replica in the command to take over. Raises CommandRefused if there is
-        none.
+        """Asks the first eligible replica in `command.replica_ids` to take over from this primary, which is
+        shutting down. Raises CommandRefused if none is eligible.
         """
         state = self._state
         replicas = [state.peers[node_id] for node_id in command.replica_ids if node_id in state.peers]
@@ -96,8 +100,8 @@ class ManualFailover:
         state.send(successor, TakeOverRequest(state.me.node_id, state.current_epoch))
 
     def _is_eligible(self, replica: Peer) -> bool:
-        """Returns whether a replica can take over. With cluster-write-acks it must be in the agreed in-sync
-        set.
+        """Returns whether `replica` is a reachable replica of ours that allows failover. With
+        cluster-write-acks it must also be listed as having every acknowledged write.
         """
         is_our_replica = replica.primary_id == self._state.me.node_id
         in_sync = self._in_sync.agreed if self._state.settings.write_acks else None
@@ -159,8 +163,10 @@ class ManualFailover:
                 state.send(primary, PauseRequest(state.me.node_id, state.current_epoch))
 
     def _send_offset(self) -> None:
-        """Sends our offset to the replica, once the node has reported an offset from after writes were
-        paused.
+        """Sends this primary's replication offset to the replica that asked for the manual failover.
+
+        It waits until the offset has been read after writes were paused, since an earlier one could miss
+        writes.
         """
         state = self._state
         replica = state.member(self._replica_id or "")

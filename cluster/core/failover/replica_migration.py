@@ -52,7 +52,9 @@ class SpareReplicas:
             self._roles.replicate(state.peers[due[0]])
 
     def _is_spare(self) -> bool:
-        """Returns whether this node could be a spare replica, using only cheap checks."""
+        """Returns whether this replica might migrate to another primary: migration is allowed, the cluster is
+        up, and its own primary has more replicas than it must keep.
+        """
         state = self._state
         allowed = state.settings.allow_replica_migration and state.is_ok and state.me.is_replica
         return allowed and len(state.replica_index.of(state.me.primary_id or "")) > max(1, self._barrier())

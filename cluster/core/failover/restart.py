@@ -5,9 +5,9 @@ sync (`State.is_comparing_data`) until it has compared the replication position 
 positions that its replicas report in their replication handshakes. If a replica has newer data, the primary
 asks it to start a forced failover. Otherwise the primary serves.
 
-With cluster-write-acks, the replicas named in the primary's in-sync record hold every acknowledged write. A
-report from one of them that has not restarted is decisive. If all have restarted, the primary waits for all
-of them, however long that takes. Without write acks it waits for one node timeout.
+With cluster-write-acks, the primary has saved a list of in-sync replicas, which hold every acknowledged
+write. A report from one of them that has not restarted is decisive. If all have restarted, the primary waits
+for all of them, however long that takes. Without cluster-write-acks it waits for one node timeout.
 
 A replica that reports only after the primary began to serve still takes over, as long as no client has
 written since the restart.
@@ -37,8 +37,8 @@ NO_DATA = DataReport(Position(), Content.NOTHING)
 
 
 class Restart:
-    """Implements the restarted primary's decision, and the reaction of the replica that it asks to take
-    over.
+    """Decides whether a restarted primary serves the data that it loaded or asks a replica with newer data to
+    take over. On a replica, it handles that request.
     """
 
     def __init__(
@@ -49,8 +49,8 @@ class Restart:
         self._in_sync = in_sync
         self._manual = manual
         self.loaded: DataReport | None = None
-        """The data that this primary loaded at startup, or None once no replica's report can matter any
-        more.
+        """The replication position of the data that this primary loaded at startup, for comparison with its
+        replicas' data. It is None once no such comparison is needed any more.
         """
         self._started_ms = 0
         self._reports: dict[str, tuple[int, ReplicaReported]] = {}
@@ -87,7 +87,8 @@ class Restart:
         return {peer.node_id for peer in members if peer is not None and not self._has_left(peer)}
 
     def _has_left(self, peer: Peer) -> bool:
-        """Returns whether an in-sync replica was reset or moved to another shard, and so will never report.
+        """Returns whether an in-sync replica was reset or moved to another shard, so that this restarted
+        primary need not wait for it to reconnect.
 
         Our view of its role may be outdated, so it must be up and must have had time to reconnect.
         """
@@ -108,7 +109,9 @@ class Restart:
             self._decide(self.loaded)
 
     def keep_loaded_data(self) -> None:
-        """Stops waiting and serves the loaded data, after CLUSTER FAILOVER TAKEOVER on this primary."""
+        """Makes this restarted primary serve the data that it loaded, without waiting to learn whether a
+        replica has newer data. CLUSTER FAILOVER TAKEOVER on the primary triggers this.
+        """
         self._state.trace("warning", "Serving the data loaded from disk (user request).")
         self._end()
 
@@ -162,9 +165,10 @@ class Restart:
         return "could not apply all of it" if self._data(node_id).is_diverged else ""
 
     def _drop_expired_reports(self, loaded: DataReport) -> None:
-        """Drops the reports of replicas with newer data that have gone silent, since they will not take over.
+        """Forgets the replicas that reported newer data than this restarted primary has but then went silent,
+        since they will not take over.
 
-        A running replica whose sync is refused reports again every second.
+        A running replica whose sync is refused reports its replication position again every second.
         """
         state = self._state
         since_ms = state.now_ms - self._timeout_ms() - RECONNECT_MS
@@ -182,8 +186,8 @@ class Restart:
         return bool(self._state.settings.write_acks and self._in_sync_ids())
 
     def _up_to_date_replicas(self) -> set[str]:
-        """Returns the replicas that have reported their data and are certain to have every acknowledged
-        write.
+        """Returns the replicas that are certain to have every acknowledged write: in-sync replicas that have
+        reconnected to this restarted primary and have not restarted themselves.
         """
         return {
             each
@@ -218,7 +222,9 @@ class Restart:
         return best
 
     def _must_wait(self, newer: list[str]) -> bool:
-        """Returns whether a replica that has not reported its data yet could change which node serves."""
+        """Returns whether this restarted primary must keep waiting for a replica that has not reconnected yet
+        and may have the newest data.
+        """
         state = self._state
         missing = self._replica_ids() - self._reports.keys()
         waited_ms = state.now_ms - self._started_ms
@@ -240,7 +246,9 @@ class Restart:
         return any(waited_ms < self._report_timeout_ms(state.peers[each]) for each in missing)
 
     def _report_timeout_ms(self, replica: Peer) -> int:
-        """Returns how long after its restart this primary waits for a replica to report its data."""
+        """Returns how long after its restart this primary waits for a replica to reconnect and report its
+        replication position.
+        """
         if replica.pong_received_ms > self._started_ms and not replica.failing:
             return self._timeout_ms() + STUCK_CONNECT_MS
         return RECONNECT_MS if replica.fail_holds() else self._timeout_ms()
@@ -259,9 +267,11 @@ class Restart:
             self._state.trace(level, text)
 
     def receive_answer(self, source: Peer, message: RestartedWithoutDataAck) -> None:
-        """Records that a replica of an older release has declined to take over.
+        """Records that a replica has declined this restarted primary's request to take over, for lack of
+        data.
 
-        Its handshake does not say whether it has restarted, but it declines if it has.
+        This matters only for replicas that run an older Starling release. Their replication handshake does
+        not say whether they have restarted, but they decline if they have.
         """
         entry = self._reports.get(source.node_id)
         if entry is not None and entry[1].is_estimate and not message.has_data:
@@ -270,7 +280,11 @@ class Restart:
     # The replica
 
     def receive_take_over_request(self, source: Peer) -> None:
-        """Starts a forced failover at our restarted primary's request, if this replica has usable data."""
+        """Handles the request to take over that a primary sends when it has restarted with older data than
+        ours.
+
+        This replica starts a forced failover if its own data is usable.
+        """
         state = self._state
         is_our_primary = state.me.is_replica and state.me.primary_id == source.node_id
         if state.can_be_failed_over() or not (source.owned or (is_our_primary and state.primary_imports())):

@@ -11,7 +11,9 @@ from starling.cluster.core.state import State
 
 
 class Roles:
-    """Changes this node's role. `abandon_failover` ends any election or manual failover of the old role."""
+    """Makes this node a primary or a replica, and announces the change. The `abandon_failover` callback ends
+    any election or manual failover that is in progress.
+    """
 
     def __init__(self, state: State, announcer: Announcer, abandon_failover: Callable[[], None]) -> None:
         self._state = state
@@ -57,17 +59,18 @@ class Roles:
             self._announcer.claim_unsaved()
 
     def _has_all_acknowledged_writes(self) -> bool:
-        """Returns whether this primary has an in-sync record and still has every write that it acknowledged.
+        """Returns whether this primary uses cluster-write-acks and still has every write that it
+        acknowledged.
 
         After a demotion it may be the only node with all those writes, so it stays eligible for election. The
-        voters know whether its successor has acknowledged anything since.
+        voting primaries know whether its successor has acknowledged anything since.
         """
         record = self._state.sync_records.get(self._state.me.node_id)
         return record is not None and bool(record.members) and not self._state.is_comparing_data
 
     def promote(self, claims: int, config_epoch: int) -> None:
-        """Promotes this replica to primary of its shard, claiming `claims`. The caller resolves slot
-        ownership.
+        """Makes this replica the primary of its shard, and announces that it claims the slots in the bitmap
+        `claims`. The caller updates the table of slot owners.
         """
         me = self._state.me
         me.shard_id = self._state.shard_id(me)
@@ -79,7 +82,9 @@ class Roles:
         self.emit_role()
 
     def emit_role(self) -> None:
-        """Emits RoleChanged if this node's primary, or that primary's address, has changed."""
+        """Notifies the server (with RoleChanged) if this node's primary, or that primary's address, has
+        changed.
+        """
         primary = self._state.primary()
         if primary is None:
             role = RoleChanged(None, None, None)
@@ -95,6 +100,8 @@ class Roles:
             self._state.emit(ServingChanged())
 
     def begin(self) -> None:
-        """Emits RoleChanged at startup if this node is a replica, because the server starts as a primary."""
+        """Notifies the server at startup if this node is a replica, because the server starts as a
+        primary.
+        """
         self._reported = RoleChanged(None, None, None)
         self.emit_role()

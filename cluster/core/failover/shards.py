@@ -1,7 +1,8 @@
 """Finds the current primary of a shard.
 
-A failover normally shows in the slots, because the old primary loses them all. That is not enough during a
-slot migration, where the old primary may own no slot yet. The shard id and the config epoch decide then.
+A failover can normally be recognized because the old primary loses all its slots. That does not work for a
+primary that is importing its first slots and owns none yet. Among the primaries with the same shard id, the
+one with the greatest config epoch is then the current one.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ def supersedes(state: State, new: Peer, old: Peer) -> bool:
 
 
 def successor(state: State, primary: Peer) -> Peer | None:
-    """Returns the newest primary that has replaced this one, or None. Takes O(members)."""
+    """Returns the newest primary that has taken over the shard of `primary`, or None. It scans all
+    members.
+    """
     found = [peer for peer in state.peers.values() if supersedes(state, peer, primary)]
     return max(found, key=lambda peer: peer.config_epoch, default=None)
 

@@ -40,9 +40,10 @@ _HEX = frozenset("0123456789abcdef")
 
 
 class SyncRecords:
-    """Stores each primary's list of in-sync replicas, and the epoch of our last vote against it (its fence).
+    """Stores each primary's list of in-sync replicas, the only ones that may replace it (cluster-write-acks).
 
-    The records cover this node too, and are saved in nodes.conf.
+    Each record also holds the epoch of our last vote to replace that primary. The records include this node's
+    own, and are saved in nodes.conf.
     """
 
     def __init__(self, state: State) -> None:
@@ -52,14 +53,17 @@ class SyncRecords:
         self._votes = GrantedVotes()
 
     def became_voter(self) -> None:
-        """Records that this node has just become a voter, by promotion or by restarting with slots."""
+        """Records that this node has just gained the right to vote in failovers, by being promoted or by
+        restarting with slots.
+        """
         self._voter_since_ms = self._state.now_ms
 
     def about(self, primary: Peer) -> SyncRecord | None:
-        """Returns the newest record that says which nodes may replace this primary, or None.
+        """Returns the newest list of in-sync replicas (the nodes that may replace `primary`), or None.
 
-        That is the primary's own record or its predecessor's. If one of the replicas in that record has
-        written a later record as a primary, and its claim has not reached us yet, the later record applies.
+        The list was written by `primary` or by the primary that it replaced. If a replica on that list has
+        since been promoted and written its own list, and we have not learned of the promotion yet, that list
+        applies.
         """
         known = self._state.sync_records
         own = known.get(primary.node_id)
@@ -79,7 +83,9 @@ class SyncRecords:
         return newest
 
     def _is_ahead(self, record: SyncRecord) -> bool:
-        """Returns whether the record has a newer config epoch than the one we know for its primary."""
+        """Returns whether a list of in-sync replicas was written at a greater config epoch than we know for
+        the node that wrote it, as after a promotion that we have not learned of yet.
+        """
         author = self._state.peers.get(record.primary_id)
         return author is not None and record.version > 0 and record.term > author.config_epoch
 
@@ -88,17 +94,19 @@ class SyncRecords:
         return peer is not None and bool(peer.owned)
 
     def forbids(self, candidate: Peer, primary: Peer) -> bool:
-        """Returns whether the candidate may lack writes that the primary has acknowledged."""
+        """Returns whether `candidate` must not replace `primary`, because it is not on the primary's list of
+        in-sync replicas and so may lack acknowledged writes.
+        """
         record = self.about(primary)
         if record is None or not record.members:
             return False
         return candidate.node_id not in (record.primary_id, *record.members)
 
     def fence(self, primary: Peer, candidate: Peer, epoch: int, slots: int) -> None:
-        """Records our vote for `candidate` to take these slots. The caller saves nodes.conf.
+        """Records our vote for `candidate` to take these slots from `primary`. The caller saves nodes.conf.
 
-        From now on, this node rejects the primary's in-sync records unless its config epoch is at least
-        `epoch`.
+        From now on, this node rejects the primary's lists of in-sync replicas until the primary's config
+        epoch is at least `epoch`.
         """
         if not self._votes.knows(primary.node_id):
             self._votes.add_permanent_fence(primary.node_id, self._fence(primary))
@@ -110,7 +118,9 @@ class SyncRecords:
             known[primary.node_id] = replace(record, fence=max(record.fence, epoch))
 
     def withdraw(self, candidate: Peer, message: ElectionEnded) -> None:
-        """Withdraws our vote after its candidate has lost, so that we accept the primary's records again."""
+        """Withdraws our failover vote after its candidate has given up, so that we again accept lists of
+        in-sync replicas from the primary that it tried to replace.
+        """
         state = self._state
         primary = state.peers.get(message.primary_id)
         if primary is None or not self._votes.withdraw(
@@ -124,17 +134,18 @@ class SyncRecords:
             state.save()
 
     def has_rival(self, primary: Peer, candidate_id: str = "") -> bool:
-        """Returns whether we voted, within two node timeouts, for another replica that may yet replace the
-        primary.
+        """Returns whether we voted, within the last two node timeouts, for a replica other than
+        `candidate_id` that may still replace `primary`.
         """
         since_ms = self._state.now_ms - 2 * self._state.settings.node_timeout_ms
         return self._votes.has_rival(primary, candidate_id, since_ms)
 
     def doubted(self) -> tuple[str, ...]:
-        """Returns the primaries that we have voted to replace and whose messages other nodes may still count.
+        """Returns the ids of the primaries that we have voted to replace, so that other nodes stop counting
+        their votes and acks toward a majority.
 
-        A primary is no longer listed once its config epoch reaches that of our vote. The result is empty in a
-        cluster that does not use cluster-write-acks.
+        A primary is no longer listed once its config epoch reaches the epoch of our vote. The result is empty
+        in a cluster that does not use cluster-write-acks.
         """
         state = self._state
         if not (state.sync_records or state.settings.write_acks):
@@ -143,7 +154,9 @@ class SyncRecords:
         return tuple(peer.node_id for peer in suspects if peer is not None and self._is_doubted(peer))
 
     def doubts_primary_of(self, replica: Peer) -> tuple[str, ...]:
-        """Returns the replica's primary if we have voted to replace it, so that the replica can release our
+        """Returns a tuple with the id of the replica's primary if we have voted to replace it, otherwise ().
+
+        This goes into our probe ack, so that a replica whose election is over can ask us to withdraw the
         vote.
         """
         state = self._state
@@ -153,7 +166,9 @@ class SyncRecords:
         return (primary.node_id,)
 
     def voted_against_myself(self) -> bool:
-        """Returns whether this primary has voted for its own replacement in its current config epoch."""
+        """Returns whether this primary has voted for one of its replicas to replace it, in an epoch above its
+        own config epoch. That replica may have won without our knowledge.
+        """
         return self._is_voted_against(self._state.me)
 
     def _is_doubted(self, peer: Peer) -> bool:
@@ -167,8 +182,8 @@ class SyncRecords:
         return self._fence(peer) > peer.config_epoch
 
     def _may_count(self, peer: Peer) -> bool:
-        """Returns whether some node may still consider this peer a slot owner and count its messages as a
-        voter's.
+        """Returns whether other nodes may still count this peer's votes and acks toward a majority: it is a
+        primary, or stepped down only recently.
         """
         demoted_ms = max(peer.demoted_ms, self._began_ms)
         return not peer.is_replica or self._state.now_ms - demoted_ms < 2 * self._state.settings.election_ms
@@ -178,9 +193,11 @@ class SyncRecords:
         return max(peer.voted_epoch, record.fence if record is not None else 0)
 
     def _owner_fence(self, owner: Peer) -> int:
-        """Returns the lowest config epoch at which we accept an in-sync record from this slot owner.
+        """Returns the lowest config epoch at which we accept a list of in-sync replicas from the primary
+        `owner`.
 
-        That is the latest epoch of any vote of ours about the owner, its slots or a primary that it replaced.
+        That is the epoch of our latest failover vote about that primary, its slots or a primary that it
+        replaced.
         """
         claimants = [each for each in self._state.members if each.stale() and each.claims & owner.owned]
         if not owner.owned:
@@ -189,13 +206,15 @@ class SyncRecords:
         return max(self._votes.last_epoch_for_slots(owner.owned), *fences)
 
     def has_voted_against(self, primary: Peer) -> bool:
-        """Returns whether this node has voted to replace the primary in its current config epoch."""
+        """Returns whether this node has cast a failover vote about the primary or its slots in an epoch above
+        the primary's config epoch.
+        """
         return self._owner_fence(primary) > primary.config_epoch
 
     def slotless_successor(self, peer: Peer) -> Peer | None:
-        """Returns the node that has replaced a primary without slots, or None.
+        """Returns the node that has replaced `peer` if `peer` is a primary without slots, otherwise None.
 
-        A primary with slots needs no such check, because its claim becomes stale when it is replaced.
+        A primary with slots needs no such check: its replacement shows in the slots having a new owner.
         """
         return None if peer.is_replica or peer.claims else shards.successor(self._state, peer)
 
@@ -203,7 +222,10 @@ class SyncRecords:
         return tuple(self._state.sync_records.values())
 
     def learn(self, records: Iterable[SyncRecord]) -> None:
-        """Merges the in-sync records that came with a vote for this node. The caller saves nodes.conf."""
+        """Merges the lists of in-sync replicas that another primary sent along with its vote for this node.
+
+        The caller saves nodes.conf.
+        """
         for record in records:
             known = self._state.sync_records.get(record.primary_id)
             fence = max(record.fence, known.fence if known is not None else 0)
@@ -212,9 +234,11 @@ class SyncRecords:
             self._state.sync_records[record.primary_id] = replace(newest, fence=fence)
 
     def store(self, record: SyncRecord) -> None:
-        """Stores a primary's newest in-sync record, which is fsynced before it is acked.
+        """Stores a primary's newest list of in-sync replicas, and has nodes.conf fsynced before the ack is
+        sent.
 
-        It drops the records of the primary's predecessors, unless they still document our vote against one.
+        The lists of the primaries that it replaced are dropped, unless one still records a vote of ours to
+        replace its author.
         """
         known = self._state.sync_records
         for other in list(known.values()):
@@ -226,10 +250,10 @@ class SyncRecords:
         self._state.save(durable=True)
 
     def receive(self, source: Peer, message: InSync) -> None:
-        """Stores a primary's in-sync record unless it is outdated or blocked by our vote, and replies to the
-        primary.
+        """Stores the list of in-sync replicas that a primary has sent, and replies whether it was stored.
 
-        One of the primary's replicas may also relay the record, and gets no reply.
+        The list is rejected if it is outdated or if we have voted to replace that primary. One of the
+        primary's replicas may also forward the list, and gets no reply.
         """
         state, record = self._state, message.record
         author = state.member(record.primary_id)
@@ -262,8 +286,11 @@ class SyncRecords:
         return not self._old_lease_may_hold()
 
     def _old_lease_may_hold(self) -> bool:
-        """Returns whether a replaced primary may still serve reads under a lease from this node or its
-        predecessor.
+        """Returns whether a primary that has been replaced may still be serving reads.
+
+        A primary may serve reads for one node timeout after a majority has acked its probes. This is true if
+        we sent such an ack that recently, or if we were promoted or restarted that recently and so cannot
+        know.
         """
         state = self._state
         if self._is_new_voter():
@@ -282,8 +309,10 @@ class SyncRecords:
         )
 
     def shares_vote_with_predecessor(self) -> bool:
-        """Returns whether our predecessor may still count itself as a voter. The two of us have only one
-        vote.
+        """Returns whether the primary that this node has just replaced may still count itself toward a
+        majority.
+
+        A shard has only one vote, so this node must not count itself until then.
         """
         me = self._state.me
         return self._is_new_voter() and any(
@@ -292,19 +321,21 @@ class SyncRecords:
 
 
 def count_undoubted(doubts: Mapping[str, Iterable[str]]) -> int:
-    """Counts the voters in `doubts` that none of the others has voted to replace.
+    """Returns how many of the replying primaries count toward a majority.
 
-    `doubts` maps each voter to the primaries that it has voted to replace.
+    `doubts` maps the id of each one to the primaries that it has voted to replace. A primary that is listed
+    there does not count, because it may have been replaced already.
     """
     doubted = {node_id for ids in doubts.values() for node_id in ids}
     return sum(voter not in doubted for voter in doubts)
 
 
 def settled(votes: Mapping[str, Iterable[str]]) -> frozenset[str]:
-    """Returns the voters that need not be asked again.
+    """Returns the ids of the primaries whose failover votes the candidate need not request again.
 
-    A vote does not count while another voter has voted to replace its sender. In that case all voters are
-    asked again, because that other vote may have been withdrawn or superseded.
+    `votes` maps each primary that has voted to the primaries that it has voted to replace. If one voter lists
+    another, the latter's vote does not count. All are then asked again, because the vote to replace it may
+    have been withdrawn or superseded.
     """
     return frozenset(votes if count_undoubted(votes) == len(votes) else ())
 
@@ -314,7 +345,7 @@ def _recency(record: SyncRecord) -> tuple[int, int]:
 
 
 def to_text(records: Iterable[SyncRecord]) -> str:
-    """Formats records as the value of the inSync variable in nodes.conf."""
+    """Formats the primaries' lists of in-sync replicas as the value of the inSync variable in nodes.conf."""
     return ";".join(
         f"{record.primary_id}:{record.term}:{record.version}:{record.fence}:{','.join(record.members)}"
         for record in records
@@ -322,7 +353,10 @@ def to_text(records: Iterable[SyncRecord]) -> str:
 
 
 def from_text(text: str) -> dict[str, SyncRecord]:
-    """Parses the value of the inSync variable in nodes.conf. Raises ValueError."""
+    """Parses the inSync variable of nodes.conf into each primary's list of in-sync replicas, by primary id.
+
+    Raises ValueError if the text is malformed.
+    """
     records = {}
     for part in text.split(";") if text else ():
         primary_id, term, version, fence, members = part.split(":")

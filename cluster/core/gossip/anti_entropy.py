@@ -1,9 +1,11 @@
 """Anti-entropy: finds and repairs differences between the cluster views of two nodes.
 
-A rumor can miss a node, so every probe and ack carries a hash of the sender's whole view. A single mismatch
-may be a rumor in transit. When mismatches outnumber matches by two, this node starts an exchange with the
-sender. The exchange has three messages:
-1. This node sends the hash of each part of its view (view_hash.py).
+A view consists of versioned *facts*: each member's address, slot claim and FAIL state. The gossip that
+spreads a fact (a rumor) can miss a node, so every probe and ack carries a hash of the sender's whole view. A
+single mismatch may be a rumor in transit. When mismatches outnumber matches by two, this node starts an
+exchange with the sender. The exchange has three messages:
+
+1. This node sends a hash for each part of its view, a range of node ids (view_hash.py).
 2. The other node replies with all its facts in the parts that differ.
 3. This node sends back the facts of which it has a newer version.
 
@@ -45,16 +47,24 @@ from starling.protocol.gossip.messages import (
 
 PULL_PERIOD_MS = 300
 DIFFERENCE_MIN_MS = 100
-"""A mismatch must last this long to start an exchange. A shorter one may be a rumor in transit."""
+"""How long other nodes' views of the cluster must differ from ours before this node reconciles with one.
+
+A shorter difference may just be gossip that is still in transit.
+"""
 TRIPS_MIN = 2
-"""On slow networks a mismatch must last this many round trips, which is also the time an exchange takes."""
+"""How many network round trips the nodes' views of the cluster must differ for before this node reconciles
+them. This matters on slow networks, where reconciling takes that long too.
+"""
 DIFFERENCES_MIN = 2
 MEMBERS_PER_PART = 8
 ANSWER_BYTES_MAX = 512 << 10
 
 
 class AntiEntropy:
-    """Runs both sides of a view exchange. `merge` adds a fact to the view and returns whether it was new."""
+    """Reconciles this node's view of the cluster with another node's, as the initiator or the responder.
+
+    The `merge` callback applies one received update to our view and returns whether it was new.
+    """
 
     def __init__(
         self, state: State, round_trip: RoundTrip, gossip: Gossip, merge: Callable[[Fact, Peer], bool]
@@ -69,7 +79,9 @@ class AntiEntropy:
         self._away = False
 
     def compare(self, peer: Peer, view: int) -> None:
-        """Compares a member's view hash with ours, and starts an exchange if the views keep differing."""
+        """Compares the hash of a member's view of the cluster with ours, and starts to reconcile the two
+        views if hashes keep differing.
+        """
         now_ms = self._state.now_ms
         if view == self._state.view_hash:
             self._differences = max(0, self._differences - 1)
@@ -86,20 +98,26 @@ class AntiEntropy:
             self.pull(peer)
 
     def was_away(self) -> None:
-        """Makes the next mismatch start an exchange at once, because this node was stopped or has
-        restarted.
+        """Notes that this node was paused or has restarted and so has missed gossip. It will reconcile its
+        view of the cluster with the first member whose view differs, without the usual wait.
         """
         self._away = True
 
     def pull(self, peer: Peer) -> None:
-        """Starts a view exchange with a member."""
+        """Starts to reconcile our view of the cluster with a member's, by sending it the hashes of our
+        view.
+        """
         self._pulled_ms = self._state.now_ms
         self._away = False
         self._differences = 0
         self._ask(peer, spread=False)
 
     def exchange(self, peer: Peer) -> None:
-        """Starts a view exchange after a handshake. Both nodes gossip the facts that are new to them."""
+        """Starts to reconcile our view of the cluster with that of a node that we have just met (CLUSTER
+        MEET).
+
+        Both nodes gossip what they learn to the members that they already knew.
+        """
         self._ask(peer, spread=True)
 
     def _ask(self, peer: Peer, *, spread: bool) -> None:
@@ -131,12 +149,11 @@ class AntiEntropy:
         self._send_view(source, facts, count, tuple(parts), more=more, spread=message.spread)
 
     def receive_view(self, source: Peer, message: View) -> None:
-        """Merges a member's facts. If they answer our request, replies with any facts that are newer on this
-        node.
+        """Merges the membership, slot and FAIL updates that a member has sent from its view of the cluster.
 
-        After a handshake, a node gossips the new facts only if it also had new facts for the other node.
-        Otherwise it is a single node joining a cluster, and would repeat the facts to the cluster that they
-        came from.
+        If they answer our request, this node replies with whatever it has in a newer version. After CLUSTER
+        MEET, a node gossips what it has learned only if it also had news for the other node. Otherwise it is
+        a single node joining a cluster, and would repeat the updates to the cluster that they came from.
         """
         is_answer = is_count(message.count) and _are_valid_parts(message.parts, message.count)
         facts = [fact for fact in message.facts if not isinstance(fact, UnknownFact)]
@@ -169,8 +186,10 @@ class AntiEntropy:
         more: bool,
         spread: bool,
     ) -> None:
-        """Sends facts with the member facts first, because a claim or FAIL about an unknown node is
-        ignored.
+        """Sends updates from our view of the cluster to a member, over TCP.
+
+        Node addresses go first, because the receiver ignores a slot claim or FAIL about a node that it does
+        not know.
         """
         order = (MemberFact, ClaimFact, FailFact)
         ordered = tuple(sorted(facts, key=lambda fact: order.index(type(fact))))
@@ -190,5 +209,7 @@ class AntiEntropy:
 
 
 def _are_valid_parts(parts: tuple[int, ...], count: int) -> bool:
-    """Returns whether the part numbers are in range and distinct. Repeats could make our reply huge."""
+    """Returns whether a peer's message names distinct, existing parts of a cluster view that is split into
+    `count` parts. We reply for each part, so repeats could make our reply huge.
+    """
     return len(set(parts)) == len(parts) and all(part < count for part in parts)

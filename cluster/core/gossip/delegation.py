@@ -1,4 +1,4 @@
-"""Divides the recipients of a rumor among relays, which forms a broadcast tree.
+"""Divides the recipients of a gossip message (a rumor) among relaying nodes, which forms a broadcast tree.
 
 A *duty* is the set of members that a node is responsible for sending a rumor to. In a small cluster it is a
 list of ids. In a large one it is a range of the ring of sorted ids, which two ids describe however many
@@ -7,7 +7,7 @@ relay, and the rest of the part becomes the relay's duty. Each member therefore 
 within a logarithmic number of hops.
 
 A range is bounded by ids rather than list indexes. Nodes with different member lists may split it
-differently, but each sends only within the range and covers every member that it knows there.
+differently, but each sends only within the range and reaches every member that it knows there.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from starling.protocol.values import value
 
 @value
 class Names:
-    """The recipients of a rumor, as a list of member ids in sending order."""
+    """The recipients of a gossip message, as a list of node ids in sending order."""
 
     ids: tuple[str, ...]
 
 
 @value
 class Arc:
-    """The recipients of a rumor, as a range on the ring of sorted member ids.
+    """The recipients of a gossip message, as a range of the sorted node ids that may wrap around.
 
     The range runs from `after` (exclusive) to `until` (inclusive), and is empty if the two are equal.
     """
@@ -40,9 +40,9 @@ class Arc:
 
 @value
 class Ring:
-    """All members as the recipients of a rumor, starting at an index that is derived from `seed`.
+    """All members as the recipients of a gossip message, in id order from an index that `seed` determines.
 
-    Nodes that start the same rumor use the same seed, so they choose the same relays.
+    Nodes that start to gossip the same update use the same seed, so they choose the same relaying nodes.
     """
 
     seed: int
@@ -50,7 +50,7 @@ class Ring:
 
 Duty: TypeAlias = Names | Arc | Ring
 Part: TypeAlias = tuple[str, Names | Arc]
-"""The id of a relay, and the members that it must forward a rumor to."""
+"""The id of a node that relays a gossip message, and the members that it must forward the message to."""
 
 
 def split(
@@ -60,11 +60,11 @@ def split(
     can_relay: Callable[[str], bool],
     is_leaf: Callable[[str], bool] = lambda _: False,
 ) -> list[Part]:
-    """Splits a rumor's recipients (`duty`) among at most `parts` relays, in parts of about equal size.
+    """Splits the recipients of a gossip message (`duty`) into at most `parts` groups of about equal size.
 
-    `member_ids` must be sorted. A member for which `can_relay` is false (this node, or a failing one) is
-    skipped in favor of the next. If `is_leaf` is true for it, it is returned as well, with no members to
-    forward to.
+    Returns each group as its first member, which relays the message, and the rest. `member_ids` must be
+    sorted. A member for which the `can_relay` callback is false (this node, or a failing one) is skipped in
+    favor of the next. If `is_leaf` is true for it, it is returned as well, with no members to forward to.
     """
     if isinstance(duty, Names):
         relays = [node_id for node_id in duty.ids if can_relay(node_id)]
@@ -91,7 +91,7 @@ def _split_names(ids: list[str], parts: int) -> list[Part]:
 
 
 def _span(duty: Arc | Ring, member_ids: Sequence[str]) -> tuple[int, int]:
-    """Returns the index in `member_ids` at which the range starts, and the number of members in it."""
+    """Returns the index in `member_ids` at which the range of recipients `duty` starts, and its size."""
     if isinstance(duty, Ring):
         return duty.seed % len(member_ids), len(member_ids)
     start = bisect_right(member_ids, duty.after)
@@ -100,7 +100,7 @@ def _span(duty: Arc | Ring, member_ids: Sequence[str]) -> tuple[int, int]:
 
 
 def covers(outer: Arc, inner: Arc) -> bool:
-    """Returns whether the ring range `outer` contains all of `inner`."""
+    """Returns whether the range of node ids `outer` contains all of `inner`. Ranges may wrap around."""
     return _lies_in(outer, inner.after) and _lies_in(outer, inner.until) and not _wraps(outer, inner)
 
 
@@ -111,10 +111,12 @@ def _lies_in(arc: Arc, node_id: str) -> bool:
 
 
 def _wraps(outer: Arc, inner: Arc) -> bool:
-    """Returns whether `inner` ends before it starts when both ends are measured from the start of `outer`."""
+    """Returns whether the id range `inner` ends before it starts, going around the ring of sorted node ids
+    from the start of `outer`. Such a range leaves `outer` even if both of its ends lie inside.
+    """
     return _ring_order(outer.after, inner.after) > _ring_order(outer.after, inner.until)
 
 
 def _ring_order(origin: str, node_id: str) -> tuple[bool, str]:
-    """Returns a sort key that orders ids around the ring, starting at `origin`."""
+    """Returns a sort key that orders node ids upward from `origin`, wrapping around after the greatest id."""
     return node_id < origin, node_id

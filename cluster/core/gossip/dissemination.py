@@ -1,28 +1,31 @@
-"""Disseminates each new fact to all members as a rumor, at a cost of about one message per member.
+"""Gossips each change in the cluster to all members, at a cost of about one message per member.
 
-This is rumor mongering (Demers et al., "Epidemic algorithms for replicated database maintenance", 1987) with
-explicit tracking of the recipients. It takes the place of SWIM's piggybacking on probes. A node that must
-send a rumor to a set of members (its duty, see delegation.py) splits the set among cluster-gossip-fanout
-relays. Each relay acks the rumor and immediately splits its own part in the same way.
+A *fact* is a versioned statement about one node: its address, its slot claim, or that it is suspected or
+FAIL. A *rumor* is a fact that is being spread. This is rumor mongering (Demers et al., "Epidemic algorithms
+for replicated database maintenance", 1987) with explicit tracking of the recipients. It takes the place of
+SWIM's piggybacking on probes. A node that must send a rumor to a set of members (its *duty*, see
+delegation.py) splits the set among cluster-gossip-fanout relays. Each relay acks the rumor and immediately
+splits its own part in the same way.
 
 Up to BITMAP_MEMBERS members, the recipients are tracked in a bitmap over the sorted member ids. In a rumor
 the bitmap marks every member that the receiver need not send to. In an ack it marks the members that the
-receiver has taken responsibility for. In larger clusters a rumor carries the end of the ring range that
-starts after the receiver.
+receiver has taken responsibility for. In larger clusters the sorted ids form a ring, and a rumor carries the
+end of the range that starts after the receiver.
 
 Failure handling:
+
 - A rumor or its ack is lost: the rumor is resent after a few round trips.
-- A relay is doubted or PFAIL: it gets the rumor with an empty duty, and fewer retries.
+- A relay has missed probes or is PFAIL: it gets the rumor with an empty duty, and fewer retries.
 - A relay is dead: after SENDS_BEFORE_TAKE_OVER attempts its part is split among the next relays, and after
   SENDS_MAX the relay is given up. (At 5% loss, three attempts in a row fail for one node in 8000, which is
   too often to give up.) If a relay acks and then dies, its part misses the rumor.
 - Member lists differ, during a join or FORGET: the receiver cannot interpret the bitmap and accepts no duty,
-  so the sender covers that part itself. A ring range means the same to every node, but a node cannot send to
+  so the sender reaches that part itself. A ring range means the same to every node, but a node cannot send to
   a member that it does not know.
-- The receiver already has the rumor, because two nodes started it: its ack covers only members in its own
-  duty that lie between it and the sender, going forward around the ring. Otherwise several nodes could rely
-  on each other in a cycle, and none would send. With this rule each node in the chain is closer to the
-  recipient than the one before, so the last one sends the rumor itself.
+- The receiver already has the rumor, because two nodes started it: its ack marks only members in its own duty
+  that lie between it and the sender, going forward around the ring. Otherwise several nodes could rely on
+  each other in a cycle, and none would send. With this rule each node in the chain is closer to the recipient
+  than the one before, so the last one sends the rumor itself.
 - A newer version of a fact replaces the older one. A node that has the newer version acks the older one in
   full, which ends that rumor.
 
@@ -77,11 +80,12 @@ ALL = (1 << 64) - 1
 
 @dataclass(slots=True)
 class Spreading:
-    """A fact that this node is spreading, and the members that it has covered so far.
+    """One cluster update (`fact`) that this node is gossiping, and who has it or still needs it.
 
-    `has` holds the members known to have the fact or to get it from another node; this node never sends it to
-    them. `names` and `ranges` hold the recipients that this node is responsible for, whether or not it has
-    reached them. `is_unsent` marks a rumor that started here and has not been sent yet.
+    `has` holds the members known to have the update or to get it from another node; this node never sends it
+    to them. `names` (ids) and `ranges` (id ranges) hold the recipients that this node is responsible for,
+    whether or not it has reached them. `is_unsent` marks an update that originated here and has not been sent
+    yet.
     """
 
     fact: Fact
@@ -92,7 +96,10 @@ class Spreading:
     is_unsent: bool = False
 
     def accept_duty(self, duty: Duty) -> Duty | None:
-        """Takes responsibility for the recipients in `duty`. Returns those not yet covered, or None."""
+        """Makes this node responsible for passing the update on to the members in `duty`.
+
+        Returns the members that this adds, or None if all have the update or were already our responsibility.
+        """
         if isinstance(duty, Names):
             new = tuple(
                 node_id for node_id in duty.ids if node_id not in self.has and node_id not in self.names
@@ -108,13 +115,15 @@ class Spreading:
         return duty
 
     def open_names(self, duty: Names) -> Names:
-        """Returns the recipients in `duty` that are not yet known to have the fact."""
+        """Returns the members in `duty`, a list of recipients, that are not yet known to have this update."""
         return Names(tuple(node_id for node_id in duty.ids if node_id not in self.has))
 
 
 @dataclass(slots=True)
 class _Batch:
-    """The rumors sent to one relay in one datagram, each with the members it must be forwarded to."""
+    """The gossip updates sent to one node in one datagram, each with the members that the node must forward
+    it to. The batch is kept for resending until it is acked.
+    """
 
     relay: str
     items: list[tuple[Spreading, Names | Arc]]
@@ -124,7 +133,10 @@ class _Batch:
 
 
 class Gossip:
-    """Sends, relays and acks rumors. `merge` adds a fact to the view and returns whether it was new."""
+    """Sends, forwards and acks rumors: gossip messages about a node's address, slots or failure.
+
+    The `merge` callback applies a received update to our view of the cluster and returns whether it was new.
+    """
 
     def __init__(self, state: State, round_trip: RoundTrip, merge: Callable[[Fact, Peer], bool]) -> None:
         self._state = state
@@ -139,12 +151,14 @@ class Gossip:
         self._hashed: tuple[tuple[str, ...], int] = ((), 0)
         self._period = 0
         self._started = [0, 0]
-        """The number of rumors that were new to this node in the current period and in the previous one."""
+        """How many updates this node began to gossip in the current PERIOD_MS interval and in the previous
+        one. It is used to detect bursts.
+        """
         self._held_until_ms = 0
 
     @property
     def open_rumors(self) -> int:
-        """The number of rumors that this node has yet to send or is awaiting acks for."""
+        """The number of gossip updates that this node has yet to send or is awaiting acks for."""
         found = {fact_key(spreading.fact) for spreading, _ in self._open if self._is_current(spreading)}
         for sent in self._batches.values():
             found |= {fact_key(each.fact) for each, _ in sent.items if self._is_current(each)}
@@ -153,7 +167,10 @@ class Gossip:
     # Starting and stopping rumors
 
     def spread(self, fact: Fact, has: tuple[str, ...] = ()) -> None:
-        """Starts a rumor to all members except those in `has`. It replaces any older version of the fact."""
+        """Starts to gossip an update (`fact`) to all members except those in `has`, which already have it.
+
+        It replaces any older version of the update that is still being gossiped.
+        """
         key = fact_key(fact)
         current = self._current(key)
         if current is not None and current.fact.version >= fact.version:
@@ -168,7 +185,7 @@ class Gossip:
         spreading.is_unsent = self._accept_duty(spreading, self._all_members(fact))
 
     def forget(self, node_id: str) -> None:
-        """Stops all rumors about a node."""
+        """Stops gossiping any update about this node id, after CLUSTER FORGET has removed it."""
         for key in [key for key in self._spreading if key[1] == node_id]:
             del self._spreading[key]
 
@@ -198,7 +215,7 @@ class Gossip:
         return max(self._started) > BUSY_RUMORS
 
     def _sweep(self) -> None:
-        """Periodically drops expired rumors."""
+        """Drops the gossip updates whose time for spreading is over. It scans at most once a second."""
         now_ms = self._state.now_ms
         if now_ms - self._swept_ms >= PERIODS_MIN * PERIOD_MS:
             self._swept_ms = now_ms
@@ -214,9 +231,8 @@ class Gossip:
         return self._current(fact_key(spreading.fact)) is spreading
 
     def _accept_duty(self, spreading: Spreading, duty: Duty) -> bool:
-        """Queues a rumor for the recipients in `duty` that this node has not covered yet.
-
-        Returns whether there were any.
+        """Queues a gossip update for the members in `duty`, except those that already have it or that it was
+        queued for before. Returns whether any were left.
         """
         new = spreading.accept_duty(duty)
         if new is not None:
@@ -237,9 +253,11 @@ class Gossip:
         return self._names(fact, member_ids)
 
     def _names(self, fact: Fact, ids: tuple[str, ...]) -> Names:
-        """Returns `ids` in ring order starting after this node, without this node and the fact's subject.
+        """Returns the members of `ids` that should be sent the update `fact`, in id order starting after this
+        node.
 
-        The subject either announced the fact itself or does not answer. Only a FAIL is sent to its subject.
+        This node is left out. So is the node that the update is about, which either announced the update
+        itself or does not answer. Only a FAIL is also sent to the node that it is about.
         """
         me = self._state.me.node_id
         author = fact.node_id if isinstance(fact, MemberFact | ClaimFact | SuspectFact) else ""
@@ -308,7 +326,9 @@ class Gossip:
         return RumorAck(True, me | self._bitmap(current.names) & behind)
 
     def _holds(self, fact: Fact) -> bool:
-        """Returns whether our view holds exactly this version of the fact."""
+        """Returns whether our view of the cluster already contains exactly this version of a gossiped
+        update.
+        """
         peer = self._state.peers[fact.node_id]
         match fact:
             case MemberFact():
@@ -350,7 +370,9 @@ class Gossip:
         self._open.append((spreading, part))
 
     def _try_again(self, sent: _Batch, spreading: Spreading, part: Names | Arc) -> None:
-        """Schedules a retry for a relay that rejected the fact because it does not know the subject yet."""
+        """Schedules a gossip update to be resent to a node that rejected it because it does not yet know the
+        member that the update is about.
+        """
         without_duty = [(spreading, _empty_duty(part, sent.relay))]
         self._await_ack(_Batch(sent.relay, without_duty, sent.sent_ms, 0, sent.sends))
 
@@ -372,17 +394,17 @@ class Gossip:
         return None
 
     def tick(self) -> None:
-        """Resends the rumors whose acks have timed out.
+        """Resends the gossip messages whose acks have timed out.
 
-        This does not run after every input, because a stalled node would resend rumors whose acks are already
-        waiting in its socket.
+        This runs only on the timer and not after each received message, because a stalled node would
+        otherwise resend gossip whose acks are already waiting in its socket.
         """
         while (due_ms := self._repeat_ms()) is not None and due_ms <= self._state.now_ms:
             _, number = heapq.heappop(self._due)
             self._repeat(number, self._batches.pop(number))
 
     def flush(self) -> None:
-        """Sends the queued rumors, batching several into each datagram."""
+        """Sends the queued gossip updates, batching several into each datagram."""
         if not self._open or self._state.now_ms < self._held_until_ms:
             return
         if self._is_busy():
@@ -415,7 +437,9 @@ class Gossip:
         return node_id != state.me.node_id and node_id in state.peers and not self._is_doubtful(node_id)
 
     def _is_leaf(self, node_id: str) -> bool:
-        """Returns whether a member is suspected but not FAIL. It receives rumors but relays none."""
+        """Returns whether a member is suspected but not FAIL. It is sent gossip but is not asked to forward
+        it.
+        """
         peer = self._state.failing.get(node_id)
         return self._is_doubtful(node_id) and (peer is None or not peer.fail_holds())
 
@@ -451,7 +475,9 @@ class Gossip:
             self._send_batch(sent, [self._rumor(*item) for item in items], number)
 
     def _send(self, relay: str, items: list[tuple[Spreading, Names | Arc]]) -> None:
-        """Sends rumors to one relay, in as many datagrams as they need."""
+        """Sends gossip updates to the node `relay`, each with the members that it must forward the update to.
+        They are packed into as few datagrams as possible.
+        """
         batch: list[tuple[Spreading, Names | Arc]] = []
         rumors: list[Rumor] = []
         bytes_left = DATAGRAM_BYTES_MAX - RUMORS_BYTES
@@ -475,8 +501,8 @@ class Gossip:
         state.send(peer, Rumors(state.me.node_id, state.current_epoch, number, tuple(rumors)))
 
     def _await_ack(self, sent: _Batch, number: int = 0) -> int:
-        """Starts the ack timer of a batch and returns its number. A new number is assigned if `number`
-        is 0.
+        """Starts the ack timeout for a batch of gossip updates, and returns the message number that its ack
+        must carry. A new number is assigned if `number` is 0.
         """
         if not number:
             number = self._number = self._number % 0xFFFFFFFF + 1
@@ -495,7 +521,9 @@ class Gossip:
     # The member list
 
     def _members_hash(self) -> int:
-        """Returns a nonzero hash of the member list, or 0 if the cluster is too large for bitmaps."""
+        """Returns a nonzero hash of the member ids, by which two nodes check that they read a bitmap of
+        members the same way. Returns 0 if the cluster is too large for gossip to use such bitmaps.
+        """
         member_ids = self._state.member_ids
         if len(member_ids) > BITMAP_MEMBERS:
             return 0
@@ -513,7 +541,9 @@ class Gossip:
 
 
 def _empty_duty(part: Names | Arc, relay: str) -> Names | Arc:
-    """Returns an empty set of recipients of the same kind as `part`, so the relay forwards nothing."""
+    """Returns an empty set of recipients in the same form as `part` (id list or id range). A node that is
+    sent gossip with this set forwards it to nobody.
+    """
     return Names(()) if isinstance(part, Names) else Arc(relay, relay)
 
 

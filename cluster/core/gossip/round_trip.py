@@ -11,7 +11,9 @@ FIRST_MS = 60.0
 MIN_MS = 6
 MAX_MS = 250
 LATE_MS_MAX = 2000
-"""Lateness is capped at this value. A longer delay means that the node was suspended rather than busy."""
+"""The most that a late timer on this node counts for when retransmission timeouts are extended. A longer
+delay means that the node was suspended rather than busy.
+"""
 _MEMORY_MS = 1000
 
 
@@ -33,10 +35,11 @@ class RoundTrip:
         self.smoothed_ms += (took_ms - self.smoothed_ms) / 8
 
     def woke(self, now_ms: int, late_ms: int) -> None:
-        """Records how late this node woke up for its deadline. Recent lateness is added to the timeouts.
+        """Records how late this node's timer fired. Recent lateness is added to the retransmission timeouts.
 
         When many nodes share few CPUs, the others are just as late. Their replies would arrive only after the
-        retransmissions, so none could be sampled, and the extra traffic would make every node later still.
+        retransmissions, so no round trip could be measured, and the extra traffic would make every node later
+        still.
         """
         if now_ms - self._since_ms >= _MEMORY_MS:
             self._since_ms, self._late_before_ms, self._late_ms = now_ms, self._late_ms, 0

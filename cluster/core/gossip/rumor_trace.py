@@ -1,6 +1,6 @@
-"""Records which member each rumor came from, for diagnostics only.
+"""Records which member each gossiped update (rumor) came from, for diagnostics only.
 
-Rumors are recorded only for a minute after the trace was last read, so an unused trace costs nothing.
+Recording stops a minute after the trace was last read, so an unused trace costs nothing.
 """
 
 from __future__ import annotations
@@ -11,12 +11,14 @@ from typing import NamedTuple
 from starling.protocol.gossip.messages import Fact
 
 KEPT = 256
-"""The number of rumors kept. It is small because a slot claim takes up to 2 kB."""
+"""How many gossip updates the diagnostic trace keeps. It is small because one can take up to 2 kB."""
 UNWATCHED_MS = 60_000
 
 
 class TracedRumor(NamedTuple):
-    """A rumor that was new to this node. `sender_id` is its first sender, or "" if this node started it."""
+    """A gossiped update that was new to this node. `sender_id` is the node that it first came from, or "" if
+    it originated here.
+    """
 
     id: int
     at_ms: int
@@ -25,7 +27,9 @@ class TracedRumor(NamedTuple):
 
 
 class RumorTrace:
-    """The most recent rumors. Their ids derive from the time, so they keep increasing across restarts."""
+    """A diagnostic log of the latest gossip updates that this node has seen. Entry ids derive from the time,
+    so they keep increasing across restarts.
+    """
 
     def __init__(self) -> None:
         self._rumors: deque[TracedRumor] | None = None
@@ -33,7 +37,9 @@ class RumorTrace:
         self._last_id = 0
 
     def add(self, now_ms: int, fact: Fact, sender_id: str = "") -> None:
-        """Records a rumor that has arrived, or that this node sends for the first time, if tracing is on."""
+        """Logs a gossip update that has arrived or that originates here, if the log was read in the last
+        minute.
+        """
         if self._rumors is None:
             return
         if now_ms - self._read_ms > UNWATCHED_MS:
@@ -43,8 +49,8 @@ class RumorTrace:
         self._rumors.append(TracedRumor(self._last_id, now_ms, fact, sender_id))
 
     def read(self, now_ms: int, since: int) -> list[TracedRumor]:
-        """Returns the rumors with an id above `since`, oldest first, and keeps tracing on for another
-        minute.
+        """Returns the logged gossip updates with an id above `since`, oldest first, and keeps logging on for
+        another minute.
         """
         self._read_ms = now_ms
         if self._rumors is None:

@@ -5,22 +5,27 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 LONG_MS = 10_000
-"""A view mismatch counts as long after this time. Rumors and anti-entropy normally need much less."""
+"""After differing from other nodes' for this long, this node's view of the cluster is reported as out of
+sync. Gossip normally converges much sooner.
+"""
 
 
 @dataclass(slots=True)
 class GossipStats:
     """Counters of this node's gossip and Pub/Sub traffic.
 
-    `rumors` counts the rumors that this node has started or received. `duplicates` counts rumors and
-    published messages that arrived more than once. A view mismatch lasts from the first differing view hash
-    that a member sends until the next matching one. `differs_long` is set while one has lasted for LONG_MS.
+    `rumors` counts the gossip updates that this node has originated or received. `duplicates` counts updates
+    and published messages that arrived more than once. A mismatch lasts from the first time that a member's
+    hash of the cluster view differs from ours until the next time that one matches. `differs_long` is set
+    while a mismatch has lasted for LONG_MS.
     """
 
     rumors: int = 0
     duplicates: int = 0
     publish_dropped: int = 0
-    """Published messages that were given up, counted once for each member that they were meant for."""
+    """The number of Pub/Sub messages that this node dropped, counted once per node that should have got
+    them.
+    """
     publish_gaps: int = 0
     """How often this node skipped another node's published messages because they did not arrive."""
     sendbuf_overflows: int = 0
@@ -31,7 +36,9 @@ class GossipStats:
     differs_long: bool = False
 
     def compared(self, now_ms: int, *, equal: bool) -> None:
-        """Records whether the view hash that a member has just sent equals ours."""
+        """Records whether a member's hash of the cluster view equals ours, to measure how long views
+        differ.
+        """
         if not equal:
             if self.mismatch_since_ms is None:
                 self.mismatch_since_ms = now_ms
@@ -42,8 +49,8 @@ class GossipStats:
         self.differs_long = since_ms is not None and now_ms - since_ms >= LONG_MS
 
     def mismatch_ms(self, now_ms: int) -> int:
-        """Returns the total time for which views have mismatched, including a mismatch that is still going
-        on.
+        """Returns the total time for which this node's view of the cluster has differed from other nodes',
+        including a difference that still lasts.
         """
         return self.mismatched_ms + (
             now_ms - self.mismatch_since_ms if self.mismatch_since_ms is not None else 0

@@ -18,9 +18,10 @@ assert _SPARE_BITS >= 0
 
 
 class ViewHash:
-    """The 64-bit hash of a view (`whole`) and the hashes of its parts.
+    """The 64-bit hash of a node's view of the cluster (`whole`), and a hash for each range of node ids.
 
-    The parts are shared with `like` until the first change, which saves memory in large simulations.
+    A hash created from another (`like`) shares its per-range hashes until the first change, which saves
+    memory in large simulations.
     """
 
     __slots__ = ("_own", "_parts", "whole")
@@ -31,7 +32,9 @@ class ViewHash:
         self._own = like is None
 
     def change(self, node_id: str, before: int, after: int) -> None:
-        """Replaces the hash of a member's record. 0 stands for a record that does not exist."""
+        """Updates the hash of the cluster view after one member's own hash has changed from `before` to
+        `after`. Either is 0 if the member is being added or removed.
+        """
         if not self._own:
             self._parts = list(self._parts)
             self._own = True
@@ -39,7 +42,9 @@ class ViewHash:
         self._parts[int(node_id[:_DIGITS], 16) >> _SPARE_BITS] ^= before ^ after
 
     def parts(self, count: int) -> tuple[int, ...]:
-        """Returns the hashes of the view split into `count` parts, a power of two up to PARTS_MAX."""
+        """Splits the node ids into `count` equal ranges, and returns the hash of the members in each. `count`
+        must be a power of two up to PARTS_MAX.
+        """
         width = PARTS_MAX // count
         if width == 1:
             return tuple(self._parts)
@@ -52,19 +57,23 @@ def digest(text: str) -> int:
 
 
 def is_count(parts: int) -> bool:
-    """Returns whether a view can be split into this many parts."""
+    """Returns whether `parts` is a valid number of node id ranges to hash: a power of two up to PARTS_MAX."""
     return 0 < parts <= PARTS_MAX and not parts & (parts - 1)
 
 
 def part_bounds(part: int, count: int) -> tuple[str, str]:
-    """Returns the id prefixes at which a part starts (inclusive) and ends (exclusive)."""
+    """Returns the id prefixes at which range number `part` starts (inclusive) and ends (exclusive), when the
+    node ids are split into `count` equal ranges.
+    """
     step = PARTS_MAX // count << _SPARE_BITS
     end = (part + 1) * step
     return f"{part * step:0{_DIGITS}x}", f"{end:0{_DIGITS}x}" if part + 1 < count else "g"
 
 
 def parts_for(members: int, each: int) -> int:
-    """Returns the number of parts, a power of two, that gives about `each` members per part."""
+    """Returns into how many ranges, a power of two, to split the node ids for about `each` members per
+    range.
+    """
     return min(PARTS_MAX, 1 << max(0, (members // each).bit_length() - 1))
 
 

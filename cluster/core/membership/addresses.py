@@ -67,7 +67,11 @@ class Addresses:
         self._announcer.member()
 
     def observed_at(self, peer: Peer, host: str) -> None:
-        """Handles a message that came from a different address than the one its sender announced."""
+        """Reacts to a member's message that came from `host` instead of the member's announced address.
+
+        The announced address is probed to see whether it still works. If the member is already failing, or
+        announces a loopback address, it is told the observed address at once.
+        """
         if self._observed_hosts.get(peer.node_id) == host or not _is_usable_address(host):
             return
         self._observed_hosts[peer.node_id] = host
@@ -77,8 +81,8 @@ class Addresses:
             self._prober.probe(peer, indirect=True)
 
     def try_other_addresses(self, peer: Peer) -> None:
-        """Tries the observed address and the hostname of a member that does not answer at its announced
-        address.
+        """Tries to reach a member that does not answer at its announced address, at the address that its
+        messages last came from and at its announced hostname.
         """
         observed = self._observed_hosts.get(peer.node_id, peer.host)
         if observed != peer.host:
@@ -103,8 +107,8 @@ class Addresses:
         state.send(Address(host, peer.bus_port), message, reliable=True)
 
     def receive(self, source: Address, message: AddressHint) -> None:
-        """Adopts the address at which another member has reached this node, and replies with our member
-        fact.
+        """Adopts the IP address at which another member says it has reached this node, and replies with the
+        address that this node now announces.
         """
         state = self._state
         if message.target_id != state.me.node_id:

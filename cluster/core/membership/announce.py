@@ -1,4 +1,6 @@
-"""Announces changes to this node's own facts. Each change raises its incarnation number, as in SWIM."""
+"""Gossips changes to this node's own address, role and slots. Each change raises its incarnation number,
+which versions the announcement as in SWIM.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +14,13 @@ INCARNATIONS_AHEAD = 1000
 
 
 class Announcer:
-    """Raises this node's incarnation and gossips its facts. No other component raises the incarnation.
+    """Gossips this node's address, role and slots. It is the only code that raises our SWIM incarnation
+    number.
 
-    Facts about a node are versioned by that node's incarnation, so any two versions can be ordered. An
-    incarnation must never be reused, even after a power loss. nodes.conf therefore stores an upper bound on
-    the incarnations used so far, and a restarted node starts above it. The bound is raised by
-    INCARNATIONS_AHEAD at a time, so that few announcements wait for an fsync.
+    Announcements are versioned by that number, so any two can be ordered. An incarnation must never be
+    reused, even after a power loss. nodes.conf therefore stores an upper bound on the incarnations used so
+    far, and a restarted node starts above it. The bound is raised by INCARNATIONS_AHEAD at a time, so that
+    few announcements wait for an fsync.
     """
 
     def __init__(self, state: State, gossip: Gossip, slot_states: SlotStates) -> None:
@@ -26,9 +29,9 @@ class Announcer:
         self._slot_states = slot_states
 
     def raise_incarnation(self, above: int = 0, *, claims: bool = False) -> None:
-        """Moves this node to a new incarnation greater than `above`. The caller announces it.
+        """Raises this node's SWIM incarnation number, to a value greater than `above`. The caller gossips it.
 
-        With `claims`, the incarnation also becomes the version of this node's slot claim.
+        With `claims`, the new number also becomes the version of this node's announced role and slots.
         """
         me = self._state.me
         me.incarnation = max(me.incarnation, above) + 1
@@ -63,7 +66,9 @@ class Announcer:
             state.send(state.peers[replica_id], Update(state.me.node_id, state.current_epoch, claim))
 
     def claim_unsaved(self, above: int = 0) -> None:
-        """Announces the claim without saving it first. This is safe as long as the claim gains no slots."""
+        """Gossips this node's role, config epoch and slots without first writing nodes.conf. This is safe as
+        long as no slots were added.
+        """
         me = self._state.me
         me.claims = without(me.claims, self._slot_states.unclaimable(me.config_epoch))
         self.raise_incarnation(above, claims=True)

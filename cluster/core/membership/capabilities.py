@@ -26,20 +26,32 @@ from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Probe, RumorAc
 
 BATCH = 32
 BATCH_PERIOD_MS = 50
-"""A node sends and receives about BATCH queries per period, however large the cluster is."""
+"""The interval between batches of queries about other nodes' supported features. A node sends and receives
+about BATCH queries per interval, however large the cluster is.
+"""
 RETRY_MS = 50
-"""The delay before the first retry. It doubles with each attempt."""
+"""The delay before an unanswered query about a member's supported features is first retried. It doubles with
+each attempt.
+"""
 TRIES_MAX = 6
-"""After this many attempts, a member is queried again only when a message arrives from it."""
+"""How many times a member is asked for its supported features. After that, it is asked again only when a
+message arrives from it.
+"""
 DATAGRAM_TRIES = 3
-"""Attempts after this many use TCP, in case a firewall drops UDP."""
+"""How many times a query about a member's supported features is sent over UDP. Later attempts use TCP, in
+case a firewall drops UDP.
+"""
 AFTER_START = 1 << 31
-"""This bit is set in the number of each query that a node sends at startup."""
+"""A bit in the number of a capability query, which says that the sender has just started. The receiver then
+asks for the sender's features again, because it may have been upgraded.
+"""
 
 
 @dataclass(slots=True)
 class _Query:
-    """An unanswered capability query. `due_ms` is None once its attempts are used up."""
+    """An unanswered query about a member's supported features. `due_ms` is the time of the next attempt, or
+    None once the attempts are used up.
+    """
 
     number: int
     due_ms: int | None
@@ -47,13 +59,13 @@ class _Query:
 
 
 class CapabilityExchange:
-    """Sends and answers capability queries."""
+    """Asks other members which optional cluster bus features they support, and answers their queries."""
 
     def __init__(self, state: State) -> None:
         self._state = state
         self._queries: dict[str, _Query] = {}
         self._due: list[tuple[int, str]] = []
-        """A heap of (due time, node id). It may hold outdated entries."""
+        """A heap of (time at which to send a capability query, node id). It may hold outdated entries."""
         self._number = 0
         self._batch_ms = state.now_ms
         self._batch_size = 0
@@ -65,8 +77,8 @@ class CapabilityExchange:
             self._queries[peer.node_id].number |= AFTER_START
 
     def member_changed(self, peer: Peer) -> None:
-        """Queries a member that has joined or raised its incarnation, unless its last answer is still
-        valid.
+        """Asks a member for its supported features if it has just joined, or if its new incarnation number
+        shows that it may have restarted with another release.
         """
         is_outdated = bool(peer.capabilities) and peer.incarnation > peer.capabilities_valid_until
         if peer.capabilities is None or is_outdated or peer.node_id in self._queries:
@@ -81,7 +93,9 @@ class CapabilityExchange:
             self.heard_from(peer)
 
     def heard_from(self, peer: Peer) -> None:
-        """Resumes a query that the member did not answer while it was unreachable."""
+        """Asks a member for its supported features again, if an earlier query is unanswered and the member
+        has just proved reachable.
+        """
         if peer.node_id in self._queries:
             self._ask(peer, self._state.now_ms)
 
@@ -135,7 +149,9 @@ class CapabilityExchange:
             query.tries += 1
 
     def _ask(self, peer: Peer, earliest_ms: int, *, is_urgent: bool = False) -> None:
-        """Schedules a query unless one is already scheduled. Members of our own shard are queried at once."""
+        """Schedules a query for a member's supported features, unless one is already scheduled. Members of
+        our own shard are queried at once, and others in rate-limited batches.
+        """
         query = self._queries.get(peer.node_id)
         state = self._state
         if query is not None and query.due_ms is not None and not is_urgent:

@@ -1,13 +1,13 @@
-"""Failure reports: bitmaps of the voters that consider a member PFAIL, merged by bitwise OR.
+"""Failure reports: bitmaps of the voters (slot-owning primaries) that consider a member PFAIL, merged by OR.
 
-A report set is about one suspect at one incarnation. Bit i of its bitmap stands for the i-th member in id
-order. Merging two sets of the same round is commutative and idempotent, so after a few exchanges every voter
+A report set is about one suspected member at one SWIM incarnation number. Bit i of its bitmap stands for the
+i-th member in id order. Merging two sets is commutative and idempotent, so after a few exchanges every voter
 knows nearly all reports. Suspects with the same voters share one bitmap in a message, so the failure of a
 whole rack costs a single bitmap.
 
 A voter cannot remove its bit from copies that other nodes hold. Instead the whole set ends, when the suspect
-announces a higher incarnation or the round expires. Voters that still suspect the member then start the next
-round, which replaces the previous one on every node that sees both.
+announces a higher incarnation or the set expires. Voters that still suspect the member then start a new set
+with the next *round* number, which replaces the previous one on every node that sees both.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ ROUND_MAX = 0xFFFFFFFF
 
 @dataclass(slots=True)
 class _ReportSet:
-    """The failure reports against one suspect in one round, which started at `opened_ms`."""
+    """A bitmap of the primaries that report one member as PFAIL. The reports expire together, counted from
+    `opened_ms`, and the set that replaces them has the next `round` number.
+    """
 
     incarnation: int
     round: int
@@ -31,8 +33,9 @@ class _ReportSet:
 
 
 class ReportTable:
-    """All current failure reports by suspect. `own` is this node's bit, which received reports cannot
-    change.
+    """The failure reports against each suspected member, as a bitmap of the primaries that report it.
+
+    `own` is this node's bit in those bitmaps, which received reports cannot change.
     """
 
     def __init__(self) -> None:
@@ -44,7 +47,9 @@ class ReportTable:
         return bool(self._sets)
 
     def add_own(self, suspect: str, incarnation: int, now_ms: int) -> None:
-        """Adds this node's report against a suspect, in the current round and in later ones."""
+        """Adds this node's own failure report against a member. It is renewed whenever the reports expire,
+        until it is withdrawn.
+        """
         self._own_reports[suspect] = incarnation
         reports = self._sets.get(suspect)
         if reports is None or reports.incarnation < incarnation:
@@ -52,23 +57,29 @@ class ReportTable:
         reports.voters |= self._own_bit(suspect, reports.incarnation)
 
     def _own_bit(self, suspect: str, incarnation: int) -> int:
-        """Returns this node's bit if it still reports the suspect at this incarnation, otherwise 0."""
+        """Returns this node's bit in the bitmap of reporting primaries if it still considers `suspect` PFAIL
+        at this incarnation number, otherwise 0.
+        """
         return self.own if self._own_reports.get(suspect, -1) >= incarnation else 0
 
     def withdraw(self, suspect: str) -> None:
-        """Withdraws this node's report, because the suspect has answered."""
+        """Withdraws this node's failure report against a member, because the member has answered a probe."""
         self._own_reports.pop(suspect, None)
         reports = self._sets.get(suspect)
         if reports is not None:
             reports.voters &= ~self.own
 
     def close(self, suspect: str) -> None:
-        """Drops all reports against a suspect that is now FAIL, has refuted them, or has been removed."""
+        """Drops all failure reports against a member that is now FAIL, has proved to be alive, or has been
+        removed.
+        """
         self._own_reports.pop(suspect, None)
         self._sets.pop(suspect, None)
 
     def merge(self, suspect: str, report: FailureReport, voters: int, now_ms: int) -> bool:
-        """Merges reports received from another node, and returns whether any was new."""
+        """Merges another node's failure reports against `suspect` (`voters` is the bitmap of the reporting
+        primaries), and returns whether any was new.
+        """
         voters &= ~self.own
         reports = self._sets.get(suspect)
         if reports is not None:
@@ -84,14 +95,17 @@ class ReportTable:
         return True
 
     def voters(self, suspect: str, incarnation: int) -> int:
-        """Returns the bitmap of the voters that report a suspect at this incarnation."""
+        """Returns the bitmap of the primaries that report `suspect` as PFAIL at this incarnation number or
+        later.
+        """
         reports = self._sets.get(suspect)
         return reports.voters if reports is not None and reports.incarnation >= incarnation else 0
 
     def expire(self, before_ms: int, now_ms: int) -> bool:
-        """Ends the rounds that started before `before_ms`, and returns whether there were any.
+        """Drops each member's failure reports if their collection began before `before_ms`, and returns
+        whether any expired.
 
-        If this node still reports a suspect, its report starts the next round.
+        If this node still suspects the member, a new collection starts with its own report.
         """
         old = [suspect for suspect, reports in self._sets.items() if reports.opened_ms < before_ms]
         for suspect in old:
@@ -105,7 +119,9 @@ class ReportTable:
         return bool(old)
 
     def groups(self, now_ms: int) -> tuple[FailureReportGroup, ...]:
-        """Returns all reports for sending, grouping the suspects that have the same voters."""
+        """Returns all failure reports in the form for a bus message. Members that the same primaries report
+        are grouped, so that they share one bitmap.
+        """
         by_voters: dict[int, list[FailureReport]] = {}
         for suspect, reports in self._sets.items():
             age_ms = min(max(0, now_ms - reports.opened_ms), 0xFFFFFFFF)
@@ -116,7 +132,9 @@ class ReportTable:
         )
 
     def renumber(self, before: tuple[str, ...], after: tuple[str, ...], own: int) -> None:
-        """Converts all bitmaps from the member list `before` to the member list `after`."""
+        """Renumbers the bitmaps of reporting primaries after nodes have joined or left. A bit's position is
+        an index into the sorted member ids, which have changed from `before` to `after`.
+        """
         indexes = {node_id: index for index, node_id in enumerate(after)}
         for reports in self._sets.values():
             ids = (before[index] for index in bits(reports.voters) if index < len(before))

@@ -37,13 +37,18 @@ HANDSHAKE_MIN_MS = 1000
 MEET_PERIOD_MS = 200
 CONFIRM_PERIOD_MS = 1000
 LATE_WELCOME_MS = 600_000
-"""How long the initiator remembers a handshake that has expired or is unconfirmed."""
+"""How long the node that ran CLUSTER MEET remembers an unfinished handshake, so that a late reply can still
+complete it.
+"""
 APPLICANTS_MAX = 4096
 
 
 @dataclass(slots=True)
 class _Handshake:
-    """An expired or unconfirmed handshake. CLUSTER NODES no longer lists it."""
+    """A CLUSTER MEET handshake that has timed out, or that the other node has answered but not yet confirmed.
+
+    CLUSTER NODES no longer lists it as a handshake.
+    """
 
     placeholder: Peer
     until_ms: int
@@ -56,12 +61,16 @@ def make_node_id(rng: random.Random) -> str:
 
 @dataclass(frozen=True, slots=True)
 class MembershipListener:
-    """The callbacks through which membership changes reach the other components."""
+    """The callbacks by which the rest of the cluster state machine learns that members have joined, changed
+    or been removed.
+    """
 
     member_changed: Callable[[Peer], None]
     """Called when a member has joined or has announced a higher incarnation."""
     merge_claim: Callable[[ClaimFact], bool]
-    """Merges the slot claim that came with a handshake, and returns whether it was new."""
+    """Called with the role, config epoch and slots that a node sent in its CLUSTER MEET handshake. Applies
+    them, and returns whether they were new.
+    """
     forgotten: Callable[[str], None]
     """Called with the id of a member that CLUSTER FORGET or RESET has removed."""
 
@@ -91,12 +100,17 @@ class Membership:
         self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
         self._expired: dict[str, _Handshake] = {}
-        """Handshakes that timed out but may still be answered, by handshake id."""
+        """CLUSTER MEET handshakes that timed out but may still be answered, by the placeholder id of the
+        other node.
+        """
         self._unconfirmed: dict[str, _Handshake] = {}
-        """Handshakes with members that have sent Welcome and nothing since, by member id."""
+        """CLUSTER MEET handshakes that the other node has answered, by its id. They are repeated until a
+        further message from that node shows that it has added us too.
+        """
         self._applicants: dict[str, tuple[Address, Meet]] = {}
-        """Nodes that were sent Welcome and have not confirmed, by id. They never expire, as this node may be
-        paused.
+        """The nodes whose CLUSTER MEET we have answered, by id. Each becomes a member with its next message.
+
+        Entries never expire, because this node may be paused before that message is read.
         """
 
     # Handshakes
@@ -161,7 +175,9 @@ class Membership:
         state.send(placeholder, meet, reliable=True)
 
     def receive_meet(self, source: Address, message: Meet) -> None:
-        """Answers a request to join, from a new node or from a member that does not know this node yet."""
+        """Answers another node's CLUSTER MEET with a Welcome message that carries this node's id, address and
+        slots. A sender that is not a member yet becomes one with its next message.
+        """
         if message.sender == self._state.me.node_id or not self._is_valid_introduction(message):
             return
         if not self._state.me.host:
@@ -190,7 +206,7 @@ class Membership:
             self._state.send(Address(*address), answer, reliable=True)
 
     def receive_welcome(self, source: Address, message: Welcome) -> None:
-        """Adds the sender as a member if the Welcome answers one of our own Meets."""
+        """Adds the sender as a member if its Welcome message is the reply to a CLUSTER MEET of this node."""
         state = self._state
         placeholder = self._placeholder_for(message)
         if placeholder is None or not self._is_valid_introduction(message):
@@ -216,8 +232,8 @@ class Membership:
             self._addresses.observed_at(member, placeholder.host)
 
     def _placeholder_for(self, message: Welcome) -> Peer | None:
-        """Returns the placeholder peer of the handshake that a Welcome answers, or None if it is not
-        expected.
+        """Returns the temporary Peer that CLUSTER MEET created for the node that has now replied (with
+        Welcome), or None if no such reply is expected.
         """
         placeholder = self._state.peers.get(message.handshake)
         if placeholder is not None:
@@ -240,8 +256,9 @@ class Membership:
         }
 
     def sender_of(self, message: Message) -> Peer | None:
-        """Returns the member that sent a message, or None. The message completes a pending handshake
-        with it.
+        """Returns the member that sent a message, or None if the sender is not a member.
+
+        If a CLUSTER MEET handshake with the sender is waiting for confirmation, this message completes it.
         """
         self._unconfirmed.pop(message.sender, None)
         applicant = self._applicants.pop(message.sender, None)
@@ -250,8 +267,8 @@ class Membership:
         return self._state.member(message.sender)
 
     def _is_valid_introduction(self, message: Meet | Welcome) -> bool:
-        """Returns whether a handshake message describes its own sender, with counters that members would
-        accept.
+        """Returns whether a CLUSTER MEET handshake message describes its own sender, and its epoch and
+        version numbers are not so large that other members would reject them.
         """
         ids = (message.member.node_id, message.claim.node_id)
         facts = (message.member, message.claim)
@@ -274,9 +291,10 @@ class Membership:
     # Member facts
 
     def merge(self, fact: MemberFact, source_host: str = "") -> bool:
-        """Merges a member fact and returns whether it was new.
+        """Adds a member or updates its address from a gossiped record, and returns whether the record was
+        new.
 
-        `source_host` is the source address of the message, if the member sent the fact itself.
+        `source_host` is the source address of the message, if the member sent the record itself.
         """
         state = self._state
         if fact.node_id == state.me.node_id:
@@ -363,8 +381,8 @@ class Membership:
     def _redirect_open_slots(self, peer: Peer) -> None:
         """Points the slots that are migrating to or from a forgotten node at another member of its shard.
 
-        That member may have the keys, since del-node can forget a replica just as it is promoted. The slots
-        are closed if the shard has no other member.
+        That member may have the keys, since `--cluster del-node` can forget a replica just as it is promoted.
+        The migration is cancelled if the shard has no other member.
         """
         state = self._state
         for table in (state.migrating, state.importing):

@@ -42,17 +42,22 @@ from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectA
 SMALL_CLUSTER = 64
 PERIOD_MAX_MS = 1000
 PERIOD_MIN_MS = 500
-"""At three probes per period, this minimum keeps a node's idle traffic near 1 kB/s."""
+"""The shortest interval between rounds of probes. At three probes per round, it keeps a node's idle traffic
+near 1 kB/s.
+"""
 RETRY_MIN_MS = 20
 RETRY_TRIPS = 8
 HELPERS = 3
 INDIRECT_TARGETS_MAX = 1024
 REQUESTERS_MAX = 16
 MISSED_MIN = 2
-"""If this many members are silent at once, this node may be the one that is partitioned."""
+"""When this many members miss probes at the same time, this node checks whether it is itself cut off from the
+majority.
+"""
 SAMPLE = 32
 SILENT_SHARE = 1 / 3
-"""All primaries are probed if more than this share of the sample is silent.
+"""A node that may be partitioned probes a sample of the primaries, and then all of them if more than this
+fraction of the sample does not answer.
 
 With 10% of the members dead and 5% packet loss, that happens for one sample in forty. With the majority
 unreachable, it fails to happen for only one sample in thousands.
@@ -78,21 +83,26 @@ class _PendingProbe:
 
 @dataclass(frozen=True, slots=True)
 class ProbeListener:
-    """The callbacks through which the outcomes of probes reach the other components."""
+    """The callbacks by which the failure detector reports acked and missed probes to the rest of the cluster
+    state machine.
+    """
 
     acked: Callable[[Peer, Ack], None]
-    """Called for every direct ack."""
+    """Called with the member and its ack whenever a member answers one of this node's own probes."""
     alive: Callable[[Peer], None]
     """Called when a direct or indirect ack shows that a member is reachable at its address."""
     confirmed: Callable[[Peer, int, tuple[str, ...]], None]
-    """Called when a member acks our latest probe without calling our slot claim stale.
+    """Called when a member acks our latest probe without disputing that this node owns its slots.
 
-    The other arguments are the probe's send time and the primaries that the member has voted to replace.
+    The arguments are the member, the probe's send time, and the primaries that the member has voted to
+    replace.
     """
     doubted: Callable[[Peer], None]
     """Called once when a member has missed enough probes for this node to gossip a suspicion about it."""
     still_silent: Callable[[Peer], None]
-    """Called for each unanswered probe from the time that the suspicion is gossiped."""
+    """Called for each further probe that a member misses, once it has missed enough to be gossiped as
+    suspect.
+    """
     probed_suspect: Callable[[Peer], None]
     """Called when a periodic probe goes to a member that is PFAIL or FAIL."""
 
@@ -139,7 +149,9 @@ class Prober:
         return list(found.values())
 
     def silent_ms(self, timeout_ms: int) -> int | None:
-        """Returns when the next member will have left a probe unanswered for `timeout_ms`, or None."""
+        """Returns the time at which the oldest unanswered probe will be `timeout_ms` old, or None if no
+        member that is not PFAIL yet has one.
+        """
         peer = self._longest_unanswered()
         return None if peer is None else peer.ping_sent_ms + timeout_ms
 
@@ -177,8 +189,8 @@ class Prober:
     def _retry_ms(self, tries: int, *, indirect: bool) -> int:
         """Returns the delay before the next probe of a member that has not acked.
 
-        It is short while the attempts lead up to a gossiped suspicion, and otherwise a quarter of the node
-        timeout.
+        It is a few round trips while this node is still deciding whether to gossip a suspicion of the member,
+        and otherwise a quarter of the node timeout.
         """
         trip_ms = self._round_trip.timeout_ms(1)
         slow_ms = max(RETRY_MIN_MS, self._state.settings.node_timeout_ms // 4, trip_ms)
@@ -420,5 +432,8 @@ class Prober:
 
 
 def accusation(peer: Peer) -> int:
-    """Returns the incarnation at which this node considers a member PFAIL or FAIL, or 0 if it does not."""
+    """Returns the member's SWIM incarnation number if this node considers it PFAIL or FAIL, otherwise 0.
+
+    Probes and acks carry this value, so that a live member can refute it with a higher number.
+    """
     return peer.incarnation if peer.suspected or peer.fail_holds() else 0

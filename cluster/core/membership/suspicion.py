@@ -46,13 +46,15 @@ GATHER_MS = 20
 """How long a new failure report waits, so that others can share its message."""
 RECHECKS_MAX = 16
 RECHECK_PERIOD_MS = 1000
-"""At most RECHECKS_MAX members per period are probed right after they refute a suspicion.
+"""The interval in which at most RECHECKS_MAX members are probed right after they refute a suspicion.
 
 The rest is left to the periodic probes. Otherwise a node would probe half of the cluster at once when a
 partition heals.
 """
 VOTERS_NAMED = 16
-"""A FAIL event names at most this many voters, since a large cluster has thousands."""
+"""The event logged for a FAIL names at most this many of the primaries that reported the failure, since a
+large cluster has thousands.
+"""
 
 
 class Suspicion:
@@ -75,21 +77,21 @@ class Suspicion:
         self._primaries: tuple[tuple[str, ...], tuple[str, ...], int] = ((), (), 0)
 
     def failure_reports(self, node_id: str) -> int:
-        """Returns the number of other voters that report a member, for CLUSTER COUNT-FAILURE-REPORTS."""
+        """Returns how many other primaries report a member as PFAIL, for CLUSTER COUNT-FAILURE-REPORTS."""
         self._end_old_rounds()
         peer = self._state.peers.get(node_id)
         return 0 if peer is None else (self._voters(peer) & ~self._reports.own).bit_count()
 
     def voters_of(self, peer: Peer) -> list[str]:
-        """Returns the voters behind a member's FAIL, or an empty list if the member list has changed
-        since.
+        """Returns the ids of the primaries whose failure reports made a member FAIL. The list is empty if
+        nodes have joined or left since.
         """
         self._sync_member_list()
         return list(self._names(peer.failed_voters, peer.failed_members_hash))
 
     def _names(self, voters: int, members_hash: int) -> Iterator[str]:
-        """Yields the ids in a bitmap of voters, or nothing if the bitmap refers to a different member
-        list.
+        """Yields the node ids in `voters`, a bitmap over the sorted member ids. Yields nothing if
+        `members_hash` shows that the bitmap was built for a different member list.
         """
         if members_hash == self._members_hash:
             yield from (self._member_ids[index] for index in bits(voters) if index < len(self._member_ids))
@@ -117,21 +119,25 @@ class Suspicion:
             self._exchange()
 
     def _report_after_promotion(self) -> None:
-        """When this node becomes a voter, files failure reports for the members that it already suspects."""
+        """Files failure reports for the members that this node already considers PFAIL, when it first owns
+        slots.
+
+        Only the reports of slot-owning primaries count.
+        """
         was_voter, self._is_voter = self._is_voter, bool(self._state.me.owned)
         if self._is_voter and not was_voter:
             for peer in [each for each in self._state.failing.values() if each.suspected]:
                 self._report(peer)
 
     def doubt(self, peer: Peer) -> None:
-        """Gossips that a member has missed several probes, so that the voters probe it too."""
+        """Gossips that a member has missed several probes, so that the slot-owning primaries probe it too."""
         if not peer.failed:
             self._gossip.spread(SuspectFact(peer.node_id, peer.incarnation))
 
     def merge_suspicion(self, fact: SuspectFact) -> bool:
-        """Handles a rumor that a member has missed probes, and returns whether to relay it.
+        """Handles gossip that a member has missed probes, and returns whether to forward it.
 
-        A voter probes the member itself.
+        If this node owns slots, it probes the member itself, so that it can file a failure report.
         """
         peer = self._state.member(fact.node_id)
         if peer is None or fact.incarnation < peer.incarnation or peer.fail_holds():
@@ -194,7 +200,7 @@ class Suspicion:
         self._members_hash = digest("".join(state.member_ids))
 
     def _primaries_bitmap(self) -> int:
-        """Returns the bitmap of the voters: the members that own slots."""
+        """Returns a bitmap over the sorted member ids that marks the primaries that own slots."""
         ids = self._state.primary_ids
         before, member_ids, bitmap = self._primaries
         if member_ids is not self._member_ids:
@@ -219,7 +225,9 @@ class Suspicion:
             self._send_reports_soon()
 
     def _exchange(self) -> None:
-        """Sends all known failure reports to cluster-gossip-fanout random voters."""
+        """Sends all known failure reports to a few random slot-owning primaries (cluster-gossip-fanout of
+        them).
+        """
         state = self._state
         self._sync_member_list()
         self._end_old_rounds()
@@ -248,8 +256,10 @@ class Suspicion:
         return list(chosen.values())
 
     def _translate_voters(self, source: Peer, message: FailureReports, voters: int) -> int:
-        """Translates a received bitmap to our member list. If the lists differ, only the sender's bit is
-        kept.
+        """Returns a received bitmap of reporting primaries in terms of our own member list.
+
+        If the sender's member list differs from ours, the bits cannot be matched to nodes, so only the
+        sender's own report is kept.
         """
         if message.member_list_hash == self._members_hash:
             return voters & ((1 << len(self._member_ids)) - 1)
@@ -308,8 +318,8 @@ class Suspicion:
         self._state.emit(ServingChanged())
 
     def merge_fail(self, fact: FailFact, source: Peer) -> bool:
-        """Merges a FAIL that a majority has voted for, and returns whether it was new. One about us is
-        refuted.
+        """Marks a member as FAIL on another node's word, if a majority of primaries reported it, and returns
+        whether that was new. If the FAIL is about this node, it announces that it is alive instead.
         """
         if not fact.primary_count // 2 < fact.voters.bit_count() <= fact.primary_count:
             return False
@@ -328,15 +338,17 @@ class Suspicion:
             self._announcer.member(above=incarnation)
 
     def answer_accuser(self, accuser: Peer, incarnation: int) -> None:
-        """Refutes an accusation and replies directly to the accuser.
+        """Refutes a member's claim that this node is PFAIL or FAIL, and sends the refutation directly to it.
 
-        Our rumors may not reach the accuser if the two sides of a partition have marked each other FAIL.
+        Gossip alone may not reach that member if the two sides of a partition have marked each other FAIL.
         """
         self.refute(incarnation)
         self.send_member_fact(accuser)
 
     def send_member_fact(self, peer: Peer) -> None:
-        """Sends this node's member fact directly to a member, which gossips it if it is new."""
+        """Sends this node's address and incarnation number directly to a member, which gossips them if they
+        are new.
+        """
         state = self._state
         rumor = Rumor(state.me.member_fact())
         state.answer(peer, Rumors(state.me.node_id, state.current_epoch, 0, (rumor,)))
@@ -367,7 +379,7 @@ class Suspicion:
             self._prober.probe(peer)
 
     def clear_if_back(self, peer: Peer) -> None:
-        """Clears a refuted FAIL as Redis does.
+        """Clears the FAIL flag of a member that has proved to be alive, with the same timing as Redis.
 
         A node without slots is cleared at once. A slot owner is cleared only after twice the node timeout,
         which gives its replicas time to take over.

@@ -19,7 +19,9 @@ TRY_PERIOD_MS = 30_000
 
 
 class TcpFallback:
-    """Maintains `State.by_link`, the members reached over TCP, from the acks of numbered probes."""
+    """Tracks which members answer probes only over TCP (`State.by_link`), and retries UDP for them
+    periodically.
+    """
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -43,8 +45,10 @@ class TcpFallback:
         self._tries[peer.node_id] = number
 
     def answered(self, peer: Peer, number: int) -> bool:
-        """Handles an ack. Returns True if only TCP was answered and another probe should check UDP right
-        away.
+        """Records whether a probe ack came for the UDP or the TCP probe, and switches the member's transport
+        if due.
+
+        Returns True if only the TCP probe was acked and the caller should probe again at once, to retest UDP.
         """
         node_id = peer.node_id
         if node_id in self._state.by_link:

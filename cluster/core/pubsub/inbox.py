@@ -1,8 +1,8 @@
 """Delivers other nodes' published messages once, in their publisher's order, and reassembles large ones.
 
-A publisher numbers its messages, with one sequence for PUBLISH and one for SPUBLISH in each run of its
-process. Messages after a gap are held until the gap is filled, a sender reports that it will not be
-(`Published.floor`), or the wait ends.
+The publishing node numbers its messages, with one sequence for PUBLISH and one for SPUBLISH, starting over
+when it restarts. Messages after a gap are buffered until the gap is filled, a sender reports that it will not
+be (`Published.floor`), or a timeout passes.
 """
 
 from __future__ import annotations
@@ -18,20 +18,23 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Publication, Published, ShardBatch
 
 GAP_MS = 3_000
-"""How long to wait for missing messages that no sender is known to retransmit.
+"""How long to wait for a missing Pub/Sub message that may never be retransmitted, before skipping it.
 
-Those are messages from before our start, and messages relayed by the oldest supported release. For others the
-wait is the node timeout if that is longer, because a paused node may still hold them.
+That applies to messages published before this node started or relayed by the oldest supported release. For
+others the wait is the node timeout if that is longer, because a paused node may still hold them.
 """
 
 LATE_MS = 100
-"""A wait for missing messages starts over if it expires this late.
+"""If the timeout for a missing Pub/Sub message fires more than this late, the wait starts over.
 
-This node was paused in that case, and the messages may be unread in its socket.
+This node was paused in that case, and the message may be unread in its socket.
 """
 
 HELD_BYTES_MIN = 3 * WINDOW_BYTES
-"""At least this many bytes may be buffered behind a missing message. Retransmission can queue this much."""
+"""The lowest limit on the bytes of Pub/Sub messages that are buffered while an earlier one is missing.
+
+This much can arrive during a normal retransmission.
+"""
 
 
 class _Item(NamedTuple):
@@ -42,7 +45,9 @@ class _Item(NamedTuple):
 
 @dataclass(slots=True)
 class _Stream:
-    """One publisher's PUBLISH or SPUBLISH sequence. `fragments` holds a partly received large message."""
+    """The reordering state for the PUBLISH or SPUBLISH messages from one node. `fragments` holds a partly
+    received large message.
+    """
 
     life: int
     sharded: bool
@@ -62,8 +67,8 @@ class Inbox:
         self._waiting: dict[tuple[str, bool], _Stream] = {}
 
     def take(self, source: Peer, message: Published) -> None:
-        """Delivers the messages that are next in their publisher's order, and holds those that follow a
-        gap.
+        """Delivers received Pub/Sub messages to our subscribers in the order they were published, and buffers
+        those that arrive ahead of a missing one.
         """
         settings = self._state.settings
         key = message.origin, isinstance(message, ShardBatch)
@@ -122,8 +127,8 @@ class Inbox:
             self._waiting[key] = stream
 
     def _skip_to(self, stream: _Stream, number: int) -> None:
-        """Gives up on the missing messages below a sequence number, and delivers the buffered ones between
-        them.
+        """Stops waiting for missing Pub/Sub messages with a sequence number below `number`, and delivers the
+        buffered messages that were waiting behind them.
         """
         while stream.next < number:
             self._state.stats.publish_gaps += stream.has_begun

@@ -1,8 +1,9 @@
-"""The published messages that one member has not acknowledged yet.
+"""Queues the Pub/Sub messages for one member until it acknowledges them.
 
-Frames are numbered, and only a window of them is in flight, so a backlog waits here, where all outboxes share
-the message bytes, and never delays the votes and view exchanges that use the same TCP link. Links break and
-are closed when they stall, so every frame is kept and retransmitted until it is acknowledged.
+Messages travel in numbered frames, and only a window of frames is in flight. A backlog therefore waits here,
+where the queues of all members share the message bytes, and never delays the votes and gossip that use the
+same TCP connection. Connections break and are closed when they stall, so every frame is kept and
+retransmitted until it is acknowledged.
 """
 
 from __future__ import annotations
@@ -15,7 +16,9 @@ from starling.protocol.gossip.messages import Publication, PublishAck, Published
 WINDOW_BYTES = 4 << 20
 FRAME_OVERHEAD_BYTES = 512
 PUBLICATION_OVERHEAD_BYTES = 128
-"""Approximate memory use beyond the payload, so that limits also apply to empty messages."""
+"""The approximate memory that a queued Pub/Sub message uses beyond its payload. It is counted so that buffer
+limits also apply to empty messages.
+"""
 
 RETRY_MAX_MS = 2000
 SLOWEST_BYTES_PER_MS = 5000
@@ -35,7 +38,9 @@ class Frame:
 
 
 class Outbox:
-    """The send window and backlog for one member. Methods return the frames that the caller must send now."""
+    """The Pub/Sub frames for one member that are unacknowledged or still waiting to be sent. It does no I/O:
+    its methods return the frames that the caller must send now.
+    """
 
     def __init__(self, first_number: int) -> None:
         self.next_number = first_number
@@ -45,19 +50,25 @@ class Outbox:
         self.timeouts = 0
         """Consecutive timeouts without an acknowledgement."""
         self.progress_ms = 0
-        """When the oldest frame in flight became the oldest. Its timeout counts from then at the earliest."""
+        """The time at which the oldest unacknowledged frame became the oldest. Its retransmission timeout
+        counts from this time or from when it was sent, whichever is later.
+        """
         self._in_flight_bytes = 0
         self._timed_out_ms = 0
 
     def add(self, message: Published) -> None:
-        """Appends a message to the backlog. The caller has numbered it with `next_number`."""
+        """Queues a frame of Pub/Sub messages for sending. The caller must have numbered it with
+        `next_number`.
+        """
         self.next_number += 1
         frame = Frame(message, FRAME_OVERHEAD_BYTES + sum(map(memory_bytes, message.publications)))
         self.backlog.append(frame)
         self.backlog_bytes += frame.size
 
     def fill_window(self, now_ms: int, window_bytes: int) -> list[Frame]:
-        """Moves frames from the backlog into flight. The last one may exceed the window."""
+        """Returns the queued frames to send now, until `window_bytes` are unacknowledged. The last frame may
+        exceed that limit.
+        """
         if not self.in_flight:
             self.progress_ms = now_ms
         frames = []

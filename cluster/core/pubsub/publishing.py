@@ -34,7 +34,7 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX
 
 DIRECT_NODES_MAX = 10
-"""Clusters up to this size use no relays."""
+"""In a cluster of up to this many nodes, PUBLISH is sent directly to every node instead of being relayed."""
 
 ACK_DELAY_MS = 20
 """How long an ack is delayed, so that one ack can cover several frames."""
@@ -47,21 +47,23 @@ TIMEOUTS_BEFORE_BYPASS = 2
 LOG_PERIOD_MS = 5000
 
 FRAME_BYTES = 64 << 10
-"""A frame that batches several messages holds at most this many payload bytes."""
+"""The most payload bytes in a cluster bus frame that batches several Pub/Sub messages."""
 
 MESSAGE_BYTES_MAX = FRAME_BYTES_MAX - FRAME_BYTES
-"""Larger messages are sent in fragments, which the oldest supported release cannot receive."""
+"""The largest Pub/Sub message that is sent in one cluster bus frame. Larger ones are sent in fragments, which
+the oldest supported Starling release cannot receive.
+"""
 
 FRAGMENT_BYTES = 1 << 20
 
 
 @dataclass(slots=True)
 class _Receiver:
-    """The sending state for one member.
+    """The Pub/Sub messages that are queued for one member, and a record of those that were dropped.
 
-    `dropped` maps each publisher to the process run (`life`) and sequence number up to which its messages for
-    this member were dropped. `last_dropped` identifies the last dropped message, so that a fragmented one is
-    counted once.
+    `dropped` maps each publishing node to the id of its current process (`life`) and the sequence number up
+    to which its messages for this member were dropped. `last_dropped` identifies the last dropped message, so
+    that a fragmented one is counted once.
     """
 
     outbox: Outbox
@@ -97,8 +99,9 @@ class Publishing:
         )
 
     def flush(self) -> int | None:
-        """Sends the messages published in this loop iteration. Returns the next deadline, or None if there
-        were none.
+        """Sends the Pub/Sub messages that our clients have published since the last call.
+
+        Returns the time of the next Pub/Sub timer, or None if nothing was published or no timer is pending.
         """
         if not self._written:
             return None
@@ -122,7 +125,11 @@ class Publishing:
         return self.deadline_ms()
 
     def _direct_ids(self, *, sharded: bool) -> list[str] | None:
-        """Returns the ids of all direct receivers of our own messages, or None if relays are used."""
+        """Returns the ids of the nodes to which this node sends a PUBLISH or, if `sharded`, an SPUBLISH
+        directly.
+
+        Returns None if the cluster is so large that a PUBLISH is relayed through other nodes.
+        """
         state = self._state
         ids: Iterable[str] = state.member_ids
         if sharded:
@@ -135,7 +142,9 @@ class Publishing:
     # Sending
 
     def _relay(self, message: bus.Published, duty: Arc) -> None:
-        """Forwards a message to a ring range of members, by splitting the range among relays."""
+        """Forwards a Pub/Sub frame to the members in the id range `duty`. The range is split among a few of
+        them, each of which forwards the frame to its share.
+        """
         state = self._state
         leaves: list[Peer] = []
 
@@ -217,8 +226,8 @@ class Publishing:
                 self._state.send(peer, message, reliable=True)
 
     def _floor(self, node_id: str, message: bus.Published) -> int:
-        """Returns the sequence number below which the receiver need not wait for this publisher's
-        messages.
+        """Returns the sequence number below which the member `node_id` should stop waiting for Pub/Sub
+        messages from this frame's publisher, because they were already acked or have been dropped.
         """
         state, receiver = self._state, self._receivers[node_id]
         kind, origin = type(message), message.origin
@@ -255,7 +264,9 @@ class Publishing:
         self._transmit(peer, frames)
 
     def _bypass(self, node_id: str, frames: list[Frame]) -> None:
-        """Sends these frames through other relays to the members that a silent relay was to cover."""
+        """Reroutes Pub/Sub frames that the unresponsive member `node_id` was meant to forward, so that their
+        other recipients get them through other members.
+        """
         for frame in frames:
             message = frame.message
             if message.until != node_id:
@@ -287,8 +298,8 @@ class Publishing:
     # Receiving
 
     def receive_sharded(self, message: bus.ShardPublished) -> None:
-        """Delivers an SPUBLISH from a node that runs the oldest supported release or does not know our
-        capabilities.
+        """Delivers an SPUBLISH that arrived in the old, unacknowledged format. A sender uses that format if
+        it runs the oldest supported release, or does not know yet that this node supports the newer one.
         """
         self._state.emit(Deliver(message.channel, message.message, sharded=True))
 
@@ -307,8 +318,10 @@ class Publishing:
             state.stats.publish_dropped += len(message.publications)
 
     def _is_news(self, source: Peer, number: int) -> bool:
-        """Schedules the ack of a frame, and returns False if it repeats one of the latest consecutive
-        frames.
+        """Schedules the ack for a received Pub/Sub frame, and returns False if the frame is a known
+        duplicate.
+
+        Only the latest range of consecutive frame numbers from each sender is remembered.
         """
         first, last = self._runs.get(source.node_id, (number, number - 1))
         is_news = not first <= number <= last
@@ -365,7 +378,11 @@ def _can_receive(peer: Peer, message: bus.Published) -> bool:
 
 
 def _frames(publications: list[bus.Publication]) -> Iterator[tuple[tuple[bus.Publication, ...], int, int]]:
-    """Batches or fragments messages into frames. Yields each frame's publications, `part` and `parts`."""
+    """Packs Pub/Sub messages into cluster bus frames, batching small ones and fragmenting large ones.
+
+    Yields each frame's messages, fragment index and fragment count. Both numbers are 0 if it is not a
+    fragment.
+    """
     batch: list[bus.Publication] = []
     batch_bytes = 0
     for publication in publications:

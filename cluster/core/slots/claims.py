@@ -1,12 +1,12 @@
-"""The target's last step of a slot migration: claiming a slot that it has accepted.
+"""The last step of a slot migration on the target node: announcing that it owns the slot (its *claim*).
 
-Without cluster-write-acks the target takes a new config epoch and claims the slot at once, as in Redis. That
-can lose acknowledged writes in two ways, so with cluster-write-acks the claim waits:
+Without cluster-write-acks the target takes a new config epoch and claims the slot as soon as it gets SETSLOT
+NODE, as in Redis. That can lose acknowledged writes in two ways, so with cluster-write-acks the claim waits:
 
-- Until the in-sync replicas know of it. Otherwise a successor would not claim a slot that the source has
-  already released.
-- Until a majority has granted the config epoch (epoch_grants.py). A primary that was replaced without knowing
-  it would otherwise win all its old slots back.
+- Until the in-sync replicas know of it. Otherwise a promoted replica would not claim a slot that the source
+  has already released.
+- Until a majority of primaries has granted the config epoch (epoch_grants.py). A primary that was replaced
+  without knowing it would otherwise win all its old slots back.
 
 The slot stays in the importing state meanwhile, so its keys are served through ASK.
 """
@@ -23,7 +23,9 @@ from starling.protocol.gossip import slotset
 
 
 class SlotClaims:
-    """Claims the imported slots that SETSLOT NODE has assigned to this node, as soon as that is safe."""
+    """Announces ownership of the imported slots that SETSLOT NODE has assigned to this node. With
+    cluster-write-acks it first waits for the in-sync replicas and for a majority of the primaries.
+    """
 
     def __init__(self, state: State, slots: Slots, epochs: Epochs, grants: EpochGrants) -> None:
         self._state = state
@@ -33,11 +35,15 @@ class SlotClaims:
         self._replicated = 0
 
     def replicated(self, slots: int) -> None:
-        """Records that the in-sync replicas know that these slots were assigned to this node."""
+        """Records that our in-sync replicas now know that SETSLOT NODE assigned these slots to this node,
+        which is a precondition for announcing ownership of them.
+        """
         self._replicated |= slots
 
     def update(self) -> None:
-        """Claims the accepted slots that are ready. Called after each input."""
+        """Takes ownership of the slots that SETSLOT NODE has assigned to this node, once our replicas and a
+        majority of primaries allow it. Called after every message, command and timer.
+        """
         state = self._state
         if state.accepted:
             self._drop_outdated()
@@ -52,7 +58,9 @@ class SlotClaims:
             self._slots.claim(state.accepted, imported=True)
 
     def _drop_outdated(self) -> None:
-        """Gives up on a slot that was closed, or that a third shard has taken since it was accepted."""
+        """Stops trying to take ownership of a slot assigned by SETSLOT NODE if it is no longer importing, or
+        if a shard other than the source and ours now owns it.
+        """
         state = self._state
         for slot in slotset.to_slots(state.accepted):
             source, owner = state.peers.get(state.importing.get(slot, "")), state.owners[slot]

@@ -78,11 +78,12 @@ class Migration:
         self._changed()
 
     def node(self, command: SetSlotNode) -> None:
-        """Runs SETSLOT NODE, which completes a migration on this node.
+        """Runs CLUSTER SETSLOT NODE, which completes a slot migration on this node.
 
-        The target takes a new config epoch without agreement, because its claim must beat the source's. Two
-        targets that do so at once collide, which epochs.py resolves. They claim different slots, so ownership
-        stays clear meanwhile. With cluster-write-acks the target asks a majority first (claims.py).
+        The migration's target takes a new config epoch without an election, because it must beat the
+        source's. Two targets that do so at once get the same epoch, which epochs.py resolves. They claim
+        different slots, so ownership stays clear meanwhile. With cluster-write-acks the target asks a
+        majority first (claims.py).
         """
         self._require_primary()
         state = self._state
@@ -122,11 +123,12 @@ class Migration:
         self._changed()
 
     def keys_loaded(self, command: KeysLoaded) -> None:
-        """Handles keys in slots that this primary does not own, for example after restoring a file.
+        """Makes keys reachable that are in slots this primary does not own, for example after restoring a
+        file.
 
-        Such keys would be unreachable: clients are redirected to the owner, and tools inspect only open
-        slots. This node therefore claims an unassigned slot, and marks another node's slot as importing, so
-        that `--cluster fix` moves the keys. A replica does nothing, because it mirrors its primary.
+        Clients are redirected to the owner, and tools inspect only migrating and importing slots. This node
+        therefore takes an unassigned slot, and marks another node's slot as importing, so that `--cluster
+        fix` moves the keys. A replica does nothing, because it mirrors its primary.
         """
         state = self._state
         if state.me.is_replica:

@@ -1,10 +1,11 @@
 """Keeps a slot migration going when its source or target fails over.
 
-A primary sends its slot marks (migrating, importing) through the replication stream
-(cluster.server.slot_state), so a replica's marks match its data exactly. After a failover:
-- The promoted replica inherits the marks.
-- The other side of the migration points its marks at the new primary.
-- The old primary steps down even if it had no slot to lose. Its successor adopts any that it still owns.
+A primary sends the migrating or importing state of its slots through the replication stream
+(cluster.server.slot_state), so that on a replica these states match the data exactly. After a failover:
+
+- The promoted replica inherits the migrating and importing states.
+- The other node in the migration continues it with the new primary.
+- The old primary steps down even if it had no slot to lose. The new one takes any slots that it still owns.
 """
 
 from __future__ import annotations
@@ -41,7 +42,10 @@ class SlotFailover:
         return marks
 
     def update(self) -> None:
-        """Inherits the open slots if this node has just been promoted. Called after each input."""
+        """If this node has just been promoted, takes over its former primary's migrating and importing slots.
+
+        Called after every message, command and timer.
+        """
         me = self._state.me
         if me.is_replica:
             self._predecessor_id = me.primary_id
@@ -55,8 +59,8 @@ class SlotFailover:
             state.trace("notice", f"Took over {count} open slots from the previous primary")
 
     def marks_loaded(self) -> None:
-        """Reopens the slots that a restarted primary's AOF marks as open. nodes.conf may lack them after a
-        crash.
+        """Restores the migrating and importing slots that a restarted primary has read from its AOF. After a
+        crash, nodes.conf may lack them.
         """
         state = self._state
         if not state.me.is_replica and (count := self._open_marked_slots()):
@@ -65,7 +69,9 @@ class SlotFailover:
         state.accepted = 0
 
     def _open_marked_slots(self) -> int:
-        """Restores the replicated migrating and importing states, and returns how many slots it opened."""
+        """Sets slots to migrating or importing as recorded in the replication stream or the AOF, and returns
+        how many slots it changed.
+        """
         state = self._state
         before = len(state.migrating) + len(state.importing)
         for slot, mark in state.replicated_marks.items():
@@ -83,7 +89,11 @@ class SlotFailover:
         return count
 
     def claim_changed(self, peer: Peer) -> None:
-        """Reacts to a member's new role, config epoch or slots, which may reveal a failover."""
+        """Checks whether a member's new role, config epoch or slots reveal a failover, and adapts to it.
+
+        If our shard has no slots and that member has taken it over, this node becomes its replica. If the
+        other node in one of our slot migrations was replaced, the migration continues with the new primary.
+        """
         state = self._state
         primary = state.primary() or state.me
         if not primary.owned and shards.supersedes(state, peer, primary):
@@ -95,10 +105,11 @@ class SlotFailover:
         self._redirect_marks()
 
     def _adopt(self, predecessor: Peer) -> None:
-        """Claims the slots that our predecessor gained just before the failover, without our knowing of them.
+        """Takes the slots that our former primary gained just before we replaced it, without our knowing of
+        them.
 
-        A predecessor that runs an older release is skipped. It does not step down when it has no slots, so it
-        may be a working primary again.
+        A former primary that runs an older Starling release is skipped. It does not step down when it has no
+        slots, so it may be a working primary again.
         """
         state = self._state
         if predecessor.is_replica or predecessor.lacks(Capability.SLOT_FAILOVER):
@@ -128,9 +139,11 @@ class SlotFailover:
                 state.send(primary, notice, reliable=True)
 
     def receive_still_migrating(self, source: Peer, message: StillMigrating) -> None:
-        """Marks slots as importing if that state was not replicated to this node before it was promoted.
+        """Sets slots to importing when a migration's source reports that it is still migrating them to our
+        shard.
 
-        Otherwise the source and this node would redirect clients to each other forever.
+        This node may have been promoted before that state was replicated to it. The source and this node
+        would then redirect clients to each other forever.
         """
         state = self._state
         slots = slotset.to_slots(message.slots & source.owned)

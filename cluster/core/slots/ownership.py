@@ -1,15 +1,15 @@
-"""Decides which node owns each slot, by resolving the claims of all members.
+"""Decides which node owns each slot, from the slots that each member announces as its own (its *claim*).
 
-A node claims its slots at its config epoch, in one versioned fact. The claimant with the greatest config
-epoch owns the slot. On a tie the smaller node id wins, because that node is about to take a greater epoch
-(failover/epochs.py). Ownership is a function of the facts alone, so nodes with the same facts agree, in
-whatever order the facts arrived.
+A claim is versioned and carries the node's config epoch. The claimant with the greatest config epoch owns the
+slot. On a tie the smaller node id wins, because that node is about to take a greater epoch
+(failover/epochs.py). Ownership is a function of the claims alone, so nodes that know the same claims agree,
+in whatever order the claims arrived.
 
 While a slot changes hands, this node may know more than the claims show. states.py lists those temporary
 states and their transitions.
 
-Only a primary owns slots. A member for which slots are held in such a state therefore counts as a primary
-even if its last claim says otherwise, because a newer claim is on its way.
+Only a primary owns slots. A member that such a temporary state makes the owner of a slot therefore counts as
+a primary even if its last claim says otherwise, because a newer claim is on its way.
 """
 
 from __future__ import annotations
@@ -42,9 +42,10 @@ from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, SlotsH
 from starling.protocol.gossip.slotset import without
 
 OUTBIDS_MAX = 8
-"""How often this node outbids competing claims on imported slots before it lets the greater claim win.
+"""How many times this node raises its config epoch to keep a slot that it has just imported, before it lets a
+competing node have the slot.
 
-Without a limit, two nodes that were both told to take a slot would outbid each other forever.
+Without a limit, two nodes that were both told to take a slot would raise their epochs forever.
 """
 
 
@@ -63,12 +64,16 @@ class Slots:
         self._outbids_left = 0
         self._override_ends_ms: int | None = None
         self._stale: set[str] = set()
-        """The members that claim slots they do not own. They and the owners are the only claimants."""
+        """The ids of the members that claim slots they do not own. Only these members and a slot's current
+        owner need to be checked when ownership is recomputed.
+        """
         self._disputed = 0
-        """A superset of the slots that the members in `_stale` claim."""
+        """A bitmap with at least every slot that is claimed by a member that does not own it."""
 
     def begin(self, base: SharedView) -> None:
-        """Finds the stale claims in the initial view of an already formed cluster."""
+        """Notes which members claim slots that they do not own, when a simulation starts from a formed
+        cluster.
+        """
         for node_id in base.stale_ids:
             self._note_stale(self._state.peers[node_id])
 
@@ -91,7 +96,11 @@ class Slots:
             self.resolve(ended)
 
     def merge(self, fact: ClaimFact) -> bool:
-        """Merges a member's claim into the view, and returns whether it was new."""
+        """Applies a member's announcement of its role, config epoch and slots, and recomputes the slot
+        owners.
+
+        Returns whether the announcement was new.
+        """
         state = self._state
         if fact.node_id == state.me.node_id:
             # The cluster knows a newer claim of ours than we do, so our nodes.conf was rolled back. Announce
@@ -134,30 +143,32 @@ class Slots:
         return True
 
     def _outbid(self, peer: Peer, changed: int) -> None:
-        """Takes a greater epoch to beat a late claim on slots that we imported, unless it is from our own
-        shard.
+        """Raises our config epoch above `peer`'s, so that its late claim does not win slots that we just
+        imported.
 
-        The peer's other slots are resolved first. Otherwise two nodes that imported slots from each other
-        would keep outbidding each other. A claim from our own shard means that our replica has replaced us.
+        Nothing is done if the peer is in our own shard, which means that our replica has replaced us. The
+        owners of the peer's other slots are recomputed first. Otherwise two nodes that imported slots from
+        each other would keep raising their epochs in turn.
         """
         if self._state.shard_id(peer) != self._state.shard_id(self._state.me):
             self.resolve(without(changed, self._states.slots_in(DEFENDED) & peer.claims))
             self._outbids_left -= self._epochs.outbid(peer)
 
     def _may_outbid(self) -> bool:
-        """Returns whether this node may take a greater epoch without agreement.
+        """Returns whether this node may raise its config epoch without the approval of a majority.
 
-        With cluster-write-acks it may not if it could have been replaced without knowing it, because the
-        greater epoch would take all its slots back.
+        With cluster-write-acks it may not if a replica could have replaced it without its knowledge, because
+        the greater epoch would take all the slots back from that replica.
         """
         state = self._state
         return not state.settings.write_acks or (state.is_ok and not state.claims_need_consent())
 
     def _expect(self, successor: Peer | None, slots: int) -> None:
-        """Lets `successor` briefly count as the owner of released slots that no node claims yet.
+        """Lets `successor` briefly count as the owner of slots that a member has released and no node claims
+        yet.
 
         The old owner's release may arrive before the new owner's claim, and clients would be refused while
-        the slots are unassigned. The caller resolves ownership.
+        the slots are unassigned. The caller recomputes the slot owners.
         """
         unclaimed = without(slots, sum(self._winners(slots).values())) if slots else 0
         if unclaimed and successor is not None:
@@ -165,13 +176,19 @@ class Slots:
             self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
 
     def drop_peer(self, peer: Peer) -> None:
-        """Gives a forgotten member's slots to their other claimants, or leaves them unassigned."""
+        """Reassigns the slots of a member removed by CLUSTER FORGET to other nodes that claim them, if
+        any.
+        """
         claimed, peer.claims = peer.claims | peer.owned, 0
         self._states.apply(SlotEvent.OWNER_UPDATED, claimed)
         self.resolve(claimed, leaving=peer)
 
     def resolve(self, changed: int, leaving: Peer | None = None) -> None:
-        """Recomputes the owners of the `changed` slots, and applies the consequences for this node."""
+        """Recomputes the owners of the slots in the bitmap `changed`.
+
+        If this node loses slots, it stops claiming them. If its shard loses its last slot, it may become a
+        replica of the new owner.
+        """
         state = self._state
         changed = without(changed, self._states.slots_in(OVERRIDDEN))
         if not changed:
@@ -183,7 +200,9 @@ class Slots:
         self._after_resolving(mine_before, primary, primary_slots_before)
 
     def _winners(self, slots: int) -> dict[str, int]:
-        """Returns the slots that each node wins among `slots`, ignoring overrides."""
+        """Returns, by node id, the bitmap of the slots among `slots` that each node would own by the config
+        epoch rule. Temporary local assignments by admin commands are ignored.
+        """
         winners: dict[str, int] = {}
         rest = slots
         for _, node_id, claims in self._contenders(slots):
@@ -214,7 +233,9 @@ class Slots:
         return sorted(contenders)
 
     def _move(self, changed: int, taken: dict[str, int], leaving: Peer | None = None) -> None:
-        """Assigns slots to their new owners, and emits an event for each pair of old and new owner."""
+        """Assigns the `changed` slots to their new owners (`taken`, slot bitmaps by node id), and logs a
+        cluster event for each pair of old and new owner.
+        """
         state = self._state
         before = self._assign(changed, taken, leaving)
         gains = [*taken.items(), ("", state.uncovered)]
@@ -226,9 +247,10 @@ class Slots:
                     state.emit(ClusterEvent("debug", text, "slots", node_id, source_id, slots=moved))
 
     def _assign(self, changed: int, taken: dict[str, int], leaving: Peer | None = None) -> dict[str, int]:
-        """Assigns the `changed` slots as given by `taken`, and unassigns the rest.
+        """Assigns the `changed` slots to the nodes in `taken` (slot bitmaps by node id), and unassigns the
+        rest.
 
-        Returns which of these slots each node owned before, with "" for the unassigned ones.
+        Returns which of these slots each node owned before, with the id "" for the unassigned ones.
         """
         state = self._state
         before = {"": changed & state.uncovered}
@@ -283,7 +305,9 @@ class Slots:
             self._roles.replicate(winner, same_data=same_data)
 
     def _reclaim(self, slots: int) -> None:
-        """Starts to claim recently imported slots again after a late claim of their source won them back."""
+        """Tries again to take ownership of recently imported slots that the migration's source has won back,
+        because an announcement with a greater config epoch arrived late.
+        """
         state = self._state
         if not (slots and self._outbids_left and state.claims_need_consent()):
             return
@@ -294,7 +318,9 @@ class Slots:
         self._outbids_left -= 1
 
     def accept(self, slots: int) -> None:
-        """Records that slots were assigned to this node. They stay importing until it may claim them."""
+        """Records that a migration has assigned these slots to this node. They stay in the importing state
+        until our replicas and a majority of primaries allow it to take ownership (cluster-write-acks).
+        """
         state = self._state
         for slot in slotset.to_slots(slots):
             if owner_id := state.owners.id_of(slot) or state.importing.get(slot):
@@ -314,16 +340,19 @@ class Slots:
         return any(slots & peer.owned & imported.get(state.shard_id(peer), 0) for peer in owners)
 
     def handed_over(self) -> dict[int, str]:
-        """Maps each slot that this node has handed over to its new owner, until that node claims it."""
+        """Returns the new owner's id for each slot that this node has given away with SETSLOT NODE and that
+        the new owner has not announced yet.
+        """
         held = self._states.by_holder(HANDED_OVER)
         return {slot: node_id for node_id, slots in held.items() for slot in slotset.to_slots(slots)}
 
     def _winner(self, lost: int, before: int) -> Peer | None:
-        """Returns the node to replicate now that this shard's primary has lost its last slot, or None.
+        """Returns the node that this one should replicate now that its shard's primary has lost its last
+        slot.
 
         That is the node that has taken over the shard, even if some slots have moved elsewhere since.
         Otherwise it is the new owner of the lost slots, if it took exactly our slots or replica migration is
-        allowed.
+        allowed. None means that this node keeps its role.
         """
         state = self._state
         shard_id = state.shard_id(state.me)
@@ -353,11 +382,11 @@ class Slots:
         return bool(state.importing or self.taken_back(lost) or (unexpected and state.settings.write_acks))
 
     def _mine_changed(self, gained: int, lost: int, *, becomes_replica: bool = False) -> None:
-        """Closes the migrations of slots that this node has gained or lost, and emits SlotsChanged.
+        """Ends the migrating or importing state of slots that this node has lost or gained, and notifies the
+        server (SlotsChanged), which deletes the keys of the lost slots.
 
-        With `becomes_replica`, this node is about to replicate the new owner, so it keeps the keys of the
-        lost slots. The new owner has them too, and deleting them would push our offset past the new
-        primary's.
+        With `becomes_replica`, this node is about to replicate the new owner, so it keeps those keys. The new
+        owner has them too, and deleting them would push our replication offset past the new primary's.
         """
         state = self._state
         if gained or lost:
@@ -377,7 +406,10 @@ class Slots:
         state.save()
 
     def _drop_settled_claims(self) -> None:
-        """Stops claiming the slots that we have lost, and released slots that another node now claims."""
+        """Removes slots from this node's announced slots once another node owns them.
+
+        A slot given up by SETSLOT NODE or DELSLOTS stays announced until another node announces it.
+        """
         me, peers = self._state.me, self._state.peers
         for node_id, slots in list(self._states.by_holder(HANDED_OVER).items()):
             if node_id not in peers or me.is_replica:
@@ -391,8 +423,9 @@ class Slots:
             self._announcer.claim_unsaved()
 
     def bind(self, slots: int, owner: Peer | None) -> None:
-        """Assigns slots to `owner` in this node's view. If the claims disagree, this lasts for
-        OVERRIDE_MS.
+        """Assigns slots to `owner` in this node's view only, or unassigns them if it is None.
+
+        If the members' announcements give a different owner, that one takes effect again after OVERRIDE_MS.
         """
         winners = self._winners(slots)
         if owner is not None:
@@ -409,7 +442,9 @@ class Slots:
         self._mine_changed(without(mine, mine_before), without(mine_before, mine))
 
     def hand_over(self, slot: int, owner: Peer) -> None:
-        """Hands one of our slots over to `owner`. We keep claiming it until the new owner's claim arrives."""
+        """Gives one of our slots to `owner`, for SETSLOT NODE. Clients are redirected at once, but this node
+        keeps announcing the slot until `owner` does, so that other nodes never see it unassigned.
+        """
         slots = 1 << slot
         # This transition is always legal: a handed-over or deleted slot is never owned by this node.
         self._states.apply(SlotEvent.HAND_OVER, slots, owner.node_id)
@@ -419,7 +454,9 @@ class Slots:
         self.resolve(slots)
 
     def _remind(self) -> None:
-        """Reminds the new owners of the handed-over slots that they have not claimed yet."""
+        """Sends a reminder to each node that we gave slots to with SETSLOT NODE and that has not announced
+        them yet. It may never have received the command itself.
+        """
         state = self._state
         held = self._states.by_holder(HANDED_OVER)
         for node_id, slots in held.items():
@@ -429,8 +466,8 @@ class Slots:
         self._remind_ms = state.now_ms + OVERRIDE_MS if held else None
 
     def receive_handed_over(self, source: Peer, message: SlotsHandedOver) -> None:
-        """Claims the slots that `source` has handed over to this node, unless a third node owns them by
-        now.
+        """Takes ownership of the slots that the member `source` says it has given to this node with SETSLOT
+        NODE, unless a third node owns them by now.
         """
         state = self._state
         assigned = without(
@@ -450,11 +487,13 @@ class Slots:
             self.claim(assigned, imported=True)
 
     def stop_defending(self, slots: int) -> None:
-        """Stops outbidding other nodes' claims on imported slots that are about to migrate again."""
+        """Stops raising our config epoch to keep these recently imported slots, because they are about to
+        migrate to another node.
+        """
         self._states.apply(SlotEvent.MIGRATE, slots)
 
     def claim(self, slots: int, *, imported: bool = False) -> None:
-        """Claims slots for this node, and assigns them to it in our view at once."""
+        """Announces to the cluster that this node owns these slots, and starts to serve them at once."""
         self._states.apply(SlotEvent.CLAIM, slots)
         self._state.accepted = without(self._state.accepted, slots)
         if imported:
@@ -474,7 +513,9 @@ class Slots:
             self._states.apply(SlotEvent.IMPORT, slots & source.owned, state.shard_id(source))
 
     def take_over(self, slots: int) -> None:
-        """Resolves ownership after this node was promoted and has claimed its former primary's slots."""
+        """Recomputes the owners of the slots that this node has just inherited from its primary in a
+        failover.
+        """
         self._states.apply(SlotEvent.TAKE_OVER, slots)
         # Slots that this node imported when it was last a primary may have moved on since.
         self._states.apply(SlotEvent.PROMOTED, slotset.ALL_SLOTS)

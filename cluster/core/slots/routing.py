@@ -42,7 +42,9 @@ def route(
     migrate: bool,
     by_tls: bool,
 ) -> str | None:
-    """Returns None if this node serves the request, otherwise the error. The checks run in Redis's order."""
+    """Returns None if this node serves a request for `slot`, otherwise the MOVED, ASK, TRYAGAIN or
+    CLUSTERDOWN error. The checks run in the same order as in Redis.
+    """
     owner = state.owners[slot]
     if owner is None:
         return UNBOUND

@@ -1,11 +1,11 @@
-"""The temporary states of a slot that is changing hands, and the table of their transitions.
+"""The temporary states of a slot that is changing owner, and the table of their transitions.
 
-A slot is normally in none of these states, and the members' claims alone decide its owner (ownership.py).
-SlotState lists the cases in which this node knows more than the claims show. A slot can be in several states
-at once, such as IMPORTED and DEFENDED, so each row of TRANSITIONS names the states that an event ends and
-the state that it starts.
+A slot is normally in none of these states, and the slots that the members announce (their *claims*) alone
+decide its owner (ownership.py). SlotState lists the cases in which this node knows more than the claims show.
+A slot can be in several states at once, such as IMPORTED and DEFENDED, so each row of TRANSITIONS names the
+states that an event ends and the state that it starts.
 
-These states are local to one node. The marks that CLUSTER SETSLOT puts on an open slot (MarkKind) are
+These states are local to one node. The migrating and importing states of CLUSTER SETSLOT (MarkKind) are
 separate: they decide routing rather than ownership, and they are saved and replicated.
 """
 
@@ -20,53 +20,63 @@ from typing import NamedTuple
 from starling.protocol.gossip.slotset import to_ranges, without
 
 OVERRIDE_MS = 1000
-"""How long the OVERRIDDEN, EXPECTED and DEFENDED states last, and how often a hand-over is repeated."""
+"""How long this node's temporary assumptions about a slot's owner last (the OVERRIDDEN, EXPECTED and DEFENDED
+states). It is also the interval between reminders to a node that was given a slot and has not announced it.
+"""
 
 
 class SlotState(StrEnum):
-    """A temporary state of a slot. Some states also name a node or shard, called the slot's holder."""
+    """A temporary, node-local state of a slot whose owner is changing. Some states also record a node or
+    shard id, such as the slot's next owner.
+    """
 
     HANDED_OVER = auto()
-    """This node has given the slot to another node (the holder) with SETSLOT NODE, and awaits its claim.
+    """This node has given the slot to another node with SETSLOT NODE, and waits for that node to announce it.
 
-    It redirects clients to the holder, but keeps claiming the slot. Otherwise the other nodes would see an
-    unassigned slot and stop serving whenever a tool tells the source before the target. It must not claim the
-    slot at a greater config epoch than it had at the hand-over, or it would win the slot back and the holder
-    would delete the keys.
+    It redirects clients to the new owner, but keeps announcing the slot as its own. Otherwise the other nodes
+    would see an unassigned slot and stop serving whenever a tool sends SETSLOT NODE to the source before the
+    target. It must not announce the slot at a greater config epoch than it had then, or it would win the slot
+    back and the new owner would delete the keys.
 
-    The holder may not know of the hand-over, because the tool was killed or the holder lost power. The two
-    nodes would then redirect clients to each other forever, so this node reminds the holder periodically.
+    The new owner may never get the command, because the tool was killed or the node lost power. The two nodes
+    would then redirect clients to each other forever, so this node reminds the new owner periodically.
     """
 
     DELETED = auto()
-    """DELSLOTS has removed the slot from this node, which sees it as unassigned but keeps claiming it.
+    """DELSLOTS has removed the slot from this node, which sees it as unassigned but still announces it as its
+    own.
 
-    Dropping the claim would take the whole cluster down, although the next command usually assigns the slot
-    again. Any other node's claim wins. After a restart this node no longer claims the slot.
+    Announcing the removal would take the whole cluster down, although the next command usually assigns the
+    slot again. Any other node that announces the slot wins it. After a restart this node no longer announces
+    it.
     """
 
     EXPECTED = auto()
-    """The slot's owner has dropped its claim, and the new owner's claim has not arrived yet.
+    """The slot's owner has stopped announcing it, and the new owner's announcement has not arrived yet.
 
-    The holder counts as the owner meanwhile, so that clients are not refused. It is the old owner or, if that
-    node has become a replica, its new primary.
+    So that clients are not refused meanwhile, the old owner still counts as the owner. If it has become a
+    replica, its new primary does.
     """
 
     OVERRIDDEN = auto()
-    """An admin command has assigned or unassigned the slot on this node, contrary to the claims.
+    """An admin command on this node has assigned or unassigned the slot, contrary to what the members
+    announce.
 
     As in Redis, this affects only this node's view, and only briefly.
     """
 
     IMPORTED = auto()
-    """This node has imported the slot and has not passed it on. The holder is the source shard's id."""
+    """This node got the slot by migration and has not passed it on. The state records the source
+    shard's id.
+    """
 
     DEFENDED = auto()
-    """This node has just imported the slot, and answers a competing claim by taking a greater config epoch.
+    """This node has just imported the slot, and raises its config epoch if another node announces the slot
+    too.
 
-    A previous owner may have taken a greater epoch just before, unknown to this node. Our claim would then
-    lose to a node that has given the slot away, and no node would serve it. The state outlasts OVERRIDE_MS
-    for as long as another node still claims the slot.
+    A previous owner may have taken a greater epoch just before, unknown to this node. We would then lose the
+    slot to a node that has given it away, and no node would serve it. The state lasts for OVERRIDE_MS, and
+    longer while another node still announces the slot.
     """
 
 
@@ -75,11 +85,15 @@ class SlotEvent(StrEnum):
 
     # Commands on this node
     CLAIM = auto()
-    """This node claims the slot: ADDSLOTS, or the end of an import."""
+    """This node takes ownership of the slot, by ADDSLOTS or at the end of a slot migration."""
     IMPORT = auto()
-    """This node claims a slot that it has imported, and records the shard of its previous owner."""
+    """This node takes ownership of a slot at the end of a migration, and records the previous owner's
+    shard.
+    """
     DEFEND = auto()
-    """This node claims a slot that it has imported, whether or not the slot still had an owner."""
+    """This node takes ownership of a slot at the end of a migration. From now on it raises its config epoch
+    if another node announces the slot too.
+    """
     MIGRATE = auto()
     """SETSLOT MIGRATING allows another node to take the slot."""
     HAND_OVER = auto()
@@ -89,7 +103,7 @@ class SlotEvent(StrEnum):
     DELETE_OTHER = auto()
     """DELSLOTS removes a slot that this node does not claim."""
     OVERRIDE = auto()
-    """A command gives the slot a different owner than the claims do."""
+    """An admin command assigns the slot, on this node only, contrary to what the members announce."""
     RESET = auto()
     """CLUSTER RESET unassigns all slots."""
 
@@ -97,11 +111,15 @@ class SlotEvent(StrEnum):
     CLAIM_DROPPED = auto()
     """A member stops claiming the slot, and no other member claims it."""
     OWNER_UPDATED = auto()
-    """The slot's owner in our view claims it, becomes a replica, or is forgotten."""
+    """The node that we consider the slot's owner announces the slot, becomes a replica, or is removed by
+    CLUSTER FORGET. A temporary local assignment of the slot is then obsolete.
+    """
     NEW_OWNER_CLAIMED = auto()
-    """Another node claims a slot that this node has handed over or deleted."""
+    """Another node announces a slot that this node has given up with SETSLOT NODE or DELSLOTS."""
     HAND_OVER_CANCELLED = auto()
-    """The node that the slot was handed over to is forgotten, or this node has become a replica."""
+    """This node stops waiting for the node that it gave the slot to with SETSLOT NODE, because that node was
+    removed by CLUSTER FORGET or this node has become a replica.
+    """
     PROMOTED = auto()
     """This node has become a primary. The event applies to all slots."""
     TAKE_OVER = auto()
@@ -109,13 +127,19 @@ class SlotEvent(StrEnum):
 
     # Timers
     TIMEOUT = auto()
-    """OVERRIDE_MS has passed. The event applies to all slots."""
+    """The time limit (OVERRIDE_MS) for temporary slot assignments has passed. The event applies to all
+    slots.
+    """
     UNCONTESTED = auto()
-    """OVERRIDE_MS has passed, and no other node claims the slot."""
+    """This node imported the slot at least OVERRIDE_MS ago and no other node claims it, so the migration is
+    settled.
+    """
 
 
 class Transition(NamedTuple):
-    """The states that an event ends and starts. Applying it in one of the `illegal_in` states is a bug."""
+    """The temporary slot states that one event ends, and the state that it starts. Applying the event to a
+    slot in one of the `illegal_in` states is a bug.
+    """
 
     ends: tuple[SlotState, ...] = ()
     starts: SlotState | None = None
@@ -156,19 +180,23 @@ class IllegalTransition(Exception):
 
 
 class SlotStates:
-    """Tracks the slots in each SlotState. Only apply() moves slots between states. Slots are slotsets."""
+    """Tracks which slots are in each temporary state (SlotState) while their owner changes.
+
+    Only apply() moves slots between states. Sets of slots are passed as integer bitmaps.
+    """
 
     __slots__ = ("_held", "hand_over_epoch")
 
     def __init__(self) -> None:
         self._held: dict[SlotState, dict[str, int]] = {state: {} for state in SlotState}
         self.hand_over_epoch = 0
-        """This node's config epoch at its latest hand-over."""
+        """This node's config epoch when it last gave a slot to another node with SETSLOT NODE."""
 
     def apply(self, event: SlotEvent, slots: int, holder: str = "") -> None:
-        """Applies an event to these slots. `holder` is the node or shard that the new state refers to.
+        """Moves the slots in the bitmap `slots` to the temporary states that TRANSITIONS gives for `event`.
 
-        Raises IllegalTransition.
+        `holder` is the node or shard id to record with the new state, such as the slots' next owner. Raises
+        IllegalTransition if a slot's current state rules the event out.
         """
         if not slots:
             return
@@ -182,25 +210,33 @@ class SlotStates:
             self._add(starts, slots, holder)
 
     def change_holder(self, old_id: str, new_id: str | None) -> None:
-        """Passes the slots that await a demoted primary's claim to its successor. None releases them."""
+        """Makes `new_id` the expected owner of the slots that were expected to go to `old_id`, which has
+        become its replica. If `new_id` is None, those slots no longer have an expected owner.
+        """
         for state in (HANDED_OVER, EXPECTED):
             slots = self._held[state].pop(old_id, 0)
             if slots and new_id is not None:
                 self._add(state, slots, new_id)
 
     def slots_in(self, *states: SlotState) -> int:
-        """Returns the slots that are in any of these states."""
+        """Returns the bitmap of the slots that are in any of these states."""
         slots = 0
         for state in states:
             slots = reduce(or_, self._held[state].values(), slots)
         return slots
 
     def by_holder(self, state: SlotState) -> Mapping[str, int]:
-        """Returns the slots in a state, keyed by the id of the node or shard that the state refers to."""
+        """Returns bitmaps of the slots in `state`, keyed by the node or shard id that was recorded with the
+        state, such as the slots' next owner.
+        """
         return self._held[state]
 
     def unclaimable(self, config_epoch: int) -> int:
-        """Returns the handed-over slots if a claim at this config epoch would win them back, otherwise 0."""
+        """Returns the bitmap of the slots that this node must not announce at `config_epoch`.
+
+        They are the slots that it has given away with SETSLOT NODE, if its config epoch has risen since.
+        Announcing them would win them back from their new owner.
+        """
         return self.slots_in(HANDED_OVER) if config_epoch > self.hand_over_epoch else 0
 
     def _add(self, state: SlotState, slots: int, holder: str) -> None:
@@ -217,18 +253,24 @@ class SlotStates:
 
 
 class MarkKind(StrEnum):
-    """The role of a primary in the migration of an open slot."""
+    """Which side of a slot migration a primary is on, as set by CLUSTER SETSLOT."""
 
     MIGRATING = "migrating"
-    """Missing keys are on the other node. The mark lasts until the primary stops claiming the slot."""
+    """The slot is migrating away, so keys that are missing here are on the target node. This lasts until this
+    primary stops announcing the slot.
+    """
     IMPORTING = "importing"
-    """Requests with ASKING are served here."""
+    """The slot is being imported, so this primary serves requests for it that follow ASKING."""
     ACCEPTED = "accepted"
-    """Still importing, but SETSLOT NODE has assigned the slot to this shard, which must now claim it."""
+    """SETSLOT NODE has assigned the importing slot to this shard, which has yet to announce that it
+    owns it.
+    """
 
 
 class SlotMark(NamedTuple):
-    """The replicated state of an open slot. `node_id` is the primary on the other side of the migration."""
+    """A slot's migrating or importing state, as sent to replicas. `node_id` is the primary on the other side
+    of the migration.
+    """
 
     kind: MarkKind
     node_id: str

@@ -1,4 +1,5 @@
-"""A small test cluster of Cores that exchange messages on a virtual clock, without sockets.
+"""A small test cluster of cluster state machines (Core) that exchange messages on a virtual clock, without
+sockets.
 
 It simulates latency, packet loss, partitions, paused nodes, and crashes followed by a restart from
 nodes.conf.
@@ -44,8 +45,8 @@ from starling.protocol.gossip.messages import Message
 class CoreNode:
     """One node of the test cluster.
 
-    `disk` is its nodes.conf, and `offset` the replication offset that is reported to its core. A replica with
-    `lags` set stops catching up with its primary.
+    `disk` is the text of its nodes.conf, and `offset` its simulated replication offset. A replica with `lags`
+    set stops catching up with its primary.
     """
 
     name: str
@@ -131,7 +132,9 @@ class Cluster:
         self.run_until(lambda: all(self.core(name).synced for name in names[primaries:]), 10_000)
 
     def load(self, primaries: int, replicas: int = 0) -> None:
-        """Creates an already formed cluster from one shared view, which is much faster than form()."""
+        """Creates nodes that already know each other and their slots, which is much faster than joining them
+        with CLUSTER MEET as form() does.
+        """
         count = primaries * (1 + replicas)
         peers = [
             Peer(
@@ -192,8 +195,8 @@ class Cluster:
         self.nodes[name].paused = True
 
     def resume(self, name: str) -> None:
-        """Resumes a node like SIGCONT. It reads its socket before its timer fires, which is the riskier
-        order.
+        """Resumes a paused node like SIGCONT. It handles the waiting messages before its overdue timer, the
+        order in which it is more likely to act on an outdated view.
         """
         node = self.nodes[name]
         node.paused = False
@@ -312,13 +315,13 @@ class Cluster:
         return [node for node in self.nodes.values() if node.alive and not node.paused]
 
     def agree(self) -> bool:
-        """Returns whether all running nodes have the same view."""
+        """Returns whether all running nodes agree on the members and the slot owners."""
         cores = [node.core for node in self.running()]
         views = [(core.view_hash, self.map(core)) for core in cores]
         return all(view == views[0] for view in views)
 
     def map(self, core: Core) -> list[tuple[str, list[tuple[int, int]]]]:
-        """Returns each primary's slot ranges, as this core sees them."""
+        """Returns each primary's id and slot ranges, as the node `core` sees them."""
         return [(peer.node_id, core.slot_ranges(peer.node_id)) for peer in core.primaries]
 
     def owner(self, slot: int, seen_by: str) -> str:

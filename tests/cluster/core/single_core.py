@@ -1,4 +1,4 @@
-"""Helpers that drive a single Core directly, with no other nodes and no network."""
+"""Helpers that drive one node's cluster state machine (Core) directly, with no other nodes and no network."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ def node_id(number: int) -> str:
 def add_member(
     core: Core, number: int, *, slots: range | None = None, epoch: int = 0, of: int = 0
 ) -> Address:
-    """Adds a member to the core's view, without a handshake: a primary, or a replica of member `of`."""
+    """Makes the node under test know a fake member, without a handshake: a primary, or a replica of the
+    member numbered `of`. Returns the member's bus address.
+    """
     address = Address("10.0.0.1", 17100 + number)
     source = core.members[0] if core.members else core.me
     fact = MemberFact(node_id(number), 1, address.host, 7100 + number, address.port)
@@ -46,7 +48,9 @@ def add_member(
 
 
 def deliver(core: Core, number: int, message: Message) -> list[Effect]:
-    """Delivers a message from member `number` to the core, and returns the resulting effects."""
+    """Delivers a bus message from fake member `number` to the node under test, and returns the node's
+    outputs, such as messages to send.
+    """
     core.receive(core.now_ms, Address("10.0.0.1", 17100 + number), message)
     return core.take_effects()
 
@@ -60,7 +64,9 @@ def sent(effects: list[Effect], kind: type[Message]) -> list[Send]:
 
 
 def pass_time(core: Core, duration_ms: int) -> list[Effect]:
-    """Advances the clock without delivering any message, and returns the resulting effects."""
+    """Advances the clock of the node under test without delivering any message, and returns its outputs, such
+    as messages to send.
+    """
     effects: list[Effect] = []
     end_ms = core.now_ms + duration_ms
     while (deadline_ms := core.deadline_ms() or end_ms) < end_ms:

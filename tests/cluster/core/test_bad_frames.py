@@ -1,7 +1,7 @@
-"""Bad bus frames must not change any view or crash any node.
+"""Bad cluster bus frames must not crash any node or change its view of the cluster.
 
-The frames are random, truncated, of another version, from non-members, or replayed. STARLING_BUS_FRAMES sets
-how many are tried.
+The frames are random, truncated, of another protocol version, from non-members, or replayed. The environment
+variable STARLING_BUS_FRAMES sets how many are tried.
 """
 
 from __future__ import annotations
@@ -71,18 +71,20 @@ class History:
         return (sorted([*line[:4], *line[6:]] for line in lines), core.current_epoch, core.is_ok)
 
     def _hashes(self) -> list[int]:
-        """Returns each node's view hash, which also covers the versions of all facts."""
+        """Returns each node's hash of its cluster view, which changes even if only a record's version number
+        does.
+        """
         return [node.core.view_hash for node in self.nodes]
 
     def receive(self, target: str, source: Address, frame: bytes) -> None:
-        """Delivers a frame to a node and carries out the resulting effects."""
+        """Delivers a bus frame to the node named `target`, and carries out its outputs, such as replies."""
         node = self.cluster.nodes[target]
         node.core.receive(self.cluster.now_ms, source, decode(frame))
         self.cluster._after(node)
 
     def check(self, *, versions: bool = True) -> None:
-        """Asserts that no node's view has changed. With `versions`, the versions of its facts must
-        match too.
+        """Asserts that no node's view of the cluster has changed. With `versions`, the version numbers of the
+        members' gossip records must be unchanged too.
         """
         assert [self._view(node) for node in self.nodes] == self.before
         if versions:
@@ -128,7 +130,9 @@ def _flipped(index: int, at: int, bits: int) -> BadFrame:
 
 
 def _of_another_version(index: int, at: int, bits: int) -> BadFrame:
-    """Changes a frame's magic, version or key id, and fixes its checksum."""
+    """Returns a builder of a bad bus frame: a recorded frame with bits flipped in a header byte (magic,
+    protocol version or key id), and a valid checksum.
+    """
 
     def make(history: History) -> tuple[str, Address, bytes]:
         target, source, frame = history.sent[index % len(history.sent)]
@@ -185,7 +189,9 @@ def test_replaying_every_frame_changes_no_view(history: History) -> None:
 
 
 def test_replaying_frames_to_the_wrong_nodes_only_raises_incarnations() -> None:
-    """A node refutes an accusation that was meant for another node, which changes only its incarnation."""
+    """A node that receives a PFAIL or FAIL notice meant for another node refutes it. That raises its SWIM
+    incarnation number and changes nothing else.
+    """
     history = History()
     for index, (_, source, frame) in enumerate(history.sent):
         history.receive(f"n{index % 6 + 1}", source, frame)

@@ -164,7 +164,9 @@ def test_a_node_can_start_in_the_middle_of_a_formed_cluster() -> None:
 
 
 def test_a_fail_flag_in_nodes_conf_is_dropped_at_startup() -> None:
-    """nodes.conf does not store the voters that would prove the FAIL to other nodes."""
+    """Other nodes accept a FAIL only with the list of primaries that reported it, which nodes.conf does not
+    store.
+    """
     core = make_core()
     add_member(core, 1, slots=range(10), epoch=2)
     peer = core.peers[node_id(1)]

@@ -1,4 +1,6 @@
-"""Runs tests/scenarios/*.txt. Set STARLING_REWRITE=1 to update their expected output instead."""
+"""Runs the scripted cluster scenarios in tests/scenarios/*.txt and compares their output with the expected
+output. Set STARLING_REWRITE=1 to update the expected output instead.
+"""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ REPORTED_ONLY = {"hz", "supervised", "list_compress_depth", "list_max_listpack_s
 
 
 def readers() -> dict[str, set[str]]:
-    """Returns the names of the functions that read each directive."""
+    """Returns, for each configuration directive, the names of the functions in the source that read it."""
     found = defaultdict(set)
     for path in (ROOT / "cluster").rglob("*.py"):
         functions = [

@@ -177,7 +177,9 @@ def lose_primary(core: Core, *, link_down_for_ms: int = 0) -> None:
 
 
 def run(core: Core, duration_ms: int) -> list[Effect]:
-    """Advances the clock and returns the effects. Every member except member 1 acks its probes."""
+    """Advances the clock of the node under test and returns its outputs, such as messages to send. Every
+    member except member 1 acks its probes.
+    """
     end_ms = core.now_ms + duration_ms
     effects: list[Effect] = []
     while (deadline_ms := core.deadline_ms()) is not None and deadline_ms <= end_ms:

@@ -1,5 +1,5 @@
-"""A primary agrees with the voters on its in-sync replicas, holds a read lease, and recovers from a
-restart.
+"""Tests a primary with cluster-write-acks: how it gets a majority to store its list of in-sync replicas, how
+long it may serve reads, and how it recovers from a restart.
 """
 
 from __future__ import annotations
@@ -127,7 +127,8 @@ def test_an_ack_does_not_count_if_another_voter_has_voted_to_replace_its_sender(
 
 
 def test_an_ack_expires_after_the_election_timeout() -> None:
-    """The ack's sender may have been replaced since, and later acks from other voters no longer reveal
+    """A primary's confirmation that it stored our list of in-sync replicas counts only for a limited time.
+    That primary may have been replaced since, and later confirmations from others would no longer reveal
     that.
     """
     core = primary()
@@ -198,7 +199,9 @@ def test_a_voter_re_elects_a_primary_unless_it_was_replaced() -> None:
 
 
 def ack_probe(core: Core, number: int, *, doubts: str = "", stale: bool = False) -> int:
-    """Makes a voter ack the next probe, and returns the time at which that probe was sent."""
+    """Makes member `number` ack the next probe from the node under test, and returns when that probe was
+    sent.
+    """
     core.tick(core.now_ms + 250)
     at_ms = core.now_ms
     probe = [each for each in sent(core.take_effects(), bus.Probe) if _goes_to(each, number)][-1]

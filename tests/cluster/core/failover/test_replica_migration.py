@@ -28,7 +28,9 @@ def spare(**settings: Any) -> Core:
 
 
 def with_id(core: Core, node_id: str) -> Core:
-    """Changes the core's node id, which decides whether it is the replica that migrates."""
+    """Changes the id of the node under test. Among the spare replicas, the one with the smallest id
+    migrates.
+    """
     me = core.me
     del core.peers[me.node_id]
     me.node_id = node_id
@@ -44,7 +46,9 @@ def fail(core: Core, number: int) -> None:
 
 
 def new_primaries(core: Core, duration_ms: int) -> list[str | None]:
-    """Advances the clock while all members ack, and returns the ids of the primaries the core switches to."""
+    """Advances the clock while all members ack probes, and returns the ids of the primaries that the replica
+    under test switches to.
+    """
     end_ms = core.now_ms + duration_ms
     primary_ids: list[str | None] = []
     while (deadline_ms := core.deadline_ms()) is not None and deadline_ms <= end_ms:

@@ -1,4 +1,6 @@
-"""How a voter stores in-sync records and uses them to decide its votes."""
+"""Tests how a primary stores other primaries' lists of in-sync replicas (cluster-write-acks), and uses them
+to grant or deny failover votes.
+"""
 
 from __future__ import annotations
 
@@ -94,7 +96,9 @@ def doubted_by(core: Core) -> tuple[str, ...]:
 
 
 def test_a_replaced_primary_stays_doubted_until_its_messages_are_too_old_to_count() -> None:
-    """This voter knows of the successor, but other nodes may not know of it yet."""
+    """A node that voted to replace a primary keeps warning others not to count that primary's votes and acks,
+    even after it learns of the new primary, because they may not have learned of it yet.
+    """
     core = voter()
     core.settings.write_acks = 1
     add_member(core, 5, slots=range(300, 400), epoch=5)
@@ -203,13 +207,15 @@ def test_a_successors_replicas_are_judged_by_the_record_that_names_it() -> None:
 
 
 def taken_over(core: Core) -> None:
-    """Tells the core that member 2 has taken over from member 1."""
+    """Gossips to the node under test that member 2 has taken over member 1's slots."""
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
     core.current_epoch = 10
 
 
 def test_a_candidate_is_judged_by_the_slot_owners_record_not_its_last_known_primarys() -> None:
-    """The candidate already replicates the successor, but this voter does not know that yet."""
+    """The candidate already replicates the newly promoted primary, but the voting node does not know that
+    yet. It must still check the candidate against the new primary's list of in-sync replicas.
+    """
     core = voter()
     send_record(core, 1, record(1, 2, 3))
     taken_over(core)
@@ -229,7 +235,9 @@ def test_a_vote_fences_any_later_known_owner_of_its_slots() -> None:
 
 
 def test_a_successors_record_applies_before_its_claim_arrives() -> None:
-    """The voter received this in-sync record together with the votes that elected it."""
+    """A promoted replica's list of in-sync replicas decides our vote even before gossip about its promotion
+    arrives. The node under test got that list along with the votes that elected it.
+    """
     core = voter()
     send_record(core, 1, record(1, 2, 3))
     core._records.learn((record(2, 4, term=9),))

@@ -17,7 +17,10 @@ def probe(view: int) -> bus.Probe:
 
 
 def differ(core: Core, number: int = 1) -> list[Send]:
-    """Delivers a mismatching view hash 250 ms later, and returns the view requests that the core sends."""
+    """After 250 ms, delivers a probe whose hash of the cluster view differs from that of the node under test.
+
+    Returns the requests to reconcile views that the node sends in response.
+    """
     core.now_ms += 250
     return sent(deliver(core, number, probe(core.view_hash ^ 1)), bus.ViewRequest)
 
@@ -161,7 +164,9 @@ def test_views_converge_after_a_partition_whose_sides_marked_each_other_fail() -
 
 
 def known(core: Core, *numbers: int) -> tuple[bus.Fact, ...]:
-    """Returns the core's facts about itself and about the members with these numbers."""
+    """Returns the address and slot records that the node under test holds for itself and for these
+    members.
+    """
     peers = [core.me, *(core.peers[node_id(number)] for number in numbers)]
     return tuple(fact for peer in peers for fact in (peer.member_fact(), peer.claim_fact()))
 

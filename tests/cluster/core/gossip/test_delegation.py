@@ -17,7 +17,9 @@ def everyone(node_id: str) -> bool:
 def reached(
     duty: Duty, parts: int, member_ids: tuple[str, ...], dead: frozenset[str] = frozenset()
 ) -> list[str]:
-    """Returns all members that a rumor reaches when every relay splits its duty recursively."""
+    """Returns all members that a gossip message reaches when its recipients (`duty`) are split among relaying
+    nodes, each of which splits its share again.
+    """
     found = []
     for relay, rest in split(duty, parts, member_ids, lambda node_id: node_id not in dead):
         found.append(relay)

@@ -39,10 +39,11 @@ from tests.cluster.core.single_core import add_member, deliver, make_core, node_
 
 
 class RumorTracker:
-    """Independently tracks which members each node knows to have a rumor, and records redundant sends.
+    """Watches gossip traffic and records each update that a node sends to a member known to have it already.
 
-    A node knows that a member has a rumor if the member sent or acked it, if an ack covered the member, or if
-    the first copy's bitmap did. Like the nodes, the tracker forgets a rumor when it expires.
+    A node knows that a member has an update if the member sent or acked it, or if the member was marked as
+    notified in an ack or in the first copy that the node received. Like the nodes, the tracker forgets an
+    update when it expires.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -122,7 +123,7 @@ def equal(cluster: Cluster) -> bool:
 
 
 def is_idle(core: Core) -> bool:
-    """Returns whether the core has no rumor left to send and no ack to wait for."""
+    """Returns whether a node has no gossip left to send and no ack to wait for."""
     return not core._gossip._open and not core._gossip._batches
 
 

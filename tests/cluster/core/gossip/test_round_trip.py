@@ -70,7 +70,9 @@ def test_the_timeout_exceeds_its_limit_if_round_trips_do() -> None:
 
 
 def core_with_five_members(node_timeout_ms: int = 5000) -> tuple[Core, Peer]:
-    """Returns a core with five members and a settled round-trip estimate, and one of those members."""
+    """Returns a node that knows five members and has a stable round-trip estimate, and one of those
+    members.
+    """
     core = make_core(node_timeout_ms=node_timeout_ms)
     for number in range(1, 6):
         add_member(core, number)
@@ -79,7 +81,9 @@ def core_with_five_members(node_timeout_ms: int = 5000) -> tuple[Core, Peer]:
 
 
 def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
-    """Makes every member except `silent` ack the probes in `effects`."""
+    """Makes every member except `silent` ack the probes among `effects`, the outputs of the node under
+    test.
+    """
     for send in sent(effects, bus.Probe):
         other = node_id(send.to.port - 17100)
         if (silent is None or other != silent.node_id) and isinstance(send.message, bus.Probe):
@@ -89,8 +93,8 @@ def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
 
 
 def doubted(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
-    """Returns the milliseconds until the core gossips a suspicion, or None. All members except `silent`
-    ack.
+    """Returns the milliseconds until the node under test gossips that it suspects a member, or None if it
+    does not within `duration_ms`. All members except `silent` ack its probes.
     """
     begin_ms = core.now_ms
     while core.now_ms - begin_ms < duration_ms:

@@ -1,4 +1,7 @@
-"""Nodes learn each other's capabilities. tests/e2e/test_upgrade.py tests this against a real old release."""
+"""Tests how nodes learn which optional cluster bus features the others support.
+
+tests/e2e/test_upgrade.py tests this against a real old release.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +21,10 @@ from tests.cluster.core.single_core import add_member, deliver, make_core, node_
 
 
 def restart_as_41037ec(cluster, name):
-    """Restarts a node as the oldest supported release, 41037ec.
+    """Restarts a node so that it behaves like the oldest supported Starling release (commit 41037ec).
 
-    That release sends no capability queries, numbers its probes from 1, and answers a query like any other
-    rumor message.
+    That release never asks for other nodes' features, numbers its probes from 1, and answers such a query
+    like any other gossip message.
     """
     core = cluster.restart(name).core
     for peer in core.members:
@@ -33,7 +36,9 @@ def restart_as_41037ec(cluster, name):
 
 
 def seen(cluster, name):
-    """Returns the set of capabilities that the other nodes have recorded for one node."""
+    """Returns the distinct values that the other nodes have recorded as the supported features of node
+    `name`.
+    """
     others = (node for node in cluster.running() if node.name != name)
     return {getattr(node.core.peers.get(cluster.id(name)), "capabilities", None) for node in others}
 

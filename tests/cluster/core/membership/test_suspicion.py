@@ -15,7 +15,9 @@ from tests.cluster.core.single_core import add_member, deliver, make_core, node_
 def reports(
     core: Core, suspect: int, *voters: int, incarnation: int = 1, age_ms: int = 0
 ) -> bus.FailureReports:
-    """Builds a message with the failure reports of `voters` against `suspect`, sent by the first voter."""
+    """Builds a bus message in which the primaries `voters` report `suspect` as PFAIL. The first one
+    sends it.
+    """
     core._suspicion._sync_member_list()
     bitmap = sum(1 << (core.member_index(node_id(voter)) or 0) for voter in voters)
     report = bus.FailureReport(node_id(suspect), incarnation, 0, age_ms)
@@ -136,7 +138,7 @@ def test_a_member_that_dies_after_a_new_incarnation_gets_a_full_timeout() -> Non
 
 
 def core_awaiting_ack() -> Core:
-    """Returns a core that has just probed member 2. Member 1 is a primary."""
+    """Returns a node that has just probed member 2 and has no ack yet. Member 1 is a primary."""
     core = make_core()
     add_member(core, 1, slots=range(10), epoch=1)
     add_member(core, 2)
@@ -341,7 +343,9 @@ def test_an_already_refuted_accusation_is_answered_without_a_new_incarnation() -
 
 
 def rumor_of(core: Core) -> bus.Rumors:
-    """Returns the message in which the core sends its own member fact directly to one member."""
+    """Returns the gossip message in which the node under test sends its own address and incarnation number
+    directly to one member.
+    """
     return bus.Rumors(core.me.node_id, core.current_epoch, 0, (bus.Rumor(core.me.member_fact()),))
 
 

@@ -9,7 +9,7 @@ from tests.cluster.core.single_core import add_member, deliver, make_core, node_
 
 
 class FirewalledMember:
-    """A core and one member behind a firewall that blocks UDP.
+    """The node under test and one fake member, with a firewall between them that blocks UDP.
 
     Setting `allows_udp` lets UDP through. Setting `ignores_tcp` makes the member answer no probe at all.
     """
@@ -54,7 +54,9 @@ def test_a_member_that_answers_only_over_tcp_uses_tcp_until_udp_works_again() ->
 
 
 def test_tcp_is_tried_again_after_a_member_refutes_its_suspicion() -> None:
-    """The member's first ack over TCP is lost, and its refutations arrive by gossip."""
+    """The member's first ack over TCP is lost, so it becomes PFAIL, and only gossip shows that it is alive.
+    The node must then try TCP again.
+    """
     member = FirewalledMember()
     member.ignores_tcp = True
     member.run(1200)

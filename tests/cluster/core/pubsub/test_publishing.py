@@ -63,7 +63,7 @@ class PubSubCluster:
 
 
 def published(core: Core, message: bytes = b"hi", *, sharded: bool) -> list[Address]:
-    """Publishes a message and returns the addresses that the core sends it to."""
+    """Publishes a message on the node under test, and returns the bus addresses that the node sends it to."""
     core.execute(core.now_ms, Publish(b"news", message, sharded))
     kinds = bus.Published | bus.ShardPublished
     sends = [each for each in core.take_effects() if isinstance(each, Send)]
@@ -75,7 +75,7 @@ def published(core: Core, message: bytes = b"hi", *, sharded: bool) -> list[Addr
 def frame_from_member(
     number: int, texts: list[bytes], *, first: int = 1, life: int = 1, origin: int = 1, until: str = ""
 ) -> bus.Published:
-    """Builds frame `number` from member 1, carrying these messages."""
+    """Builds a Pub/Sub bus frame from member 1, with the frame number `number` and these messages."""
     items = tuple(bus.Publication(b"news", text) for text in texts)
     return bus.Published(node_id(1), 1, node_id(origin), life, first, items, number, until)
 
@@ -290,7 +290,9 @@ def numbered(count, size):
 
 
 def next_on_the_ring(pubsub, name):
-    """Returns the node's successor on the ring of ids, which is its first relay in a large cluster."""
+    """Returns the name of the node with the next higher id, wrapping around. In a large cluster it is the
+    first node that relays the messages published on `name`.
+    """
     ring = sorted(pubsub.cluster.nodes, key=pubsub.cluster.id)
     return ring[(ring.index(name) + 1) % len(ring)]
 

@@ -165,7 +165,9 @@ def test_a_replica_ignores_loaded_keys_in_foreign_slots() -> None:
 
 
 def test_a_greater_epoch_does_not_win_back_a_handed_over_slot() -> None:
-    """Otherwise the new owner would lose the slot and delete its keys."""
+    """A node that gave a slot away with SETSLOT NODE must not announce it at a greater config epoch.
+    Otherwise the new owner would lose the slot and delete its keys.
+    """
     core = source()
     core.execute(core.now_ms, SetSlotNode(1, node_id(1), 0))
     assert core.me.claim_fact().slots == slotset.from_slots((1, 2))
@@ -178,7 +180,9 @@ def test_a_greater_epoch_does_not_win_back_a_handed_over_slot() -> None:
 
 
 def test_a_new_owner_outbids_a_late_claim_of_the_source() -> None:
-    """The source took a greater config epoch just before the migration, and that claim arrives late."""
+    """The migration's source took a greater config epoch just before the migration, and its announcement
+    arrives late. The new owner must raise its own epoch to keep the slot.
+    """
     core = source()
     core.execute(core.now_ms, SetSlotImporting(12, node_id(1)))
     core.execute(core.now_ms, SetSlotNode(12, core.me.node_id, 0))
@@ -193,7 +197,9 @@ def test_a_new_owner_outbids_a_late_claim_of_the_source() -> None:
 
 @pytest.mark.parametrize("seed", range(30))
 def test_slots_stay_where_they_were_moved_last(seed: int) -> None:
-    """Slots move on before the last owner's claim has spread, and either side may get SETSLOT NODE first."""
+    """Slots are migrated again before gossip about their last move has spread, and either the source or the
+    target may get SETSLOT NODE first.
+    """
     rng = random.Random(seed)
     cluster = Cluster(seed, latency_ms=rng.choice([3, 10, 30]))
     cluster.form(3)
@@ -280,7 +286,9 @@ def test_a_node_does_not_outbid_its_own_successor() -> None:
 
 @pytest.mark.parametrize("release", [SetSlotNode(1, node_id(1), 0), DelSlots((1,))])
 def test_setslot_node_is_accepted_for_a_slot_that_was_already_released(release: AdminCommand) -> None:
-    """This node still claims the slot but no longer owns it, so the command must not hand it over again."""
+    """This node has given the slot up but still announces it. A further SETSLOT NODE must succeed without
+    giving the slot away a second time.
+    """
     core = source()
     core.execute(core.now_ms, release)
     core.execute(core.now_ms, SetSlotNode(1, node_id(1), 0))

@@ -36,7 +36,9 @@ def owners(core: Core) -> list[str | None]:
 
 
 def expire_expected_slots(core: Core) -> None:
-    """Advances the clock past OVERRIDE_MS, so that slots that no node claims become unassigned."""
+    """Advances the clock past the grace period in which a released slot still counts as its old owner's, so
+    that slots that no node claims become unassigned.
+    """
     core.now_ms += OVERRIDE_MS
     core._slots.tick()
 
@@ -207,7 +209,9 @@ def test_delslots_of_another_nodes_slot_is_temporary() -> None:
 
 
 def test_delslots_is_not_announced_until_another_node_claims_the_slot() -> None:
-    """Otherwise the whole cluster would go down, although the slot usually gets a new owner right away."""
+    """Announcing DELSLOTS at once would take the whole cluster down, although the slot usually gets a new
+    owner right away.
+    """
     core = make_core()
     core.execute(core.now_ms, SetConfigEpoch(9))
     core.execute(core.now_ms, AddSlots((1, 2, 3)))
@@ -272,7 +276,9 @@ def test_our_claim_is_reannounced_above_a_version_that_our_disk_has_lost() -> No
 
 
 def test_unversioned_claims_from_nodes_conf_resolve_the_same_in_any_order() -> None:
-    """Claims loaded from nodes.conf have no version, and their author may never return to renew them."""
+    """Slot claims loaded from nodes.conf have no version, and their node may never return to announce a newer
+    one. All nodes must still pick the same claim.
+    """
     gone, newer_slots = node_id(1), slotset.from_slots(range(5, 9))
     facts = [
         bus.ClaimFact(gone, 0, 3, "", slotset.from_slots(range(5))),

@@ -1,4 +1,7 @@
-"""The table of slot states. test_ownership.py and test_migration.py cover how the core uses it."""
+"""Tests the transitions between the temporary states of a slot whose owner is changing.
+
+test_ownership.py and test_migration.py test the commands and messages that cause them.
+"""
 
 from __future__ import annotations
 
