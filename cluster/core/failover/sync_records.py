@@ -289,8 +289,8 @@ class SyncRecords:
         """Returns whether a primary that has been replaced may still be serving reads.
 
         A primary may serve reads for one node timeout after a majority has acked its probes. This is true if
-        we sent such an ack that recently, or if we were promoted or restarted that recently and so cannot
-        know.
+        we acked a since-replaced primary's probe in that time, or if we were promoted or restarted in that
+        time and so cannot know.
         """
         state = self._state
         if self._is_new_voter():

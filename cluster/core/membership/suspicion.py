@@ -318,7 +318,7 @@ class Suspicion:
         self._state.emit(ServingChanged())
 
     def merge_fail(self, fact: FailFact, source: Peer) -> bool:
-        """Marks a member as FAIL on another node's word, if a majority of primaries reported it, and returns
+        """Applies a gossiped FAIL of a member if a majority of primaries reported the failure, and returns
         whether that was new. If the FAIL is about this node, it announces that it is alive instead.
         """
         if not fact.primary_count // 2 < fact.voters.bit_count() <= fact.primary_count:
