@@ -321,7 +321,7 @@ class Directives:
     """Seconds to wait for more replicas before a diskless full sync. Redis defaults to 5, but most replicas
     arrive alone, so waiting would only delay them."""
     repl_diskless_sync_max_replicas = Integer(0)
-    """End that wait once this many replicas are waiting. 0 means no limit."""
+    """Skip the rest of `repl-diskless-sync-delay` once this many replicas are waiting. 0 means no limit."""
     repl_diskless_load = Choice("disabled", "disabled on-empty-db swapdb", while_loading=False)
     """Whether a replica loads a full sync straight from the socket."""
     repl_ping_replica_period = Integer(10, 1, alias="repl-ping-slave-period")

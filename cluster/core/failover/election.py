@@ -396,7 +396,7 @@ class Election:
             self._backoffs += 1
 
     def _must_back_off(self, primary: Peer, votes: dict[str, tuple[str, ...]]) -> bool:
-        """Returns whether this candidate should give up for now, so that another shard's election can finish.
+        """Returns whether this candidate should back off, so that another shard's election can finish.
 
         With cluster-write-acks, a primary's vote does not count while others have voted to replace it, so two
         elections against live primaries can block each other. The one against the smaller node id goes first.
