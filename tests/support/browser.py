@@ -24,7 +24,7 @@ CHROMIUM = next(filter(None, map(shutil.which, _NAMES)), None)
 REQUIRED = os.environ.get("STARLING_REQUIRE_BROWSER") == "1"
 
 expect.set_options(timeout=30_000)
-"""The timeout is generous because other tests compete for the CPU."""
+"""The timeout of Playwright's assertions is generous, because other tests compete for the CPU."""
 
 needs_browser = pytest.mark.skipif(CHROMIUM is None and not REQUIRED, reason=NO_BROWSER)
 

@@ -22,7 +22,7 @@ _CHUNK = 1 << 16
 
 @cache
 def certificates() -> TlsFiles | None:
-    """Returns the TLS files for this test run, or None without TLS."""
+    """Returns the CA, certificate and key files of this test run, or None unless STARLING_E2E_TLS=1."""
     if not USES_TLS:
         return None
     folder = Path(tempfile.mkdtemp())
@@ -31,13 +31,15 @@ def certificates() -> TlsFiles | None:
 
 
 def options(port: int) -> dict[str, str]:
-    """Returns the config directives that make a node listen on this port."""
+    """Returns the config directives that make a node listen on this port, with TLS if STARLING_E2E_TLS=1."""
     tls = certificates()
     return {"port": str(port)} if tls is None else tls.options(port)
 
 
 def server_args(port: int) -> list[str]:
-    """Returns options() as command-line arguments."""
+    """Returns the server's command-line arguments for listening on this port, with TLS if
+    STARLING_E2E_TLS=1.
+    """
     return [arg for name, value in options(port).items() for arg in (f"--{name}", value)]
 
 

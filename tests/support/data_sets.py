@@ -11,17 +11,19 @@ from tests.support.frames import Frame, parse_reply
 from tests.support.oracle import Connection, to_argv
 
 DATABASES: Final = 4
-"""The number of databases that data sets write to. Comparisons read all 16."""
+"""The number of databases in which the random test data is created. Comparisons of servers read all 16."""
 FAR_MS: Final = 4_000_000_000_000
-"""Expiry times are later than this Unix time, so that no key expires during a test."""
+"""Random keys get expiry times after this Unix time in milliseconds, so that none expires during a test."""
 _TIMEOUT_S: Final = 100.0
 """The reply timeout. It is long because SAVE competes with other tests for the disk."""
 Command = list[bytes]
 Content = dict[tuple[int, bytes], list[bytes | Frame]]
-"""Maps (database, key) to the key's value, expiry time and encoding."""
+"""A server's whole contents: maps (database, key) to the key's value, expiry time and encoding."""
 
 NOT_REPLICATED: Final = frozenset((b"seen-time", b"entries-read", b"lag"))
-"""Stream fields that can differ on a replica: Redis replicates reads as XCLAIM, which omits them."""
+"""The XINFO STREAM fields that can differ on a replica. Redis replicates XREADGROUP as XCLAIM, which does not
+carry them.
+"""
 
 _INTEGERS: Final = (
     0,
@@ -60,7 +62,9 @@ class Texts:
         self._rng = rng
 
     def one(self) -> bytes:
-        """Returns an integer, a near-integer, or a short, compressible or incompressible string."""
+        """Returns one random string: an integer, text that only resembles one (such as "01"), or a short,
+        compressible or incompressible value.
+        """
         rng = self._rng
         match rng.randrange(6):
             case 0:
@@ -87,7 +91,9 @@ class Texts:
         return [self.one() for _ in range(self._rng.randrange(1, most + 1))]
 
     def key(self, number: int) -> bytes:
-        """Returns a random key name that is unique to `number`."""
+        """Returns a random key name that starts with `number`, so that different numbers give different
+        keys.
+        """
         rng = self._rng
         return (
             b"%d" % number
@@ -135,7 +141,7 @@ def _set(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
 
 
 def score(rng: random.Random) -> str:
-    """Returns a random score other than -0, which Redis turns into 0 only in some encodings."""
+    """Returns a random sorted set score. It is never -0, which Redis turns into 0 only in some encodings."""
     return rng.choice((rng.choice(_SCORES), repr(rng.uniform(-9, 9)), str(rng.randrange(9))))
 
 
@@ -203,9 +209,10 @@ class Reader:
         self._connection.close()
 
     def settle(self, soon_ms: int, databases: int = 16) -> bool:
-        """Removes the TTL of keys that expire within `soon_ms`, so that the data stops changing.
+        """Runs PERSIST on the keys that expire within `soon_ms`, so that the server's data stops changing.
 
-        Returns False if it found such keys, or keys that have expired but are not deleted yet.
+        Returns True if the data was already stable. Returns False if it found such keys, or keys that have
+        expired but are not deleted yet.
         """
         settled = True
         for database in range(databases):
@@ -221,9 +228,9 @@ class Reader:
         return settled
 
     def content(self, databases: int = 16, *, without: Set[bytes] = frozenset()) -> Content:
-        """Reads every key, in a canonical order that can be compared between servers.
+        """Returns the value, expiry time and encoding of every key, for comparison with another server.
 
-        The stream fields named in `without` are blanked.
+        Set members and hash fields are sorted. The XINFO STREAM fields named in `without` are blanked.
         """
         selects = [to_argv(("SELECT", database)) for database in range(databases)]
         names = self.ask(*(each for select in selects for each in (select, [b"KEYS", b"*"])))[1::2]
@@ -246,7 +253,7 @@ class Reader:
 
 
 def _without(names: Set[bytes], frame: Frame) -> Frame:
-    """Returns the reply with the values of the named fields blanked."""
+    """Returns a copy of a parsed XINFO STREAM reply in which the fields in `names` have empty values."""
     children = [_without(names, child) for child in frame.children]
     for at, child in enumerate(children[:-1]):
         if child.text in names:
@@ -278,7 +285,7 @@ def _canonical(kind: bytes, reply: bytes, without: Set[bytes]) -> bytes | Frame:
 
 
 def differences(one: Content, other: Content, *, encodings: bool = True) -> list[str]:
-    """Returns a short description of each key that differs.
+    """Compares the contents of two servers, and returns a short description of each key that differs.
 
     Pass `encodings=False` to compare only values and expiry times: a value loaded from a file can have a
     different encoding from one that grew command by command.

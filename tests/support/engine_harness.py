@@ -1,4 +1,8 @@
-"""A test harness that runs the whole engine without sockets, with many clients and a recording host."""
+"""A test harness that executes commands from several clients in-process, without sockets.
+
+It uses the real `Engine` (the command dispatcher). Calls to the surrounding process, such as logging, saving
+and shutdown, go to a stub that records them.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +25,15 @@ from tests.support.oracle import to_argv
 
 NOW_MS = 1_700_000_000_000
 DATABASES = 4
-"""Tests use few databases, because each one allocates a dict for every slot."""
+"""The number of databases in a test server. It is small because each allocates a dict for every slot."""
 
 
 class RecordingHost:
-    """A stub of the Host interface that records the calls it gets. Set `refuses` to make them fail."""
+    """A stub of `Host`, the interface through which commands log, save or shut down the server process.
+
+    It records the calls that it gets. Set `refuses` to an error message to make saves, shutdowns and
+    configuration changes fail.
+    """
 
     run_id = "f" * 40
     pid = 4242
@@ -58,7 +66,7 @@ class RecordingHost:
         self.changed.append("memory")
 
     def in_background(self, job: Iterator[object]) -> None:
-        """Runs the job to completion immediately."""
+        """Runs a background job (an iterator of small steps) to completion immediately."""
         for _ in job:
             pass
 
@@ -160,7 +168,9 @@ class RecordingHost:
 
 
 class Stopwatch:
-    """A fake timer that advances by `step_usec` on every read, which sets the duration of each command."""
+    """A fake timer that advances by `step_usec` on every read, so that a test can choose how long each
+    command appears to take.
+    """
 
     def __init__(self) -> None:
         self.step_usec = 0
@@ -172,7 +182,9 @@ class Stopwatch:
 
 
 class Client:
-    """One client session. Its push messages and deferred replies are collected in `got`."""
+    """An in-process client. Its push messages, and the replies to commands that blocked, are collected in
+    `got`.
+    """
 
     def __init__(self, harness: EngineHarness) -> None:
         self.engine = harness.engine
@@ -186,7 +198,9 @@ class Client:
         self.engine.close(self.session)
 
     def call(self, *argv: bytes | str | int) -> Reply:
-        """Runs a command and returns its reply, NO_REPLY or LATER."""
+        """Runs a command and returns its reply, LATER if the command blocks, or NO_REPLY if it sends no
+        reply.
+        """
         return self.engine.serve(self.session, to_argv(argv))
 
     def raw(self, *argv: bytes | str | int) -> bytes:
@@ -202,7 +216,9 @@ class Client:
 
 
 class EngineHarness:
-    """An engine with its server state and a stub host. `client` is its first client."""
+    """An in-process server for tests: the real command dispatcher and databases, with a fake clock and no
+    sockets. `client` is a client that is already connected.
+    """
 
     def __init__(self, options: ServerOptions | None = None, core: Core | None = None) -> None:
         self.options = options or ServerOptions()
@@ -227,6 +243,9 @@ class EngineHarness:
         return self.client.call(*argv)
 
     def feeds(self) -> bytes:
-        """Returns the replication stream produced since the last call. The first call starts the stream."""
+        """Returns the bytes written to the replication stream since the last call.
+
+        The first call creates the replication backlog, so earlier writes are not included.
+        """
         self.replication._create_backlog()
         return self.replication.take_outgoing()

@@ -19,7 +19,9 @@ class Frame:
 
 
 def parse_frame(data: bytes, at: int = 0) -> tuple[Frame, int]:
-    """Parses the reply at offset `at`, and returns it with its end offset. Raises Incomplete."""
+    """Parses the reply at offset `at`, and returns it with its end offset. Raises Incomplete if it is cut
+    short.
+    """
     end_of_line = data.find(b"\r\n", at)
     if end_of_line < 0:
         raise Incomplete
@@ -47,7 +49,7 @@ def parse_reply(data: bytes) -> Frame:
 
 
 def frames(data: bytes) -> list[Frame]:
-    """Parses a sequence of replies. Raises Incomplete."""
+    """Parses consecutive RESP replies. Raises Incomplete if the data ends in the middle of one."""
     found, at = [], 0
     while at < len(data):
         frame, at = parse_frame(data, at)

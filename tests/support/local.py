@@ -30,7 +30,7 @@ NOTHING = Allocated(0, 0)
 
 
 class TappedReplication(Replication):
-    """Records the commands that the engine propagates, as if a replica were connected."""
+    """A replication backend for tests that records in `fed` each command that would be sent to replicas."""
 
     def __init__(self, options: ServerOptions, rng: random.Random) -> None:
         super().__init__(options, rng)
@@ -48,7 +48,10 @@ class TappedReplication(Replication):
 
 
 class TappedContext(Context):
-    """Records the key changes that command handlers report, as (key, event, count)."""
+    """A command context for tests that records each key change that a command reports.
+
+    `events` lists them as (key, keyspace event name, number of changes).
+    """
 
     def __init__(self, server: Server, session: Session) -> None:
         super().__init__(server, session)
@@ -64,7 +67,9 @@ class TappedContext(Context):
 
 
 class QuietHost:
-    """A minimal stub of the Host interface that records log lines."""
+    """A minimal stub of `Host`, the interface through which commands reach the server process. It collects
+    log messages in `lines`.
+    """
 
     run_id = "0" * 40
     pid = 1
@@ -93,7 +98,7 @@ class QuietHost:
         self.lines.append(("debug", "released memory"))
 
     def in_background(self, job: Iterator[object]) -> None:
-        """Runs the job to completion immediately."""
+        """Runs a background job (an iterator of small steps) to completion immediately."""
         for _ in job:
             pass
 
@@ -144,7 +149,9 @@ class Local:
         self.session = self.connect(protocol)
 
     def connect(self, protocol: int = 2) -> Session:
-        """Opens another client session. Its push messages and deferred replies are discarded."""
+        """Opens another client session, which discards push messages and the replies to commands that
+        blocked.
+        """
         session = self.engine.open("127.0.0.1:1", f"127.0.0.1:{PORT}", lambda _: None, lambda: None)
         session.protocol = protocol
         session.context = TappedContext(self.server, session)
@@ -166,11 +173,16 @@ class Local:
 
     @property
     def events(self) -> list[tuple[bytes, bytes, int]]:
-        """The key changes that command handlers reported, as (key, event, count)."""
+        """The key changes made by the default client so far, as (key, keyspace event name, number of
+        changes).
+        """
         return cast(TappedContext, self.session.context).events
 
     def call(self, *argv: bytes | str | int, session: Session | None = None) -> Reply:
-        """Runs a command and returns its reply, which can be an ErrorReply, LATER or NO_REPLY."""
+        """Runs a command and returns its reply. An error is returned as an ErrorReply, not raised.
+
+        The result is LATER if the command blocks, and NO_REPLY if it sends no reply.
+        """
         return self.engine.serve(session or self.session, to_argv(argv))
 
     def raw(self, *argv: bytes | str | int, session: Session | None = None) -> bytes:

@@ -12,13 +12,17 @@ from tests.support.data_sets import DATABASES, Command, Reader, Texts, score
 from tests.support.oracle import to_argv
 
 _KEYS: Final = 40
-"""The number of keys per type. It is small so that each key changes often."""
+"""The number of distinct keys per data type. It is small so that each key changes often."""
 _BATCH: Final = 20
 _PAUSE_S: Final = 0.04
 
 
 def writes(rng: random.Random) -> Iterator[Command]:
-    """Yields random writes, including random or time-dependent ones that must be replicated as effects."""
+    """Yields random write commands forever.
+
+    They include non-deterministic ones, such as SPOP and SETEX, that a primary must rewrite before
+    replicating them.
+    """
     texts = Texts(rng)
     while True:
         if rng.random() < 0.02:

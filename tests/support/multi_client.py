@@ -1,4 +1,6 @@
-"""Runs the same multi-client steps on Starling and on Redis, and compares the replies byte for byte."""
+"""Sends the same commands from several clients to Starling and to Redis, and compares the replies byte for
+byte.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ Arg = bytes | str | int
 
 @dataclass(frozen=True)
 class ClientId:
-    """A placeholder argument that is replaced by the CLIENT ID of the client with this index."""
+    """A placeholder in a test command's arguments. It is replaced by the CLIENT ID of test client number
+    `client`, which differs between Starling and Redis.
+    """
 
     client: int
 
@@ -39,7 +43,7 @@ class Step:
 
 
 class StarlingClients:
-    """The clients of an in-process Starling."""
+    """The Starling side of a comparison with Redis: several clients of one in-process server."""
 
     def __init__(self, clients: int, protocol: int, harness: EngineHarness | None = None) -> None:
         self.harness = harness or EngineHarness()
@@ -85,7 +89,9 @@ def encoded(client: Client) -> bytes:
 
 
 class RedisClients:
-    """The clients of a real Redis, plus a control connection that observes them."""
+    """The Redis side of a comparison with Starling: several clients of a real redis-server, plus one
+    connection that checks whether they are blocked.
+    """
 
     def __init__(self, oracle: Oracle, clients: int, protocol: int) -> None:
         self._control = Connection(oracle.port)
@@ -169,7 +175,8 @@ def compare_with_redis(
     harness: EngineHarness | None = None,
     before_step: Callable[[Step], bool] = lambda _step: False,
 ) -> list[tuple[list[bytes], bytes]]:
-    """Runs the steps on both servers, starting empty, and returns each request with its reply.
+    """Sends each step (a command and the client that sends it) to an empty Starling and an empty Redis, and
+    returns each request with its reply.
 
     Raises AssertionError at the first difference in what any client receives. Steps of a blocked client are
     skipped, as are steps for which `before_step` returns True. With `times_out`, the clients still blocked at
@@ -202,7 +209,9 @@ def compare_with_redis(
 
 
 def _same(request: list[bytes], ours: list[bytes], theirs: list[bytes]) -> bool:
-    """Compares replies, ignoring order where Redis does not guarantee one."""
+    """Returns whether Starling's and Redis's replies are equal, ignoring order where Redis guarantees
+    none.
+    """
     if ours == theirs or not _is_unordered([arg.upper() for arg in request[:2]]):
         return ours == theirs
     lines = [[sorted(each.split(b"\r\n")) for each in got] for got in (ours, theirs)]
@@ -210,7 +219,7 @@ def _same(request: list[bytes], ours: list[bytes], theirs: list[bytes]) -> bool:
 
 
 def _is_unordered(args: list[bytes]) -> bool:
-    """Returns whether the order of a command's output can differ between the servers.
+    """Returns whether Starling and Redis may send a command's output in a different order.
 
     PUBSUB lists channels in hash table order. Redis replies to PEXPIREAT before it sends the notification of
     the change, which a client that is notified of its own writes can observe.

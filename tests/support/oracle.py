@@ -103,7 +103,7 @@ class Oracle:
         self._first_config = self._config()
 
     def connection(self, protocol: int = 2) -> Connection:
-        """Returns the shared RESP2 or RESP3 connection."""
+        """Returns the connection to redis-server for this RESP version (2 or 3), opening it on first use."""
         if protocol not in self._connections:
             self._connections[protocol] = Connection(self.port, protocol)
         return self._connections[protocol]

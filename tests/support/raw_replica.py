@@ -9,7 +9,8 @@ from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 
 class RawReplica:
-    """Performs the replication handshake, then reads and acknowledges only when the test asks.
+    """A fake replica. After the handshake, it reads the replication stream and sends REPLCONF ACK only when
+    the test tells it to.
 
     By default it does a full sync and keeps the RDB in `copy`. With `after`, it does a partial resync from
     that offset.

@@ -1,4 +1,6 @@
-"""Replaces the proxy starling.tools.testing.links with one that records bus traffic for replay."""
+"""A variant of the test clusters' network proxy (starling.tools.testing.links) that also records cluster bus
+traffic, so that tests can replay it.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,7 @@ from starling.tools.testing.links import Bus, Inlet, Links, serve
 
 KEPT = 10_000
 Recording: TypeAlias = deque[tuple[int, bytes | bytearray]]
-"""Recorded messages, each with its destination bus port."""
+"""Recorded cluster bus traffic, as (destination bus port, bytes)."""
 
 
 class Recorder(Links):
@@ -44,7 +46,9 @@ class Recorder(Links):
         self.bus, self.inlet = RecordedBus, RecordedInlet
 
     async def save(self, path: str) -> None:
-        """Writes the most recent datagrams, and the bytes sent by the connecting side of each TCP link."""
+        """Pickles the recorded cluster bus traffic to `path`: the most recent datagrams, and the bytes sent
+        by the connecting side of each TCP connection.
+        """
         Path(path).write_bytes(pickle.dumps(self._kept))
 
 

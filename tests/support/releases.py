@@ -1,4 +1,4 @@
-"""Earlier releases, unpacked from the Git history, for tests of mixed clusters."""
+"""Unpacks earlier releases from the Git history, for tests of clusters that mix old and new nodes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 FIRST_COMPATIBLE = "41037ec27eb253063982bff7f3e874ad92147d4a"
-"""The oldest release that supports a rolling upgrade to this one."""
+"""The commit of the oldest release that supports a rolling upgrade to this one."""
 
 _ROOT = Path(__file__).parents[2]
 _PACKAGES = ("starling", "cluster", "protocol", "tools")

@@ -1,9 +1,10 @@
-"""Sends seeded random requests to one node and prints the results, to compare the two builds.
+"""Sends seeded random requests to one node and prints the results, to compare the Cython-compiled build with
+the pure-Python build.
 
 Usage: python -m tests.support.replay SEED RUNS
 
-The compiled and pure-Python builds must print the same replies, data, statistics and AOF contents. Requests
-are split across reads at random positions. The node runs in the simulator, so nothing depends on real time.
+Both builds must print the same replies, data, statistics and AOF contents. Requests are split across reads at
+random positions. The node runs in the simulator, so nothing depends on real time.
 """
 
 from __future__ import annotations
@@ -41,7 +42,9 @@ SESSION_COMMANDS = [
 
 
 def bytes_of(rng: Random, family: Family) -> bytes:
-    """Returns one client's encoded requests, some of them malformed."""
+    """Returns random RESP requests for one connection, drawn from `family` (a group of related commands).
+    Some are malformed on purpose.
+    """
     made = bytearray()
     for command in family.cases().draw(rng).script:
         if command[0] in (LATER, SOON):
@@ -68,7 +71,9 @@ def send(rng: Random, raw: RawClient, data: bytes) -> bytes:
 
 
 def main(seed: int, runs: int) -> None:
-    """Prints one line per run, followed by the node's final state."""
+    """Sends random requests on `runs` connections and prints a hash of each one's replies. Then prints the
+    node's data digest, statistics and file hashes.
+    """
     print(starling.IS_COMPILED, file=sys.stderr)
     rng, single = Random(seed), SingleNode(appendonly="yes", appendfsync="no")
     driven = [family for _, family in sorted(families().items()) if isinstance(family, Family)]

@@ -1,4 +1,6 @@
-"""Classifies a linearizability violation as a lost, duplicated or resurrected write."""
+"""Classifies a linearizability violation as a lost write, a duplicated write, or a resurrected one (a deleted
+value that came back).
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,10 @@ from starling.tools.sim.linearizability import (
 
 
 class Anomaly(NamedTuple):
-    """A problem with one key. `kind` is the name of the Report field that lists it."""
+    """A consistency problem that `starling chaos` found with one key, such as a lost or duplicated write.
+
+    `kind` is also the name of the field that lists the problem in the final report (run.Report).
+    """
 
     kind: Literal["lost", "duplicated", "resurrected", "unreachable"]
     key: str
@@ -27,10 +32,11 @@ class Anomaly(NamedTuple):
 
 
 def anomalies(history: Sequence[Operation]) -> list[Anomaly]:
-    """Returns the anomalies in one key's history, or an empty list if it is linearizable.
+    """Returns the lost, duplicated or resurrected writes among one key's operations, or [] if they are
+    linearizable.
 
-    The history must end with a read made after all other operations. A list gets one anomaly per wrong
-    element, and other keys get one for their first violation.
+    The history must end with a read made after all other operations. A Redis list gets one anomaly per
+    missing or repeated element, and other keys get one for their first violation.
     """
     wrong = first_violation(history)
     if wrong is None:
@@ -59,7 +65,9 @@ def _counts_too_much(history: Sequence[Operation], wrong: Operation) -> bool:
 
 
 def _sees_deleted_value(history: Sequence[Operation], wrong: Operation) -> bool:
-    """Returns whether the operation found the key although the last acknowledged change had deleted it."""
+    """Returns whether the operation `wrong` saw its key exist, although the last acknowledged write had
+    deleted it.
+    """
     finds_key = wrong.value is not None if wrong.kind == READ else wrong.result == int(wrong.kind != ACQUIRE)
     changes = [
         each

@@ -1,4 +1,6 @@
-"""Runs an admin tool as a separate process, so that faults can hit it in the middle of its work."""
+"""Runs an admin tool such as `starling reshard` as a separate process, so that faults can hit it in the
+middle of its work.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ _RUN_ARGS_FROM_STDIN = (
     "import json, sys; from starling.tools.subcommands import run; sys.exit(run(json.load(sys.stdin)))"
 )
 _FINISH_S = 90.0
-"""How long to wait for a tool to exit: longer than a MIGRATE timeout and than the tools' retries."""
+"""How long to wait for an admin tool to exit: longer than a MIGRATE timeout and than the tool's retries."""
 _SHOWN_MAX = 300
 _COLORS = re.compile(r"\x1b\[[\d;]*m")
 
@@ -28,7 +30,9 @@ class _Tool(NamedTuple):
     output: IO[bytes]
 
     def end(self) -> tuple[int, str]:
-        """Kills the tool if it is still running. Returns its exit code and its last line of output."""
+        """Kills the admin tool's process if it is still running. Returns its exit code and last line of
+        output.
+        """
         with self.process, self.output:
             self.process.kill()
             self.output.seek(0)
@@ -37,7 +41,10 @@ class _Tool(NamedTuple):
 
 
 class Background:
-    """Runs one admin tool at a time. A tool is allowed to fail, because faults are meant to disrupt it."""
+    """Runs admin tools such as `starling reshard` in a subprocess, one at a time.
+
+    A tool's failure is only logged, because the injected faults are meant to disrupt it.
+    """
 
     def __init__(self, access: Access, log: Callable[[str], None]) -> None:
         self._access = access
@@ -51,19 +58,23 @@ class Background:
         return self._tool is not None and self._tool.process.poll() is None
 
     def require_idle(self) -> None:
-        """Raises AdminError if a tool is still running."""
+        """Raises AdminError if the previously started admin tool is still running."""
         if self.is_running:
             raise AdminError(f"{self._name} is still running")
         self.finish()
 
     def prepare(self) -> None:
-        """Starts the next `starling` process early, because its imports take longer than many faults last."""
+        """Starts a spare `starling` process that waits for its arguments, so that the next start() takes
+        effect at once.
+
+        Otherwise Python's imports would take longer than many of the faults that should hit the tool.
+        """
         self._spare = self._spare or self._spawn([sys.executable, "-c", _RUN_ARGS_FROM_STDIN])
 
     def start(self, name: str, arguments: Sequence[str], program: str | None = None) -> None:
         """Starts `starling`, or the redis-cli given as `program`, with the cluster's credentials.
 
-        Raises AdminError if a tool is still running.
+        Raises AdminError if the previously started tool is still running.
         """
         self.require_idle()
         user = self._access.login[:-1]
@@ -89,18 +100,20 @@ class Background:
         return _Tool(process, output)
 
     def kill(self) -> None:
-        """Kills the running tool, if any, with SIGKILL."""
+        """Kills the running admin tool, if any, with SIGKILL."""
         self.finish(0)
 
     def close(self) -> None:
-        """Kills the running tool and the process started by prepare()."""
+        """Kills the running admin tool, and the spare process that prepare() started for the next one."""
         self.kill()
         if self._spare is not None:
             self._spare.end()
             self._spare = None
 
     def finish(self, timeout_s: float = _FINISH_S) -> None:
-        """Waits for the tool, kills it if it hangs, and reports how it ended."""
+        """Waits for the running admin tool, kills it after `timeout_s`, and logs whether it finished, failed
+        or was killed.
+        """
         if self._tool is None:
             return
         with suppress(subprocess.TimeoutExpired):

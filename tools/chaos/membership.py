@@ -20,9 +20,10 @@ _T = TypeVar("_T")
 
 
 def _when_loaded(call: Callable[[], _T]) -> _T:
-    """Returns the result of `call`, retrying on LOADING: after a fault, a replica may start a full sync.
+    """Returns the result of `call`, retrying while a node replies LOADING.
 
-    wait_until() does the retrying, but cannot return a result.
+    A replica may start a full sync after a fault. This wraps wait_until(), which retries but cannot return a
+    result.
     """
     results: list[_T] = []
 
@@ -48,7 +49,9 @@ class Membership:
         self._joining: list[Node] = []
         self._leaving: list[Node] = []
         self._wiped: dict[Node, tuple[str, list[Node]]] = {}
-        """Maps each wiped node to its old id and the other nodes of its shard."""
+        """Maps each node that was restarted with an empty directory to its old id and the other nodes of its
+        shard.
+        """
 
     def join(self, primary: Node) -> None:
         """Starts a node and runs `starling add-node` to make it a replica."""
@@ -84,7 +87,8 @@ class Membership:
         node.restart()
 
     def settle(self) -> None:
-        """Completes interrupted joins and removals, and adds wiped nodes back. Raises AdminError.
+        """Completes the add-node and del-node runs that faults interrupted, and rejoins nodes that were
+        restarted with an empty directory. Raises AdminError if that fails.
 
         Call this only when all nodes are running and can reach each other.
         """
@@ -103,8 +107,10 @@ class Membership:
             del self._wiped[node]
 
     def _keep_or_drop(self, node: Node) -> None:
-        """Keeps a node that has joined as a replica or been promoted. Any other has no unique data and is
-        removed.
+        """Decides the fate of a node whose add-node or del-node may have been interrupted.
+
+        The node stays if it owns or imports slots, or has just joined as a replica. Otherwise it has no
+        unique data, so it is killed and forgotten.
         """
         node.wait_until_serving()
         me = _when_loaded(partial(view, node.admin))[0]
@@ -135,7 +141,9 @@ class Membership:
         wait_until(f"all nodes to forget {node_id}", refusal, TIMEOUT_S)
 
     def trim(self) -> None:
-        """Removes the smallest shards and spare replicas until the cluster is back to its original size."""
+        """Removes the primaries with the fewest slots, and surplus replicas, until the cluster has its
+        original size.
+        """
         cluster = self._cluster
         while len(cluster.nodes) > cluster.options.primaries * (cluster.options.replicas + 1):
             cluster.wait_ok()
@@ -157,7 +165,10 @@ class Membership:
         return None
 
     def close(self) -> None:
-        """Kills the running tool and the nodes that are not in `cluster.nodes`."""
+        """Kills a running add-node or del-node, and the nodes that are joining, leaving or waiting to rejoin.
+
+        Those nodes are not in `cluster.nodes`, so the cluster would not stop them.
+        """
         self.tool.close()
         for node in [*self._joining, *self._leaving, *self._wiped]:
             node.end()

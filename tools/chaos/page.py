@@ -1,6 +1,7 @@
-"""Parses Markdown pages with embedded scenarios, such as the lessons in docs/course.
+"""Parses Markdown files with embedded chaos scenarios, such as the lessons in docs/course.
 
-Each `scenario` code block is one part, and the paragraph before it is its caption.
+Each `scenario` code block holds steps such as `kill primary 1`. The paragraph before the block is its
+caption, which is shown while the steps run.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _LINK = re.compile(r"\[([^\]]*)\]\([^)]*\)")
 
 @dataclass(frozen=True)
 class Part:
-    """The steps of one scenario block, and the caption to show while they run."""
+    """One `scenario` code block of a Markdown file: its steps, and the caption to show while they run."""
 
     caption: str
     steps: Sequence[Step]
@@ -27,10 +28,10 @@ class Part:
 
 @dataclass(frozen=True)
 class Page:
-    """A parsed page.
+    """A parsed Markdown file with embedded chaos scenarios. `parts` has one entry per `scenario` code block.
 
     `name` is the file name without its suffix. `closing` has the paragraphs and `## ` headings after the last
-    part.
+    block.
     """
 
     name: str
@@ -40,12 +41,16 @@ class Page:
 
     @property
     def steps(self) -> list[Step]:
-        """The steps of all parts, each part preceded by a step that shows its caption."""
+        """The steps of all `scenario` code blocks in the file. Before each block's steps comes one that
+        prints the paragraph above the block.
+        """
         return [step for part in self.parts for step in (Step(part.caption, SAY, 0.0, ()), *part.steps)]
 
 
 def read_page(path: Path) -> Page:
-    """Parses a page. Raises AdminError if a step is invalid or the page has no steps."""
+    """Parses a Markdown file with `scenario` code blocks. Raises AdminError if a step is invalid or there is
+    none.
+    """
     *before, after = _SCENARIO.split(path.read_text())
     if not before:
         raise AdminError("the page has no steps")

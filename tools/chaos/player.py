@@ -1,4 +1,4 @@
-"""Executes scenario steps on a cluster and logs each one."""
+"""Executes the steps of a chaos scenario, such as `kill` or `partition`, on a cluster and logs each one."""
 
 from __future__ import annotations
 
@@ -31,14 +31,18 @@ _FAULTS = ("kill", "pause", "restart", "partition", "failover", "force-failover"
 
 @dataclass(frozen=True)
 class CompletedFailover:
-    """A completed failover: the ports of the failed primaries, and the longest time that one took."""
+    """A failover of one or more primaries: their ports, and the longest time for which slots were not
+    served.
+    """
 
     ports: Sequence[int]
     took_s: float
 
 
 class Load(Protocol):
-    """The client load that runs during a scenario."""
+    """The writing clients that run during a chaos scenario. The `no-gap` step checks how long they
+    stalled.
+    """
 
     @property
     def longest_gap_s(self) -> float:
@@ -46,7 +50,10 @@ class Load(Protocol):
 
 
 class Player:
-    """Executes scenario steps. `faults` lists each one with its time of day, to match against node logs."""
+    """Executes the steps of a chaos scenario on a cluster.
+
+    `faults` lists the executed steps with their time of day, to match against the nodes' logs.
+    """
 
     def __init__(
         self, cluster: RunningCluster, output: Callable[[str], None], *, heal_runs_fix: bool = True
@@ -60,13 +67,17 @@ class Player:
         self._membership = Membership(cluster, self._note) if isinstance(cluster, Cluster) else None
 
     def prepare(self) -> None:
-        """Gets the background tools ready, so that they start working as soon as their step is played."""
+        """Starts the processes for reshard, add-node and del-node in advance, so that those steps have no
+        startup delay.
+        """
         self.resharding.tool.prepare()
         if self._membership:
             self._membership.tool.prepare()
 
     def close(self) -> None:
-        """Kills the background tools that are still running."""
+        """Kills the admin tools (reshard, fix, add-node, del-node) that are still running in the
+        background.
+        """
         self.resharding.tool.close()
         if self._membership:
             self._membership.close()
@@ -80,7 +91,9 @@ class Player:
         self._output(f"{_time()}  {what}")
 
     def play(self, step: Step, load: Load) -> None:
-        """Executes one step. Raises AdminError if it fails or if its condition is not met in time."""
+        """Executes one scenario step. Raises AdminError if it fails, or if it waits for something that does
+        not happen in time.
+        """
         if step.action == SAY:
             self._output("\n" + textwrap.fill(step.text, WIDTH))
             return
@@ -145,7 +158,9 @@ class Player:
                 self._operate(step, [node for side in sides for node in side])
 
     def _operate(self, step: Step, nodes: Sequence[Node]) -> None:
-        """Executes a step that represents an operator's action."""
+        """Executes a scenario step that imitates an administrator, such as a reshard, a manual failover or
+        CONFIG SET.
+        """
         # A paused node would block this call, and so prolong the faults, for the whole client timeout.
         if step.action not in ("restart-with", "lose-data") and not all(node.is_running for node in nodes):
             raise AdminError("the node is not running")
@@ -212,7 +227,9 @@ class Player:
         return self._membership
 
     def _smallest_primary(self, source: Node) -> Node:
-        """Returns the other primary with the fewest slots, or `source` if no other primary is running."""
+        """Returns the running primary with the fewest slots other than `source`, or `source` if there is no
+        other.
+        """
         views = {node: fetch_view(node.admin).me for node in self._cluster.nodes if node.is_running}
         others = {node: len(me.slots) for node, me in views.items() if me.is_primary and node is not source}
         return min(others, key=others.__getitem__, default=source)
@@ -231,8 +248,9 @@ class Player:
         self.log(f"failover of {', '.join(map(str, ports))} completed after {found.took_s} s")
 
     def _replaced(self) -> list[Node]:
-        """Returns the primaries lost since the last `heal`, if an earlier step has seen all of them fail
-        over.
+        """Returns the primaries that were killed, paused or cut off since the last `heal` step.
+
+        Returns [] unless an earlier step has already waited for the failover of all of them.
         """
         lost = [node for node in self._cluster.nodes if node.loss]
         return lost if all(node.loss and node.loss.is_over for node in lost) else []

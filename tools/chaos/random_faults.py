@@ -1,4 +1,6 @@
-"""Generates random faults as scenario lines. The same seed gives the same faults in the same order."""
+"""Generates random faults as lines of a chaos scenario. The same seed gives the same faults in the same
+order.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +11,10 @@ from starling.tools.chaos.workload import MOVING_SLOTS, tag_of
 
 _KEYS = 1000
 _FATAL = ("kill {}", "kill {}", "restart {}", "restart-with {settings} {}", "lose-data {}", "lose-folder {}")
-"""Faults that destroy a node's in-memory data.
+"""Scenario lines for the faults that destroy a node's in-memory data.
 
-A round has at most one, because with cluster-write-acks 1 a write is guaranteed to be on only two nodes.
+At most one is injected before the cluster is healed, because with cluster-write-acks 1 (one replica must ack)
+a write is guaranteed to be on only two nodes.
 """
 _NON_FATAL = ("pause {}", "partition {}", "partition {} replica-of {key}")
 _NETWORK = ("delay 5", "delay 20", "drop 0.02", "drop 0.1")
@@ -29,7 +32,8 @@ _OPERATIONS = ("failover replica-of {key}", "force-failover replica-of {key}", *
 
 
 def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
-    """Yields endless rounds for a cluster of `nodes` nodes.
+    """Yields random rounds of a chaos scenario forever, each as a list of lines, for a cluster of `nodes`
+    nodes.
 
     A round starts admin operations, injects faults while they run, and heals the cluster. Nodes that a round
     adds are removed within two rounds.
@@ -53,8 +57,10 @@ def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
 
 
 def _round(random: Random, *, target: str = "", concurrent: str = "") -> list[str]:
-    """Generates one round. `target` receives the moved slots, and the step `concurrent` starts just before
-    the faults.
+    """Returns the scenario lines of one random round: a reshard, some faults, and a final `heal`.
+
+    `target` selects the node that receives the resharded slots. `concurrent` is an extra line, such as
+    "leave", that starts just before the faults.
     """
     key = _moving_key(random)
     tool = random.choice(("reshard", "redis-cli-reshard"))
@@ -96,9 +102,11 @@ def _moving_key(random: Random) -> str:
 
 
 def conservative_rounds(random: Random) -> Iterator[list[str]]:
-    """Like random_rounds(), but for an existing cluster.
+    """Yields random rounds (scenario lines for one fault and a `heal`) that are safe for a user's existing
+    cluster.
 
-    Its network cannot be controlled, and its data matters, so a primary is restarted only after its failover.
+    That cluster's network cannot be controlled, and its data matters, so a primary is restarted only after
+    its failover.
     """
     while True:
         fault, key = random.choice(("kill", "pause")), _key(random)

@@ -1,4 +1,6 @@
-"""Runs reshard and fix in the background, and counts the workload's slots that moved during faults."""
+"""Runs reshard and `starling fix` in the background of a chaos run, and counts the slots with test keys that
+moved while faults were active.
+"""
 
 from __future__ import annotations
 
@@ -27,14 +29,16 @@ class _Reshard:
     target: Node
     target_shard: list[Node]
     slots: list[int]
-    """The slots being moved that hold keys of the workload."""
+    """The slots that this reshard moves and that hold keys of the test clients."""
     pending: set[int] | None = None
-    """The slots that had not reached the target when the first fault began."""
+    """The slots that this reshard had not moved yet when the first fault began, or None before any fault."""
     exposed: set[int] = field(default_factory=set)
-    """The pending slots that were open at some time before the faults were undone."""
+    """The slots of this reshard that were in migration at some time while faults were active."""
 
     def progress(self) -> tuple[set[int], set[int]]:
-        """Returns the slots that the target's shard already owns, and those that it is importing."""
+        """Returns two sets of this reshard's slots: those that the receiving shard already owns, and those
+        that it is importing.
+        """
         owned: set[int] = set()
         importing: set[int] = set()
         for node in self.target_shard:
@@ -53,20 +57,26 @@ class Resharding:
         self.moved_during_faults = 0
         self._cluster = cluster
         self._reshards: list[_Reshard] = []
-        """The reshards started in the current round."""
+        """The reshards started since the cluster was last healed."""
         self._has_faults = False
 
     def moving_slots(self) -> list[int]:
         return [slot for reshard in self._reshards for slot in reshard.slots]
 
     def end_of(self, name: str) -> Node:
-        """Returns the node that was the "source" or the "target" when the last reshard began."""
+        """Returns the node that the last reshard moves slots from (`name` is "source") or to (`name` is
+        "target").
+        """
         if not self._reshards:
             raise AdminError("no reshard was started since the last heal")
         return self._reshards[-1].source if name == "source" else self._reshards[-1].target
 
     def start(self, count: int, source: Node, target: Node | None, *, by_redis_cli: bool) -> None:
-        """Starts moving up to `count` slots, by default to the primary with the fewest. Raises AdminError."""
+        """Starts a background reshard of up to `count` slots from `source` to `target`, which defaults to the
+        primary with the fewest slots.
+
+        Raises AdminError if another reshard is running or no primary can receive the slots.
+        """
         self.tool.require_idle()
         target = target or self._smallest_primary(source)
         source_view, target_view = view(source.admin)[0], view(target.admin)[0]
@@ -133,8 +143,9 @@ class Resharding:
             reshard.exposed |= set().union(*reshard.progress()) & (reshard.pending or set())
 
     def round_ends(self) -> None:
-        """Counts the slots that reached their target. Call when the cluster is healthy and no slot is
-        open.
+        """Adds the slots that the recent reshards moved to the totals `moved` and `moved_during_faults`.
+
+        Call this when the cluster is healthy again and no slot is migrating.
         """
         for reshard in self._reshards:
             owned, _ = reshard.progress()

@@ -22,7 +22,9 @@ _REFUSALS = ("TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "NOR
 
 
 class RefusedError(AdminError):
-    """The command was certainly not executed."""
+    """A command failed and was certainly not executed, for example after CLUSTERDOWN or a refused
+    connection.
+    """
 
 
 class Router:
@@ -39,8 +41,10 @@ class Router:
         self._random = Random()
 
     def call(self, slot: int, *command: Arg) -> Any:
-        """Returns the reply. Raises RefusedError if not executed, or another AdminError if that is
-        unknown.
+        """Sends a command to the owner of `slot`, following redirects, and returns the reply.
+
+        Raises RefusedError if the command was certainly not executed, and another AdminError if it may have
+        been.
         """
         address = self._owners.get(slot) or self._random.choice(self._seeds())
         asking: list[Sequence[Arg]] = []

@@ -1,4 +1,6 @@
-"""Runs rounds of faults while clients write, checks all writes after each round, and builds a report."""
+"""Runs a chaos test in rounds. Each injects faults while clients write, heals the cluster, and verifies the
+writes.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +19,10 @@ from starling.tools.testing.writes import Writes
 
 @dataclass
 class Report:
-    """The results of a run so far. The field names are keys in the JSON output."""
+    """The results of a `starling chaos` run so far. The field names are keys in the JSON output."""
 
     faults: list[tuple[str, str]] = field(default_factory=list)
-    """Each executed step with its time of day, to match against the nodes' logs."""
+    """Each executed scenario step as (time of day, text), to match against the nodes' logs."""
     failovers: list[CompletedFailover] = field(default_factory=list)
     acknowledged: int = 0
     unchecked: int = 0
@@ -28,15 +30,15 @@ class Report:
     lost: list[str] = field(default_factory=list)
     longest_gap_s: float = 0.0
     failure: str = ""
-    """The reason why the cluster did not heal or a step failed."""
+    """Why the cluster did not recover or a scenario step failed. Empty if neither happened."""
     duplicated: list[str] = field(default_factory=list)
     resurrected: list[str] = field(default_factory=list)
     unreachable: list[str] = field(default_factory=list)
-    """Keys that a client could not read after the faults were undone, before any fix."""
+    """Keys that a client could not read after the faults were undone and before `starling fix` ran."""
     slots_moved: int = 0
-    """The number of slots with workload keys that a reshard moved."""
+    """The number of slots that reshards moved, counting only those that hold the test clients' keys."""
     slots_moved_during_faults: int = 0
-    """The number of moved slots that were open between a round's first fault and its heal."""
+    """The number of moved slots whose migration was in progress while a fault was active."""
 
     @property
     def has_anomalies(self) -> bool:
@@ -44,7 +46,9 @@ class Report:
 
     @property
     def is_good(self) -> bool:
-        """Whether no anomaly was found and the cluster healed."""
+        """Whether the run passed: no write was lost, duplicated or undone, all keys were reachable, and no
+        step failed.
+        """
         return not self.has_anomalies and not self.failure
 
     def as_json(self) -> dict[str, Any]:
@@ -54,9 +58,11 @@ class Report:
 
 
 class Run:
-    """One chaos run. A failing step ends the run, unless `is_lenient` is set: then it is logged and skipped.
+    """One run of `starling chaos`: executes scenario steps while clients write, and fills in `report`.
 
-    The mixed workload runs in every round of a lenient run, and otherwise only in rounds that reshard.
+    A failing step ends the run, unless `is_lenient` is set: then it is logged and skipped. The clients that
+    check linearizability (workload.py) run throughout a lenient run, and otherwise only during rounds of
+    steps that include a reshard.
     """
 
     def __init__(self, cluster: RunningCluster, output: Callable[[str], None], *, is_lenient: bool) -> None:
@@ -67,10 +73,11 @@ class Run:
         self._written: list[Writes] = []
         self._workload = Workload(cluster, self._player.resharding.moving_slots)
         self.histories: dict[str, list[str]] = {}
-        """The operations on each key that has an anomaly."""
+        """For each key found inconsistent or unreachable, all client operations on it as lines of text."""
 
     def play(self, rounds: Iterable[Sequence[Step]]) -> None:
-        """Runs the rounds, each of which ends with `heal`.
+        """Runs each round (a list of scenario steps that ends with `heal`) and verifies the clients' writes
+        after it.
 
         Stops after the first round that loses data or does not heal, so that the end of the nodes' logs shows
         the cause.
@@ -121,7 +128,9 @@ class Run:
             self._player.log(f"{len(writes.lost)} acknowledged writes were lost")
 
     def _check_and_repair(self) -> None:
-        """Checks that every key is correct and reachable, both before and after fix closes the open slots."""
+        """Checks that every test key is correct and reachable, completes interrupted slot migrations as
+        `starling fix` does, and checks the keys again if there were any.
+        """
         was_open = self._cluster.has_open_slots()
         self._check()
         if was_open:

@@ -1,4 +1,7 @@
-"""Parses chaos scenarios: plain text with one step per line, named after starling.testing's methods."""
+"""Parses chaos scenarios: plain text with one step per line, such as `kill primary 1` or `wait-failover`.
+
+The steps are named after the methods of starling.testing.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +16,11 @@ from starling.tools.testing.running import RunningCluster
 
 HEAL = "heal"
 SAY = "say"
-"""The action of a step that only shows text. Markdown pages use it for captions."""
+"""The name of the scenario step that only prints text. It shows the captions of scenarios in Markdown
+files.
+"""
 NODES = ("primary-of", "replica-of", "primary", "node", "migration")
-"""The ways to select a node.
+"""The keywords with which a scenario step selects a node, as in `kill primary-of KEY`.
 
 A node is selected by a key, by its 1-based position among the primaries or among all nodes, or as the
 `source` or `target` of the last reshard.
@@ -60,7 +65,9 @@ _NUMBERS = ("MILLISECONDS", "FRACTION", "COUNT", "SECONDS")
 
 
 class Target(NamedTuple):
-    """A node selector, which is resolved when its step runs."""
+    """A scenario step's reference to a node, such as `primary-of KEY` or `node 2`. It is resolved when the
+    step runs.
+    """
 
     how: str
     name: str
@@ -81,10 +88,10 @@ class Target(NamedTuple):
 
 @dataclass(frozen=True)
 class Step:
-    """One parsed scenario line.
+    """One parsed line of a chaos scenario, such as `move-slots 10 primary 1`.
 
-    `number` is 0 if the step has none. `sides` has the node selectors: one list per side for a partition, and
-    at most one list otherwise.
+    `number` is its numeric argument, or 0 if it has none. `sides` has its node arguments: one list per side
+    for a partition, and at most one list otherwise.
     """
 
     text: str
@@ -95,7 +102,10 @@ class Step:
 
 
 def read_scenario(lines: Iterable[str]) -> list[Step]:
-    """Parses a scenario, skipping blank lines and `#` comments. Raises AdminError with the line number."""
+    """Parses a chaos scenario into steps, skipping blank lines and `#` comments.
+
+    Raises AdminError, with the line number, if a line is invalid.
+    """
     found = []
     for number, line in enumerate(lines, 1):
         if tokens := line.partition("#")[0].split():
@@ -162,7 +172,10 @@ def _sides(tokens: Sequence[str]) -> list[list[Target]]:
 
 
 def _fits(action: str, counts: Sequence[int]) -> bool:
-    """Returns whether the action accepts these numbers of nodes per side."""
+    """Returns whether a scenario step has the right number of node arguments for its action.
+
+    `counts` has the size of each group of nodes. Only `partition` takes several groups, separated by `|`.
+    """
     if action == "partition":
         return bool(counts) and all(counts)
     if action in ("move-slots", *RESHARDS):
@@ -173,7 +186,10 @@ def _fits(action: str, counts: Sequence[int]) -> bool:
 
 
 def rounds_of(steps: Iterable[Step]) -> list[list[Step]]:
-    """Splits the steps into rounds that end with `heal`, adding a final `heal` if it is missing."""
+    """Splits a scenario into rounds: lists of steps that end with `heal`, the step that undoes all faults.
+
+    A final `heal` is added if it is missing.
+    """
     found: list[list[Step]] = [[]]
     for step in steps:
         found[-1].append(step)

@@ -140,7 +140,11 @@ def _options(**values: Any) -> Options:
 
 
 def _find(where: str, access: Access, options: Options, *, is_random: bool) -> RunningCluster:
-    """Attaches to the cluster at an address. Raises AdminError if the requested faults cannot be injected."""
+    """Attaches to the running cluster at `where`.
+
+    Raises AdminError if options for starting a cluster were given, or if random faults could destroy the data
+    of a primary that has no replica.
+    """
     # Imported here so that the other subcommands do not pay for importing psutil.
     from starling.tools.testing.existing import find_cluster
 
@@ -158,7 +162,9 @@ def _find(where: str, access: Access, options: Options, *, is_random: bool) -> R
 
 @contextmanager
 def _restored_afterwards(cluster: RunningCluster, run: Run, log: Callable[[str], None]) -> Iterator[None]:
-    """Heals an existing cluster and deletes the test keys, however the run ends."""
+    """A context manager that undoes the faults in a user's cluster and deletes the test keys, however the run
+    ends.
+    """
     log("Warning: unsaved keys are lost if a primary restarts before it has been failed over.")
     with closing(cluster):
         try:
@@ -180,7 +186,7 @@ def _repeated(path: Path, *, once: bool) -> Iterator[Sequence[Step]]:
 
 
 def _until(rounds: Iterator[Sequence[Step]], seconds: float) -> Iterator[Sequence[Step]]:
-    """Yields rounds until `seconds` have passed, and always at least one."""
+    """Passes on `rounds` (lists of scenario steps) until `seconds` have passed, and always at least one."""
     end_s = time.monotonic() + seconds
     for steps in rounds:
         yield steps
@@ -196,7 +202,10 @@ def _play(
     *,
     is_lenient: bool,
 ) -> tuple[Report, bool]:
-    """Runs the rounds. Returns the report, and whether Ctrl-C stopped the run early."""
+    """Runs the chaos test. Returns its report, and whether Ctrl-C stopped it early.
+
+    After a failure, the event log and the operations on the inconsistent keys are written to `folder`.
+    """
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     run = Run(cluster, log, is_lenient=is_lenient)

@@ -1,8 +1,9 @@
-"""Clients that use lists, counters, locks and registers, and record a history for the linearizability check.
+"""Clients that use lists, counters, locks and registers (SET/GET keys), and record every operation for a
+linearizability check.
 
-Overwriting a register hides a lost update, but lists, counters and locks expose it. Each round uses new keys,
-which keeps the histories short. The keys of the last few rounds are kept, so they move with their slots and
-are checked again.
+Overwriting a register hides a lost update, but lists, counters and locks expose it. Each round of faults uses
+new keys, which keeps the histories short. The keys of the last few rounds are kept, so they move with their
+slots and are checked again.
 """
 
 from __future__ import annotations
@@ -38,7 +39,9 @@ from starling.tools.sim.linearizability import (
 from starling.tools.testing.running import RunningCluster
 
 MOVING_SLOTS = range(32)
-"""The slots that reshards move. Both reshard tools take the source's lowest slots first."""
+"""The slots that chaos reshards move. They are the lowest ones, because `starling reshard` and redis-cli both
+take a node's lowest slots first.
+"""
 _SLOTS = (*MOVING_SLOTS, *range(1024, SLOT_COUNT, 2048))
 _MIXES = {
     "list": (APPEND, APPEND, APPEND, READ_LIST),
@@ -64,11 +67,15 @@ def tag_of(slot: int) -> str:
 
 
 class Workload:
-    """The mixed workload. `focus` returns the slots being moved, which get half of the operations."""
+    """Client threads that run random operations on lists, counters, locks and strings, and record them for a
+    linearizability check.
+
+    The `focus` callback returns the slots being resharded, which get half of the operations.
+    """
 
     def __init__(self, cluster: RunningCluster, focus: Callable[[], Sequence[int]]) -> None:
         self.acknowledged = 0
-        """The number of acknowledged writes in all finished rounds."""
+        """The number of acknowledged writes. It is updated each time the clients stop."""
         self._cluster = cluster
         self._focus = focus
         self._rounds: list[Histories] = []
@@ -79,7 +86,9 @@ class Workload:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Runs the clients for one round, until the `with` block exits."""
+        """A context manager that runs the client threads on a new set of keys until the `with` block
+        exits.
+        """
         self._delete(self._rounds[: 1 - _ROUNDS_KEPT])
         self._prefix = f"starling:chaos:{secrets.token_hex(4)}:"
         self._last_seen.clear()
@@ -102,7 +111,9 @@ class Workload:
             self.acknowledged += sum(each.kind not in READS and each.returned_us != NEVER_US for each in done)
 
     def check(self) -> list[Anomaly]:
-        """Reads every key as a client would, and checks its history."""
+        """Reads every test key and checks its operations for linearizability. Returns the problems found,
+        including keys that cannot be read.
+        """
         histories = {key: history for each in self._rounds for key, history in each.items() if history}
         unread = dict.fromkeys(histories, "")
         with closing(self._router()) as router, suppress(WaitTimeoutError):
@@ -142,8 +153,9 @@ class Workload:
                     self._perform(router, Operation(number, kind, key, value, self._now_us()), histories[key])
 
     def _perform(self, router: Router, operation: Operation, history: list[Operation]) -> None:
-        """Runs an operation and adds it to the history, unless it failed without effect. Raises
-        AdminError.
+        """Sends an operation to the cluster and appends it, with its result, to `history`.
+
+        Raises AdminError if it fails. A failed write is still recorded if it may have been executed.
         """
         kind, key = operation.kind, operation.key
         try:

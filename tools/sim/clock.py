@@ -19,7 +19,9 @@ class BusyLoop(Exception):
 
 @dataclass(slots=True)
 class ScheduledEvent:
-    """A scheduled callback. `node` and `what` describe it in the trace."""
+    """A callback scheduled in virtual time. `node` (where it runs) and `what` (a label) go into the event
+    log.
+    """
 
     node: str
     what: str
@@ -31,9 +33,9 @@ class ScheduledEvent:
 
 
 class Simulation:
-    """Runs events in time order. The same seed and the same calls always produce the same run.
+    """An event loop in virtual time. The same seed and the same calls always produce the same run.
 
-    `trace_hash()` covers the time, node and description of every event.
+    `trace_hash()` returns a hash of the time, node and description of every event, for comparing runs.
     """
 
     def __init__(self, seed: int) -> None:
@@ -43,7 +45,9 @@ class Simulation:
         self.events = 0
         self.trace: list[str] | None = None
         self._heap: list[tuple[int, int, ScheduledEvent]] = []
-        """Ordered by time, then by `_number`, so simultaneous events run in the order they were scheduled."""
+        """The pending events as (time, sequence number, event). Simultaneous events run in the order they
+        were scheduled.
+        """
         self._number = 0
         self._hash = hashlib.sha256()
         self._events_this_instant = 0
@@ -61,18 +65,20 @@ class Simulation:
         return event
 
     def note(self, node: str, what: str) -> None:
-        """Adds a line to the trace and its hash."""
+        """Adds a line to the trace, the event log whose hash is used to check that two runs are identical."""
         line = f"{self.now_us} {node} {what}"
         self._hash.update(line.encode(errors="replace") + b"\n")
         if self.trace is not None:
             self.trace.append(line)
 
     def trace_hash(self) -> str:
-        """Returns a hash of the trace so far, for checking that two runs are identical."""
+        """Returns a hash of all events so far, for checking that two runs are identical."""
         return self._hash.hexdigest()
 
     def step(self) -> bool:
-        """Runs the next event, or returns False if there is none. Raises BusyLoop on a busy loop."""
+        """Runs the next event, or returns False if there is none. Raises BusyLoop if time has stopped
+        advancing.
+        """
         while self._heap:
             when_us, _, event = heapq.heappop(self._heap)
             if not event.cancelled:

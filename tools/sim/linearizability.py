@@ -20,9 +20,11 @@ READ: Final = "read"
 DELETE: Final = "delete"
 INCREMENT: Final = "increment"
 ACQUIRE: Final = "acquire"
-"""Acquires a lock with SET NX."""
+"""The kind of operation that acquires a lock with SET NX."""
 RELEASE: Final = "release"
-"""Releases a lock with compare-and-delete."""
+"""The kind of operation that releases a lock: it deletes the key only if it still holds the client's
+value.
+"""
 APPEND: Final = "append"
 READ_LIST: Final = "read-list"
 READS: Final = (READ, READ_LIST)
@@ -34,11 +36,12 @@ _UNOBSERVED: Final = "\0unobserved"
 
 @dataclass(slots=True)
 class Operation:
-    """One operation of one client. Operations that are known to have changed nothing are left out.
+    """One client operation in a history. Failed operations that are known to have changed nothing are not
+    recorded.
 
     `value` is what it wrote, compared or read (None: no such key; a list's elements are joined by spaces).
-    Written values are unique. `result` is the integer reply; for ACQUIRE, 1 if it got the lock.
-    `returned_us` is NEVER_US if the outcome is unknown. `node` is the host that it was last sent to.
+    Written values are unique. `result` is the integer reply; for ACQUIRE, 1 if it got the lock. `returned_us`
+    is NEVER_US if the outcome is unknown. `node` identifies the node that it was last sent to.
     """
 
     client: int
@@ -76,7 +79,10 @@ def is_linearizable(operations: Sequence[Operation]) -> bool:
 
 
 def first_violation(operations: Sequence[Operation]) -> Operation | None:
-    """Returns the operation at which the longest valid order gets stuck, or None if there is no violation."""
+    """Returns None if the operations on one key are linearizable.
+
+    Otherwise returns the earliest operation whose reply no valid ordering of the operations can explain.
+    """
     return _Search(operations).run()
 
 
@@ -86,9 +92,12 @@ def wrong_keys(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
 
 
 class _Search:
-    """A depth-first search. A state is the key's value and two bit sets: the completed operations and those
-    of unknown outcome that have taken effect. The value of a list is its length: lists only grow, so each
-    state must agree with the longest read."""
+    """A depth-first search for an order of one key's operations that explains all their replies.
+
+    A search state is the key's value and two bit sets of the operations applied so far: one for those that
+    got a reply, and one for those whose outcome is unknown. A Redis list is represented by its length: lists
+    only grow here, so their content must be a prefix of the longest LRANGE reply.
+    """
 
     def __init__(self, operations: Sequence[Operation]) -> None:
         ordered = sorted(operations, key=lambda each: each.called_us)
@@ -146,7 +155,11 @@ class _Search:
                     yield done, used | 1 << index, after
 
     def _apply(self, operation: Operation, value: str | None) -> str | None:
-        """Returns the key's value after the operation, or _IMPOSSIBLE if its reply contradicts `value`."""
+        """Applies an operation to a key that holds `value`, and returns the new value.
+
+        Returns the marker _IMPOSSIBLE if the reply that the client recorded could not have come from that
+        value.
+        """
         kind = operation.kind
         if kind == WRITE:
             return operation.value
@@ -177,10 +190,11 @@ def _lowest_clear_bit(bits: int) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Appends:
-    """The result of checking appends of unique values.
+    """The result of comparing the unique values that clients pushed to Redis lists with the lists' final
+    contents.
 
     `lost` values were acknowledged but are missing, `doubled` values appear more than once, and `invented`
-    values were never appended by any client.
+    values were never pushed by any client.
     """
 
     acknowledged: int
@@ -190,7 +204,9 @@ class Appends:
 
 
 def check_appends(operations: Iterable[Operation], final: dict[str, list[str]]) -> Appends:
-    """Compares the append operations with the final contents of the lists."""
+    """Returns the values that were lost, duplicated or never written, by comparing the clients' RPUSH
+    operations with `final`, the last contents of each list.
+    """
     appends = [each for each in operations if each.kind == APPEND]
     tried = {(each.key, each.value) for each in appends}
     acknowledged = [each for each in appends if each.returned_us != NEVER_US]

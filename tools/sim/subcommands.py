@@ -46,7 +46,9 @@ _DURATION_MS_MAX = 86_400_000
 
 
 def _png(path: Path | None) -> Path | None:
-    """Validates the --plot path up front, so that a long run does not end in a failed write."""
+    """Checks that the --plot path is a .png file in an existing directory, so that a long run does not end in
+    a failed write.
+    """
     if path is not None and path.suffix.lower() != ".png":
         raise typer.BadParameter(f"{path} must end in .png")
     if path is not None and not path.parent.is_dir():
@@ -242,7 +244,9 @@ def history(
 
 
 def _one_line_each(outcomes: Iterable[HistoryOutcome]) -> Iterator[HistoryOutcome]:
-    """Yields the outcomes, printing one line for each failure as it arrives."""
+    """Passes the simulation results through, printing the seed and the reason of each failed one as it
+    arrives.
+    """
     for outcome in outcomes:
         if outcome.is_broken:
             typer.echo(f"seed {outcome.seed}: {outcome.reason}")
@@ -316,7 +320,7 @@ def power_cuts(
 
 
 def _run_script(path: Path, as_json: bool) -> None:
-    """Runs a script file, printing its output on stdout and its failures on stderr."""
+    """Runs a simulator script file, printing its output on stdout and its failures on stderr."""
     try:
         result = play(path)
     except ScriptError as error:
@@ -442,7 +446,9 @@ def _show(scenario: str, case: Case, outcomes: list[Outcome]) -> None:
 
 
 def format_figure(value: float | None) -> str:
-    """Formats a measured value for a table. None means that the event never happened."""
+    """Formats a measured value for a table. None, which means that the measurement timed out, is shown as
+    "never".
+    """
     if value is None:
         return "never"
     return f"{value:,.0f}" if abs(value) >= 100 or value == int(value) else f"{value:,.2f}"

@@ -135,7 +135,9 @@ class Cluster(RunningCluster):
         return node
 
     def start_node(self) -> Node:
-        """Starts an empty node. The caller must either join() it or end() it."""
+        """Starts an empty node that is not part of the cluster yet. The caller must either add it with join()
+        or kill it with its end() method.
+        """
         node = self._node(free_port())
         try:
             node.start()

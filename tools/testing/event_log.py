@@ -11,7 +11,9 @@ from starling.tools.admin.timeline import ClusterEvent, EventFormatter, Observat
 
 _LINE = re.compile(r"\d+:[A-Z] (\d\d) (\w{3}) (\d{4}) ([\d:.]{12}) . (.*)")
 _MONTHS = "JanFebMarAprMayJunJulAugSepOctNovDec"
-"""Month names are parsed by hand, because strptime depends on the locale."""
+"""The month abbreviations in log timestamps. They are parsed by hand, because strptime depends on the
+locale.
+"""
 _ABOUT_THE_CLUSTER = re.compile(
     r"cluster|fail|elect|epoch|slot|vote|quorum|reachable|primary|master|replica|ready to accept",
     re.IGNORECASE,
@@ -20,7 +22,11 @@ _LINES_MAX = 200
 
 
 class EventLog:
-    """Records the faults injected into one cluster, and reads its nodes' logs, since the last begin()."""
+    """Collects the faults that a test injects and the nodes' log lines, to show as a timeline if the test
+    fails.
+
+    The timeline starts at the last call of begin().
+    """
 
     def __init__(self) -> None:
         self._faults: list[tuple[datetime, str]] = []
@@ -42,7 +48,8 @@ class EventLog:
         self._faults.append((datetime.now(), f"test: {fault}"))
 
     def format_events(self, reports: Iterable[Observation], names: Mapping[str, str]) -> str:
-        """Formats the most recent faults and cluster events as `starling events` does.
+        """Merges the injected faults with `reports`, the nodes' records of failures, elections and slot
+        moves, and returns the most recent ones as text in the format of `starling events`.
 
         `names` maps node ids to ports.
         """

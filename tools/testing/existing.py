@@ -1,6 +1,6 @@
 """Attaches to a cluster that already runs on this machine, so that faults can be injected into it.
 
-Each node's process is identified with certainty first, so that no other process gets a signal.
+Each node's pid is verified first, so that an unrelated process never gets a signal.
 """
 
 from __future__ import annotations
@@ -25,7 +25,9 @@ _POLL_S = 0.01
 
 
 class ExternalProcess:
-    """Wraps a process that is not our child in the part of the Popen interface that Node uses."""
+    """A Popen-like handle (poll, wait, send_signal) for a node process that was not started by this
+    program.
+    """
 
     returncode = None
     """Always None, because only a process's parent can read its exit code."""
@@ -81,7 +83,9 @@ class ExistingNode(Node):
 
 
 class ExistingCluster(RunningCluster):
-    """A cluster that was started elsewhere, whose data must be preserved."""
+    """A user's already running cluster into which faults are injected. Unlike a test cluster's, its data must
+    survive.
+    """
 
     def undo_faults(self) -> None:
         """Undoes the faults, but restarts a dead primary only after its failover has completed or cannot

@@ -15,14 +15,18 @@ _RANGES_MAX = 3
 
 
 class NodeView(NamedTuple):
-    """One node's view of the cluster. `problem` says why it reports itself unhealthy, or is empty."""
+    """What one node reports in CLUSTER NODES. `problem` says why it is unhealthy (such as
+    cluster_state:fail), or is empty.
+    """
 
     members: dict[str, Member]
     me: Member
     problem: str = ""
 
     def role(self, node_id: str) -> str:
-        """Describes the role of a node according to this view."""
+        """Returns a node's role as this node sees it, such as "a primary with 5461 slots" or "a replica of
+        7000".
+        """
         member = self.members[node_id]
         if member.primary_id is None:
             return f"a primary with {len(member.slots)} slots"
@@ -31,7 +35,9 @@ class NodeView(NamedTuple):
 
 
 def fetch_view(client: Client) -> NodeView:
-    """Fetches a node's view of the cluster. Raises ServerError or UnreachableError."""
+    """Returns a node's CLUSTER NODES table and whether it is healthy. Raises ServerError or
+    UnreachableError.
+    """
     nodes, cluster, replication = client.call_all(
         [("CLUSTER", "NODES"), ("CLUSTER", "INFO"), ("INFO", "replication")]
     )
@@ -43,7 +49,9 @@ def fetch_view(client: Client) -> NodeView:
 
 
 def closed_slots(me: Member) -> set[int]:
-    """Returns the node's slots that are not migrating. A migrating slot answers ASK for a new key."""
+    """Returns the node's slots that are not migrating. Only those accept a write to a new key without an ASK
+    redirect.
+    """
     return me.slots - me.migrating.keys()
 
 
@@ -51,13 +59,16 @@ def write(client: Client, key: str) -> None:
     """Checks that a node accepts writes by setting and deleting a key. Raises ServerError or
     UnreachableError.
 
-    DEL alone is not enough: deleting a missing key changes nothing, so it succeeds even without replicas.
+    DEL alone is not enough: deleting a missing key changes nothing, so it succeeds even on a primary that
+    rejects writes with NOREPLICAS.
     """
     client.call_all([("SET", key, ""), ("DEL", key)])
 
 
 def unserved(clients: Iterable[Client], key: str) -> str:
-    """Returns why none of these nodes accepts a write to the unused `key`, or "" if one does."""
+    """Tries to set and delete `key` on each node. Returns "" if one accepts the write, and otherwise the
+    reason.
+    """
     reason = "no other node serves them"
     for client in clients:
         with suppress(UnreachableError):
@@ -71,7 +82,9 @@ def unserved(clients: Iterable[Client], key: str) -> str:
 
 
 def refusal(client: Client, error: ServerError) -> str:
-    """Explains why a primary rejected a write with this error."""
+    """Returns a message that explains why a primary rejected a write. For NOREPLICAS, it adds which replicas
+    are lacking.
+    """
     port = client.address[1]
     if error.code != "NOREPLICAS":
         return f"{port} rejects writes: {error.reply}"
@@ -79,7 +92,8 @@ def refusal(client: Client, error: ServerError) -> str:
 
 
 def health_problems(views: Sequence[NodeView]) -> str:
-    """Describes each health problem and the nodes that report it, or returns "" if there is none.
+    """Compares the nodes' CLUSTER NODES tables (`views`). Returns a description of each disagreement,
+    unhealthy node and unserved slot range, or "" if the cluster is healthy.
 
     Dead nodes may be absent from `views`, provided that they own no slots.
     """
@@ -98,7 +112,9 @@ def health_problems(views: Sequence[NodeView]) -> str:
 
 
 def _problems(view: NodeView, others: Sequence[NodeView]) -> list[str]:
-    """Lists a node's own problem, and the points where its view contradicts what other nodes report."""
+    """Lists what is wrong in one node's view of the cluster: its own unhealthy state, and each other node
+    that it does not know, considers failed, or sees with the wrong role or slots.
+    """
     found = [view.problem] if view.problem else []
     for other in others:
         port, seen = _port(other.me), view.members.get(other.me.id)

@@ -36,7 +36,9 @@ _HELD_BYTES_MAX = 1 << 20
 
 
 class Bus(asyncio.DatagramProtocol):
-    """Receives the datagrams addressed to one node and forwards them to it."""
+    """The UDP proxy for one node's cluster bus port. It forwards datagrams to the node, applying the injected
+    faults.
+    """
 
     def __init__(self, links: Links, node: str, port: int) -> None:
         self._links, self._node, self.port = links, node, port
@@ -54,7 +56,9 @@ class Bus(asyncio.DatagramProtocol):
 
 
 class End(asyncio.Protocol):
-    """One socket of a proxied connection. Data received here is sent out through `other`."""
+    """One of the two sockets of a proxied TCP connection. Data that it receives is sent out through `other`,
+    the second socket.
+    """
 
     def __init__(self, links: Links, node: str) -> None:
         self.other: End
@@ -85,7 +89,9 @@ class End(asyncio.Protocol):
         self.flush()
 
     def send(self, data: bytes) -> None:
-        """Queues data to be sent after the link's delay. Empty data closes the connection."""
+        """Queues data to be written to this socket after the injected network delay. Empty data closes the
+        connection.
+        """
         delay_s = self._links.delay_s(self.source)
         if self.source != HOST and self._links.is_lost():
             delay_s += RESENT_AFTER_S
@@ -94,7 +100,9 @@ class End(asyncio.Protocol):
         self.flush()
 
     def flush(self) -> None:
-        """Sends the queued data that is due, in order."""
+        """Writes the queued data whose injected delay has passed, in order, unless a partition blocks the
+        connection.
+        """
         if self._transport is None:
             return
         loop = asyncio.get_running_loop()
@@ -123,7 +131,9 @@ class End(asyncio.Protocol):
 
 
 class Inlet(End):
-    """The accepted side of a proxied connection. It opens the other side to the node's real port."""
+    """The socket on which the proxy accepted a TCP connection. It opens the matching connection to the node's
+    real port.
+    """
 
     def __init__(self, links: Links, node: str, port: int) -> None:
         super().__init__(links, node)
@@ -145,7 +155,9 @@ class Inlet(End):
 
 
 class Links:
-    """The proxy for one cluster, and its current faults. Nodes are identified by their addresses."""
+    """The fault-injecting proxy between the nodes of one test cluster, with its current partition, delay and
+    packet loss. Nodes are identified by their IP addresses.
+    """
 
     bus: type[Bus] = Bus
     inlet: type[Inlet] = Inlet
@@ -169,9 +181,10 @@ class Links:
             await loop.create_server(partial(self.inlet, self, node, each), node, each)
 
     async def set_faults(self, sides: Mapping[str, int], delay_s: float, loss: float) -> None:
-        """Sets the partition, the added delay, and the fraction (0 to 1) of packets to drop.
+        """Sets the network partition, the added delay, and the fraction (0 to 1) of packets to drop.
 
-        `sides` maps each node's address to the number of its side.
+        `sides` maps each node's IP address to a group number. Only nodes with the same number reach each
+        other.
         """
         self._sides, self._delay_s, self._loss = sides, delay_s, loss
         for end in list(self.ends):
@@ -194,7 +207,10 @@ class Links:
 
 
 async def serve(links: Links) -> None:
-    """Executes the calls on stdin until it closes, then kills the nodes still running under sys.argv[1]."""
+    """The proxy's main loop: executes the JSON-encoded `Links` method calls that arrive on stdin.
+
+    When stdin closes, it kills the nodes whose pid files are in the cluster's directory, sys.argv[1].
+    """
     loop = asyncio.get_running_loop()
     while line := await loop.run_in_executor(None, sys.stdin.readline):
         method, *arguments = json.loads(line)

@@ -31,7 +31,11 @@ def has_own_addresses() -> bool:
 
 
 class Network:
-    """The proxy process. It exits on close() or when the tests die, and kills the nodes in `folder`."""
+    """Controls the subprocess that proxies all traffic between test nodes and injects network faults.
+
+    The subprocess exits on close() or when the test process dies, and then kills the nodes that still run in
+    `folder`.
+    """
 
     program = "starling.tools.testing.links"
 
@@ -45,7 +49,11 @@ class Network:
         )
 
     def call(self, method: str, *arguments: object) -> None:
-        """Calls a Links method in the proxy and waits for it to finish. Raises AdminError."""
+        """Calls a method of `links.Links`, such as set_faults, in the proxy process and waits for it to
+        finish.
+
+        Raises AdminError if the proxy has exited.
+        """
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         try:

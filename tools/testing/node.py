@@ -25,38 +25,48 @@ from starling.tools.up.processes import NodeDir, start, wait_until_serving
 TIMEOUT_S = 30.0
 """The default timeout for all waits, including a node's reply on a busy machine."""
 _WATCH_TIMEOUT_S = 1.0
-"""A short timeout, so that a paused node does not keep the failover watcher from polling the others."""
+"""The reply timeout of the thread that polls nodes for a failover. It is short so that a paused node does not
+delay polling the others.
+"""
 
 
 class MisuseError(AdminError, ValueError):
-    """The call's arguments are invalid for the cluster's state. Nothing was changed."""
+    """A test cluster's method was called with invalid arguments or in the wrong state, such as pausing a dead
+    node. Nothing was changed.
+    """
 
 
 @dataclass(eq=False)
 class Loss:
-    """Tracks the failover of a lost primary. `key` is a probe key in one of its slots."""
+    """Times the failover of a primary that was killed, paused or cut off.
+
+    `key` hashes to one of its slots. The failover is complete when another node accepts a write to that key.
+    """
 
     key: str
     had_replicas: bool
     at_s: float = field(default_factory=time.monotonic)
     took_s: float = 0.0
-    """The time until another node served the slots, or 0 while none does."""
+    """The seconds from the primary's failure until another node served its slots, or 0 while none does."""
     is_over: bool = False
-    """Whether wait_failover() has already reported this failover."""
+    """Whether the cluster's wait_failover() has already returned for this failover, so that later calls skip
+    it.
+    """
 
     def end(self) -> None:
-        """Records that another node now serves the slots."""
+        """Records the duration of the failover, now that another node serves the failed primary's slots."""
         self.took_s = self.took_s or time.monotonic() - self.at_s
 
 
 class Node:
-    """A node process on this machine.
+    """One node of a test cluster, running as a process on this machine.
 
-    Clients connect to its `port` on 127.0.0.1. Other nodes connect to its `address`.
+    Clients connect to 127.0.0.1 at `port`. Other nodes connect to `address`, the node's own loopback IP
+    address, where a proxy can inject network faults.
     """
 
     host = HOST
-    """The address that clients connect to."""
+    """The IP address that clients connect to."""
 
     def __init__(
         self,
@@ -114,7 +124,7 @@ class Node:
 
     @property
     def is_at_home(self) -> bool:
-        """An alias of `has_original_port`, kept for compatibility."""
+        """Whether the node still has its original port. This is the old name of `has_original_port`."""
         return self.has_original_port
 
     def kill(self) -> None:
@@ -137,7 +147,8 @@ class Node:
             self.is_paused = True
 
     def resume(self) -> None:
-        """Resumes a paused process, which may briefly still act as a primary.
+        """Resumes a paused process with SIGCONT. If it was failed over meanwhile, it may briefly still act as
+        a primary.
 
         Raises ValueError if the node is dead.
         """
@@ -150,7 +161,8 @@ class Node:
     def restart(self, *, new_port: bool = False) -> None:
         """Kills the node if it is alive, starts it from its files, and waits until it replies.
 
-        It gets a free port if `new_port` is set, and its original port otherwise. Raises AdminError.
+        It gets a free port if `new_port` is set, and its original port otherwise. Raises AdminError if it
+        does not start.
         """
         self.kill()
         port = free_port() if new_port else self._original_port
@@ -176,7 +188,9 @@ class Node:
         )
 
     def end(self) -> None:
-        """Kills the process for cleanup. Unlike kill(), this is not recorded as a fault."""
+        """Kills the process during cleanup. Unlike kill(), it adds nothing to the test's event log and
+        expects no failover.
+        """
         self._send(signal.SIGKILL)
         if self._process is not None:
             self._process.wait()
@@ -198,7 +212,10 @@ class Node:
                 path.unlink()
 
     def record_loss(self) -> None:
-        """If this node owns slots, records that they are about to be lost and starts timing the failover."""
+        """Starts timing this node's failover, if it is a running primary with slots.
+
+        It is called just before the node is killed or paused, or when it is cut off by a partition.
+        """
         if self.is_running:
             with suppress(AdminError):
                 members, me, _ = fetch_view(self.admin)
@@ -209,12 +226,14 @@ class Node:
                     Thread(target=self._watch, args=(self.loss, others), daemon=True).start()
 
     def note_loss(self) -> None:
-        """An alias of record_loss(), kept for compatibility."""
+        """Starts timing this node's failover. This is the old name of record_loss(), kept for
+        compatibility.
+        """
         self.record_loss()
 
     def _watch(self, loss: Loss, others: Sequence[Address]) -> None:
-        """Polls the other nodes in a background thread, and records when one of them serves the lost
-        slots.
+        """Runs in a background thread: polls the other nodes until one serves this failed primary's slots,
+        and records the time in `loss`.
         """
         clients = [Client(address, self._access, timeout_s=_WATCH_TIMEOUT_S) for address in others]
         with suppress(AdminError):
@@ -231,7 +250,7 @@ class Node:
 
 
 def key_in(slots: set[int]) -> str:
-    """Returns a probe key that hashes to one of these slots and is unlikely to be in use."""
+    """Returns a key for test writes that hashes to one of these slots and is unlikely to be in use."""
     number = 0
     while key_slot(b"starling:probe:%d" % number) not in slots:
         number += 1

@@ -43,7 +43,9 @@ class Options:
 
 
 def _requirement(option: Field[Any], value: object) -> str:
-    """Describes the values that an option accepts, or returns "" if `value` is valid."""
+    """Validates a test cluster option. Returns "" if `value` is valid, and otherwise what it must be, such as
+    "an integer of at least 3".
+    """
     if "least" in option.metadata:
         is_valid = type(value) is int and value >= option.metadata["least"]
         return "" if is_valid else f"an integer of at least {option.metadata['least']}"

@@ -40,7 +40,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Validates the options before any test runs, and registers the marker for --strict-markers."""
+    """Validates the `starling_*` options before any test runs, and registers the `starling` marker for
+    --strict-markers.
+    """
     _options(config)
     config.addinivalue_line(
         "markers", f"{_MARKER}(**options): options for this test's fresh_starling_cluster"
@@ -48,7 +50,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def _options(config: pytest.Config) -> Options:
-    """Reads the options from the command line and the ini file. Raises UsageError, printed as one line."""
+    """Reads the test cluster's options from the command line and the ini file. Raises pytest.UsageError if
+    one is invalid.
+    """
     values: dict[str, Any] = {}
     try:
         for name, option in _OPTIONS.items():
@@ -129,7 +133,10 @@ def _failure(line: str) -> BaseException:
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Rejects the marker on tests that use the shared cluster, whose options cannot change per test."""
+    """Fails a test that combines `@pytest.mark.starling` with the `starling_cluster` fixture.
+
+    That cluster is shared by all tests, so the marker cannot change its options.
+    """
     if item.get_closest_marker(_MARKER) and _SHARED in getattr(item, "fixturenames", ()):
         raise _failure(f"the marker {_MARKER} is for fresh_{_SHARED}, not {_SHARED}")
 

@@ -46,7 +46,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Faults:
-    """The network faults in effect. The fields are the arguments of Links.set_faults()."""
+    """The network faults in effect: each node's side of a partition, the added delay, and the fraction of
+    packets dropped.
+
+    The fields are passed in this order to the proxy's Links.set_faults().
+    """
 
     sides: Mapping[str, int] = field(default_factory=dict)
     delay_s: float = 0.0
@@ -54,7 +58,11 @@ class Faults:
 
 
 class RunningCluster:
-    """The operations common to test clusters and existing clusters. Waits raise AdminError on timeout."""
+    """The base class for inspecting a cluster of local processes and injecting faults into it.
+
+    The cluster is either started for a test or was already running. Methods that wait raise AdminError on
+    timeout.
+    """
 
     def __init__(self, access: Access, ca_file: Path | None = None) -> None:
         """`ca_file` is the certificate of the CA that signed the nodes' certificates, if they use TLS."""
@@ -75,7 +83,9 @@ class RunningCluster:
 
     @property
     def journal(self) -> EventLog:
-        """An alias of `event_log`, kept for compatibility."""
+        """The log of injected faults and node events. This is the old name of `event_log`, kept for
+        compatibility.
+        """
         return self.event_log
 
     def entry(self) -> Node:
@@ -122,7 +132,9 @@ class RunningCluster:
         return "; ".join(f"{state}: {_ports(nodes)}" for state, nodes in states.items() if nodes)
 
     def _wait(self, what: str, missing: Callable[[], str], timeout_s: float = TIMEOUT_S) -> None:
-        """Like wait_until(), but the timeout error also lists the unavailable nodes."""
+        """Polls the `missing` callback until it returns "". On timeout, raises AdminError with its last
+        result and a list of the dead, paused and cut-off nodes.
+        """
 
         def explain() -> str:
             reason = missing()
@@ -151,16 +163,19 @@ class RunningCluster:
         return [node for node in self._running() if fetch_view(node.admin).me.primary_id == primary_id]
 
     def shard_of(self, node: Node) -> list[Node]:
-        """Returns all nodes of a node's shard, running or not, according to that node."""
+        """Returns the primary and all replicas of the shard that `node` belongs to, according to its CLUSTER
+        NODES. Dead nodes are included.
+        """
         members = view(node.admin)
         primary_id = members[0].primary_id or members[0].id
         ports = {member.address[1] for member in members if primary_id in (member.id, member.primary_id)}
         return [other for other in self.nodes if other.port in ports]
 
     def _served(self) -> list[tuple[Node, set[int]]]:
-        """Returns each running primary with its slots.
+        """Returns each running primary with the slots that it serves.
 
-        The highest config epoch wins, because a primary may not know yet that it was failed over.
+        If two claim a slot, the higher config epoch wins, because a primary may not know yet that it was
+        failed over.
         """
         claims = [(fetch_view(node.admin).me, node) for node in self._running()]
         taken: set[int] = set()
@@ -200,7 +215,10 @@ class RunningCluster:
         self._wait("the cluster to become healthy", self._health_problems, timeout_s)
 
     def wait_agreed(self) -> None:
-        """Like wait_ok(), but a primary may still have too few replicas to accept writes."""
+        """Waits until all slots are served and the nodes agree on their owners.
+
+        Unlike wait_ok(), it does not require that every primary has enough replicas to accept writes.
+        """
         self._wait("the nodes to agree", partial(self._health_problems, with_writes=False), TIMEOUT_S)
 
     def _health_problems(self, *, with_writes: bool = True) -> str:
@@ -210,8 +228,10 @@ class RunningCluster:
             return str(error)
 
     def _write_rejection(self) -> str:
-        """Returns why a primary rejects writes, or "". With write_acks, a new one needs an in-sync
-        replica.
+        """Tries a write on every primary. Returns why one rejected it, or "" if all accept writes.
+
+        When writes need replica acks (cluster-write-acks), a newly promoted primary rejects them until a
+        replica has synced with it.
         """
         for node, slots in self._served():
             try:
@@ -248,7 +268,11 @@ class RunningCluster:
         return max(loss.took_s for _, loss in losses)
 
     def pending_failovers(self) -> list[Node]:
-        """Returns the primaries that wait_failover() would wait for. Raises AdminError if there are none."""
+        """Returns the primaries that were killed, paused or cut off, and whose failover has not been waited
+        for yet.
+
+        Raises AdminError if there are none.
+        """
         if found := [node for node in self.nodes if node.loss and not node.loss.is_over]:
             return found
         raise AdminError(
@@ -256,12 +280,14 @@ class RunningCluster:
         )
 
     def awaited(self) -> list[Node]:
-        """An alias of pending_failovers(), kept for compatibility."""
+        """Returns the failed primaries whose failover has not been waited for. This is the old name of
+        pending_failovers().
+        """
         return self.pending_failovers()
 
     def replaced(self) -> list[Node]:
-        """Returns the primaries that were lost since the last heal() and whose slots another node now
-        serves.
+        """Returns the primaries that were killed, paused or cut off since the last heal(), and whose slots
+        another node now serves.
         """
         return [node for node in self.nodes if node.loss and not self._unserved(node, node.loss.key)]
 
@@ -276,7 +302,9 @@ class RunningCluster:
         self._wait(f"{count} replicas", missing)
 
     def _unserved(self, lost: Node, key: str) -> str:
-        """Returns why no other node accepts a write to the unused `key`, or "" if one does."""
+        """Checks whether the failed primary `lost` has been replaced, by writing `key` (in one of its slots)
+        to the other nodes. Returns "" if one accepts the write, and otherwise the reason.
+        """
         reason = unserved((node.admin for node in self._reachable() if node is not lost), key)
         return f"slots of {lost}: {reason}" if reason else ""
 
@@ -325,9 +353,10 @@ class RunningCluster:
         return me.slots
 
     def _require_replicas(self, receiver: Node) -> None:
-        """Raises MisuseError if this primary has too few replicas to accept writes.
+        """Raises MisuseError if the primary `receiver` has fewer replicas than must ack each write
+        (cluster-write-acks).
 
-        Giving it slots would block their clients until it gets more replicas.
+        Slots moved to such a primary would reject all writes until it gets more replicas.
         """
         members, me, _ = fetch_view(receiver.admin)
         replicas = [one for one in members.values() if one.primary_id == me.id and "fail" not in one.flags]
@@ -362,9 +391,11 @@ class RunningCluster:
         self.network.call("set_faults", *astuple(self.faults))
 
     def events(self) -> str:
-        """Returns a timeline of the faults and cluster events since the test began.
+        """Returns a timeline of the injected faults and the cluster's failures, elections and slot moves
+        since the test began.
 
-        The events come from CLUSTER EVENTS, or from the nodes' logs if the server lacks that command.
+        The events come from Starling's CLUSTER EVENTS command, or from the nodes' logs if the server lacks
+        it.
         """
         reports: list[Observation] = []
         names: dict[str, str] = {}
@@ -406,7 +437,11 @@ class RunningCluster:
         return any(node_view.me.migrating or node_view.me.importing for node_view in self._views())
 
     def undo_faults(self) -> None:
-        """Restores the network and the nodes like heal(), without waiting for health or running fix."""
+        """Ends the network faults, resumes paused nodes, and restarts dead nodes on their original ports.
+
+        Unlike heal(), it neither waits for the cluster to become healthy nor completes interrupted slot
+        migrations.
+        """
         if self.faults != Faults():
             self._set_faults(**asdict(Faults()))
             self._cut_off.clear()
@@ -418,7 +453,8 @@ class RunningCluster:
                 node.restart()
 
     def rebalance(self, leaving: Node | None = None) -> None:
-        """Spreads the slots evenly over the primaries under live traffic. `leaving` gets no slots.
+        """Spreads the slots evenly over the primaries under live traffic. The primary `leaving`, if given, is
+        drained.
 
         Raises ValueError if a primary that would receive slots has too few replicas to accept writes.
         """
@@ -437,7 +473,7 @@ class RunningCluster:
                 move_slots(cluster, moves, _silent())
 
     def close(self) -> None:
-        """Closes the admin connections. The nodes keep running."""
+        """Closes this object's connections to the nodes. The nodes keep running."""
         for node in self.nodes:
             node.admin.close()
 

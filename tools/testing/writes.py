@@ -25,7 +25,9 @@ _TIMEOUT_S = 30.0
 _TICK_S = 0.05
 _SUSPENSION_MIN_S = 0.3
 _NUMBERS = count(1)
-"""Gives each Writes its own keys, because values left by an earlier one would hide a loss."""
+"""A counter that gives each `Writes` instance its own key prefix. Values left by an earlier instance would
+hide a lost write.
+"""
 
 
 @dataclass
@@ -60,7 +62,9 @@ class ActiveClock:
         self._suspended_s = 0.0
 
     def now_s(self) -> float:
-        """Returns the current time in seconds. It never decreases."""
+        """Returns monotonic time in seconds, not counting the time during which this process was
+        suspended.
+        """
         with self._lock:
             now_s = time.monotonic()
             if now_s - self._last_call_s > _SUSPENSION_MIN_S:
@@ -70,13 +74,15 @@ class ActiveClock:
 
 
 class Writes:
-    """A context manager that runs one writing client per shard.
+    """A context manager that runs one writing client per shard, to find out whether acknowledged writes get
+    lost.
 
-    On exit, it waits for the cluster to become healthy, reads everything back, and fills in `lost`.
+    On exit, it waits for the cluster to become healthy, reads everything back, and lists the missing writes
+    in `lost`.
 
     With `interval_s`, each client has a write due at that interval regardless of faults, like real users.
-    Delayed writes are made up afterwards and can count as `late`. With 0, each client writes as fast as it
-    can.
+    Delayed writes are made up afterwards, and `late` counts those delayed by more than a second. With 0, each
+    client writes as fast as it can.
     """
 
     def __init__(
@@ -87,7 +93,9 @@ class Writes:
         interval_s: float = 0.0,
     ) -> None:
         self.lost: list[str] = []
-        """The acknowledged writes that are missing, each as "KEY: MEMBER" of a set."""
+        """The acknowledged writes that were missing when read back. Each write is an SADD, and is listed as
+        "KEY: MEMBER".
+        """
         self._connect = connect
         self._wait_ok = wait_ok
         self._interval_s = interval_s
@@ -104,12 +112,16 @@ class Writes:
 
     @property
     def late(self) -> int:
-        """The number of writes that were acknowledged more than LATE_S after they were due."""
+        """The number of writes that were acknowledged more than LATE_S (one second) after their scheduled
+        time.
+        """
         return sum(shard.late for shard in self._shards)
 
     @property
     def refusal(self) -> str:
-        """The error of a client whose last write failed, or "" if there is no such client."""
+        """The error message from one of the writing clients whose last write failed, or "" if all
+        succeeded.
+        """
         return next((shard.refusal for shard in self._shards if shard.refusal), "")
 
     @property
@@ -122,7 +134,9 @@ class Writes:
         return self
 
     def begin(self) -> None:
-        """Starts the clients and waits until each has had a write acknowledged. Raises AdminError."""
+        """Starts the writing clients and waits until each has had a write acknowledged. Raises AdminError on
+        timeout.
+        """
         from redis.exceptions import RedisClusterException, RedisError
 
         try:
@@ -156,7 +170,9 @@ class Writes:
             self.check()
 
     def check(self) -> None:
-        """Waits for the cluster to become healthy, then reads all writes back and updates `lost`."""
+        """Waits for the cluster to become healthy, reads all acknowledged writes back, and lists the missing
+        ones in `lost`.
+        """
         self._wait_ok()
         wait_until("the written keys to be readable", self._read_back, _TIMEOUT_S)
 

@@ -7,8 +7,9 @@ from starling.tools.sim.linearizability import NEVER_US, Operation
 
 
 def kinds(*steps):
-    """Returns the anomaly kinds of a sequential history of (kind, value, result). "?" means unknown
-    outcome.
+    """Returns the kinds of anomaly (such as "lost") found in consecutive operations on one key.
+
+    Each operation is given as (kind, value, result). A result of "?" means that its outcome is unknown.
     """
     history = [
         Operation(1, kind, "k", value, 10 * at, *((NEVER_US,) if result == "?" else (10 * at + 5, result)))

@@ -1,4 +1,6 @@
-"""Tests the mixed workload and the admin steps of scenarios on real nodes."""
+"""Tests `starling chaos` on real nodes: its list, counter and lock clients, and admin steps such as
+reshard.
+"""
 
 from __future__ import annotations
 

@@ -136,7 +136,9 @@ def test_search_agrees_with_brute_force(kinds):
 
 
 def random_history(rng, kinds):
-    """Returns a history with the replies of a sequential run but random timestamps."""
+    """Returns random operations whose replies come from running them in sequence, but whose call and return
+    times are random. The history may or may not be linearizable.
+    """
     history, state = [], None
     for number in range(5):
         kind, called = rng.choice(kinds), 2 * number + rng.randrange(12)

@@ -11,7 +11,9 @@ SLOTS = {"a": set(range(8000)), "b": set(range(8000, 16384)), "c": set[int]()}
 
 
 def consistent_views() -> dict[str, NodeView]:
-    """Returns the consistent views of two primaries and one replica of the first."""
+    """Returns what each node of a healthy cluster (two primaries and a replica of the first) reports about
+    it.
+    """
 
     def member(name: str) -> Member:
         primary = "a" if name == "c" else None

@@ -20,7 +20,7 @@ FIRST, SECOND = own_address(0), own_address(1)
 PARTITIONED = {FIRST: 0, SECOND: 1}
 TIMEOUT_S = 20.0
 SOON_S = 0.1
-"""Any data that is going to arrive does so within this time."""
+"""How long a test waits for data from the proxy before concluding that none will arrive."""
 
 
 class Pair(NamedTuple):

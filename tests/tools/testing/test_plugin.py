@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 UNDOCUMENTED = {"start", "wait_until_serving", "end", "clear", "note_loss", "awaited", "close"}
 UNDOCUMENTED |= {"entry", "shard_of", "has_open_slots", "undo_faults", "start_node", "join", "delete_data"}
 UNDOCUMENTED |= {"wait_agreed", "record_loss", "pending_failovers"}
-"""Methods that docs/testing.md need not mention: helpers of the cluster itself, and aliases."""
+"""The test cluster's methods that docs/testing.md need not mention: internal helpers and old aliases."""
 
 TESTS = """
 import pytest

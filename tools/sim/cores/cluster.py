@@ -1,9 +1,10 @@
-"""Runs many instances of the production `cluster.core` in one process, without the rest of the node.
+"""Simulates a cluster by running only each node's `cluster.core`: the I/O-free state machine for gossip,
+failover and slot ownership.
 
-The simulator executes each core's effects on a network, disks and clocks that can fail. Time is virtual, and
-the same seed and the same calls always produce the same run.
+The simulator performs the I/O that each state machine requests, on a network, disks and clocks that can fail.
+Time is virtual, and the same seed and the same calls always produce the same run.
 
-A message's size is the length of its real frame. Each node's nodes.conf is kept so that the node can be
+A message's size is the length of its real encoding. Each node's nodes.conf is kept so that the node can be
 restarted, except in clusters loaded with `KEEP_DISKS_MAX` nodes or more.
 """
 
@@ -50,7 +51,9 @@ START_MS = 1_000_000
 KEEP_DISKS_MAX = 100
 TICKS_AT_ONCE_MAX = 1000
 SOCKET_BYTES = 212_992
-"""The receive buffer size of a process that is not reading. This is Linux's default for UDP sockets."""
+"""How many bytes of messages queue up for a paused or busy node before further ones are dropped. This is
+Linux's default receive buffer size for UDP sockets.
+"""
 
 
 @dataclass(eq=False, slots=True)
@@ -127,10 +130,12 @@ class Traffic:
 
 
 class CoreCluster:
-    """A simulated cluster of cores named n1, n2, ...
+    """A simulated cluster whose nodes (n1, n2, ...) run only the gossip and failover state machine, without
+    keys.
 
-    Measurements and invariant checks use three hooks: `on_input` is called after a node handles an input,
-    `on_send` for each outgoing message, and `on_deliver` for each Pub/Sub message delivered to a node.
+    Measurements and invariant checks use three hooks: `on_input` is called after a node handles a message,
+    timer or command, `on_send` for each outgoing message, and `on_deliver` for each Pub/Sub message delivered
+    to a node.
     """
 
     def __init__(
@@ -165,7 +170,9 @@ class CoreCluster:
     # Creating nodes
 
     def load(self, count: int, primaries: int) -> None:
-        """Creates an already formed cluster, in which all nodes share the same view."""
+        """Creates `count` nodes that already know each other and agree on slot ownership, skipping CLUSTER
+        MEET.
+        """
         peers = formed.members(self.rng, count, primaries)
         base = formed.shared_view(peers)
         self._load(peers, lambda _: base)
@@ -199,7 +206,9 @@ class CoreCluster:
             self._register(SimNode(name, number, core, Address(me.host, me.bus_port), disk, disk))
 
     def add(self, name: str, *, saved: str | None = None, host: str = "") -> SimNode:
-        """Starts a node. It is new, unless `saved` gives the nodes.conf to restart it from."""
+        """Starts a simulated node and returns it. It has a new node id, unless `saved` is a nodes.conf to
+        restart from.
+        """
         number = int(name[1:])
         old = self.nodes.get(name)
         host = host or (old.address.host if old is not None else formed.host(number))
@@ -233,7 +242,10 @@ class CoreCluster:
         self._after_input(node)
 
     def form(self, primaries: int, replicas: int = 0) -> None:
-        """Forms a cluster as redis-cli does. Primaries come first, and replicas are assigned round-robin."""
+        """Starts nodes and joins them into a cluster, as `redis-cli --cluster create` does.
+
+        The first nodes become primaries, and the others are assigned to them round-robin as replicas.
+        """
         names = [f"n{number}" for number in range(1, primaries * (1 + replicas) + 1)]
         for epoch, name in enumerate(names, 1):
             self.add(name)
@@ -258,8 +270,9 @@ class CoreCluster:
         return self.core(name).me.node_id
 
     def name_of(self, node_id: str | None) -> str:
-        """Returns the name for a node id. The old id of a wiped and restarted node gets a prime, as in
-        n1'.
+        """Returns the name (such as n1) of the node with this id, or "?" if the id is unknown.
+
+        If the node has since restarted with a new id, an apostrophe is appended: n1'.
         """
         node = self.by_id.get(node_id or "")
         if node is None:
@@ -279,7 +292,9 @@ class CoreCluster:
     # Admin commands and faults
 
     def run_admin(self, name: str, command: AdminCommand) -> str:
-        """Runs an admin command on a node and returns its reply. Raises if the core rejects the command."""
+        """Runs an admin command such as CLUSTER MEET on a node and returns the reply. Raises CommandRefused
+        on an error.
+        """
         node = self.nodes[name]
         try:
             return node.core.execute(node.now_ms(self.now_us), command)
@@ -295,7 +310,9 @@ class CoreCluster:
         self.configure(name, "announce_hostname", hostname)
 
     def configure(self, name: str, setting: str, value: object) -> None:
-        """Simulates CONFIG SET. `setting` is the name of an attribute of the core's Settings."""
+        """Simulates CONFIG SET on one node. `setting` is an attribute name of `Settings`, such as
+        "node_timeout_ms".
+        """
         node = self.nodes[name]
         setattr(node.core.settings, setting, value)
         node.core.settings_changed(node.now_ms(self.now_us))
@@ -321,7 +338,7 @@ class CoreCluster:
         self.nodes[name].disk = self.nodes[name].durable = None
 
     def restart(self, name: str, *, host: str = "") -> SimNode:
-        """Restarts a node from its nodes.conf, optionally on another host."""
+        """Restarts a node from its nodes.conf, at the IP address `host` if one is given."""
         self.kill(name)
         old = self.nodes[name]
         if self.by_address.get(old.address) is old:
@@ -336,7 +353,9 @@ class CoreCluster:
             self._links += 1
 
     def resume(self, name: str) -> None:
-        """Resumes a node like SIGCONT. It reads queued messages before its timer fires: the riskier order."""
+        """Resumes a paused node like SIGCONT. The node handles its queued messages before its overdue timer,
+        which is the order more likely to expose bugs.
+        """
         node = self.nodes[name]
         if node.paused:
             node.paused = False
@@ -389,7 +408,9 @@ class CoreCluster:
     # Driving the cores
 
     def _after_input(self, node: SimNode) -> None:
-        """Executes the effects that a core produced for its last input, and schedules its next timer."""
+        """Performs the I/O that a node's state machine requested while handling its last message, timer or
+        command, and schedules the node's next timer.
+        """
         core = node.core
         for effect in core.take_effects():
             self._execute_effect(node, effect)
@@ -406,7 +427,9 @@ class CoreCluster:
             self.on_input(node)
 
     def _count_view(self, node: SimNode, view_hash: int | None) -> None:
-        """Updates `views`, the number of live nodes per view hash. None removes the node from the counts."""
+        """Records a node's new view hash (a digest of its membership state) in `views`, which counts the live
+        nodes per hash. Pass None for a node that has died.
+        """
         self.views[node.view_hash] -= 1
         if not self.views[node.view_hash]:
             del self.views[node.view_hash]
@@ -438,7 +461,10 @@ class CoreCluster:
         self._after_input(node)
 
     def _report_replication_status(self, node: SimNode, now_ms: int) -> None:
-        """Reports the replication status to a core. A connected replica catches up instantly."""
+        """Gives a node's state machine its replication offset and whether its link to the primary is up.
+
+        No data is simulated, so a connected replica reaches its primary's offset instantly.
+        """
         node.links_seen = self._links
         primary_id = node.core.me.primary_id
         primary = self.by_id.get(primary_id or "")

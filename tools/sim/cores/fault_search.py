@@ -20,7 +20,9 @@ from starling.tools.sim.cores.script import NotSettled, Script
 FAULTS = 10
 FILTERED_SHARE = 0.25
 SETTLE_MS = 30_000
-"""The time within which views must converge after healing, with a node timeout of one second."""
+"""The time within which all nodes must agree again after the faults end, given a node timeout of one
+second.
+"""
 _LOSES_SLOTS = ("wipe", "power-cut")
 """The faults that can make a node forget slots that it owned."""
 _GOOD_NETWORK = "weather latency=1 jitter=1 loss=0.01 duplication=0 reordering=0"
@@ -37,7 +39,9 @@ class SeedFailure:
 
 
 class Plan:
-    """Generates the script for one seed: `setup`, then `faults`, then `repair`."""
+    """The random fault script for one seed, as three lists of commands: `setup` creates the cluster, `faults`
+    disrupts it, and `repair` undoes the faults.
+    """
 
     def __init__(self, seed: int) -> None:
         self._rng = random.Random(f"faults {seed}")
@@ -150,7 +154,10 @@ class Plan:
         return f"order {self._running_node()} failover {self._rng.choice(('', 'force'))}".rstrip()
 
     def _reshard(self) -> str:
-        """Uses few slots, so that the same slot moves repeatedly. Some reshards are interrupted midway."""
+        """Returns a script command that moves a slot, sometimes stopping midway.
+
+        It picks from only three slots, so that the same slot moves repeatedly.
+        """
         slot, step_count = self._rng.choice((5, 5, 6000, 11000)), self._rng.choice(("", "", "", 1, 2, 3, 4))
         return f"reshard {slot} {self._running_node()} {step_count}".rstrip()
 
@@ -171,7 +178,10 @@ class Plan:
 
 
 def run_checked(commands: list[str]) -> tuple[str, list[str]] | None:
-    """Runs a script with invariant checks. Returns the failure and the log up to it, or None if it passes."""
+    """Runs simulator script commands while checking the cluster's safety invariants.
+
+    Returns None if they hold, and otherwise the reason for the failure and the nodes' log up to that point.
+    """
     script = Script(prepare=Invariants)
     log_lines: list[str] = []
     try:
@@ -189,14 +199,21 @@ def run_checked(commands: list[str]) -> tuple[str, list[str]] | None:
 
 
 def reason_of(error: Exception) -> str:
-    """Describes a failure. An unexpected exception counts as one, because it would crash a real node."""
+    """Returns the failure message for an exception from a simulation.
+
+    An invariant violation or a hang gets one line. Any other exception would crash a real node, and gets a
+    short traceback.
+    """
     if isinstance(error, InvariantBroken | NotSettled | BusyLoop):
         return f"{type(error).__name__}: {error}"
     return "".join(traceback.format_exception(error, limit=-3)).rstrip()
 
 
 def try_seed(seed: int, *, shortest: bool = True) -> SeedFailure | None:
-    """Runs one seed and returns its failure, if any. With `shortest`, the failing script is shrunk first."""
+    """Generates and runs the fault script for one seed. Returns the failure, or None if all invariants hold.
+
+    With `shortest`, faults that are not needed to reproduce the failure are removed from the reported script.
+    """
     plan = Plan(seed)
     found = run_checked(plan.script())
     if found is None:
@@ -210,7 +227,9 @@ def try_seed(seed: int, *, shortest: bool = True) -> SeedFailure | None:
 
 
 def _shrink(plan: Plan, faults: list[str]) -> list[str]:
-    """Removes chunks of faults (halves, then quarters, and so on) as long as the script still fails."""
+    """Returns a shorter list of faults that still makes the script fail, by removing halves, then quarters,
+    and so on.
+    """
     size = len(faults) // 2
     while size:
         at = 0

@@ -21,12 +21,14 @@ BUS_PORT = 17000
 
 
 def host(number: int) -> str:
-    """Returns the IP address of the node with this number."""
+    """Returns the IP address of simulated node number `number`, such as 10.0.0.7 for node 7."""
     return f"10.{number >> 16}.{number >> 8 & 255}.{number & 255}"
 
 
 def members(rng: random.Random, count: int, primaries: int) -> list[Peer]:
-    """Creates primaries that split all slots evenly, followed by replicas assigned round-robin."""
+    """Returns the member list of a cluster of `count` nodes: primaries that split all slots evenly, followed
+    by replicas assigned to them round-robin.
+    """
     peers = [_member(rng, number, primaries) for number in range(1, count + 1)]
     for number, peer in enumerate(peers[primaries:]):
         peer.is_replica, peer.primary_id = True, peers[number % primaries].node_id
@@ -46,12 +48,15 @@ def _member(rng: random.Random, number: int, primaries: int) -> Peer:
 
 
 def shared_view(peers: Collection[Peer]) -> SharedView:
-    """Returns the view that these nodes share when they all agree."""
+    """Returns one member list and epoch for all simulated nodes to share, as in a cluster that has
+    converged.
+    """
     return SharedView(peers, current_epoch=max(peer.config_epoch for peer in peers))
 
 
 def side_view(peers: Collection[Peer], side: Collection[str], cut_ms: int) -> SharedView:
-    """Returns the view that one side of a partition has long after the node timeout.
+    """Returns the membership state that the nodes on one side of a partition have long after the node
+    timeout.
 
     A side with a majority of the primaries has marked the other side FAIL since `cut_ms`, and has promoted
     its replicas of the failed primaries. A side without a majority has only marked the other side PFAIL.

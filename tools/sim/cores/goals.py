@@ -9,16 +9,20 @@ from starling.tools.sim.cores.measure import Case, Outcome, with_seed
 from starling.tools.sim.cores.runs import measured, percentile
 
 SEEDS = {100: 200, 1000: 50, 10_000: 3}
-"""The default number of seeds for each cluster size."""
+"""Maps a cluster size to the default number of simulation runs (one per random seed) for a measurement."""
 
 
 @dataclass(frozen=True, slots=True)
 class Goal:
-    """One goal: a figure of a measurement, the conditions to run it under, and its limit per cluster size."""
+    """A performance goal of the gossip protocol, such as a limit on the time to detect a crash.
+
+    `measure` names the simulation to run, `figure` the value to take from its result, and `limits` the
+    maximum allowed for each cluster size.
+    """
 
     title: str
     json_title: str
-    """The `title` in JSON output. Programs identify the goal by it, so it never changes."""
+    """The goal's `title` in JSON output. Programs identify goals by it, so it must not change."""
     measure: str
     figure: str
     limits: Mapping[int, float]
@@ -27,7 +31,9 @@ class Goal:
     seeds: Mapping[int, int] = field(default_factory=lambda: SEEDS)
 
     def case(self, case: Case) -> Case:
-        """Returns `case` with this goal's packet loss and node timeout."""
+        """Returns a copy of the simulation parameters `case` with this goal's packet loss and node
+        timeout.
+        """
         return replace(case, loss=self.loss, node_timeout_ms=self.node_timeout_ms)
 
 
@@ -61,7 +67,9 @@ LARGE_CLUSTER_GOALS = (
 
 @dataclass(frozen=True, slots=True)
 class GoalResult:
-    """The result for one goal at one cluster size. `worst` is the 99th percentile over the seeds."""
+    """The measured values for one performance goal at one cluster size. `worst` is the 99th percentile over
+    all runs.
+    """
 
     goal: Goal
     nodes: int
@@ -71,7 +79,9 @@ class GoalResult:
 
     @property
     def is_reached(self) -> bool | None:
-        """Whether the 99th percentile meets the goal, or None if this cluster size has no goal."""
+        """Whether the measured 99th percentile is within the goal's limit, or None if this cluster size has
+        no limit.
+        """
         limit = self.goal.limits.get(self.nodes)
         if limit is None:
             return None
@@ -79,23 +89,23 @@ class GoalResult:
 
 
 def sizes() -> list[int]:
-    """Returns the cluster sizes that have goals."""
+    """Returns the cluster sizes for which gossip performance goals are defined, in ascending order."""
     return sorted({nodes for goal in (*GOALS, *LARGE_CLUSTER_GOALS) for nodes in goal.limits})
 
 
 def goals_at(nodes: int) -> tuple[Goal, ...]:
-    """Returns the goals to measure at this cluster size."""
+    """Returns the gossip performance goals to measure in a cluster of `nodes` nodes."""
     return GOALS + tuple(goal for goal in LARGE_CLUSTER_GOALS if nodes in goal.limits)
 
 
 def measure_goals(
     case: Case, seeds: int, names: Sequence[str] = (), workers: int | None = None
 ) -> Iterator[tuple[str, Outcome] | GoalResult]:
-    """Runs the measurements. Yields (name, outcome) for each seed, and the results after a measurement's last
-    seed.
+    """Runs the simulations for all gossip performance goals at the cluster size of `case`.
 
-    If `seeds` is 0, the default for the cluster size is used. `names` restricts the run to those
-    measurements. `workers` is passed to runs.measured().
+    Yields (measurement name, Outcome) after each run, and a GoalResult per goal once all its runs are done.
+    `seeds` is the number of runs per measurement, or 0 for the default. `names` selects measurements, and
+    `workers` is the number of processes.
     """
     goals = [goal for goal in goals_at(case.nodes) if not names or goal.measure in names]
     done: set[tuple[str, Case]] = set()
@@ -117,7 +127,9 @@ def measure_goals(
 
 
 def seeds_of(goal: Goal, case: Case, seeds: int) -> int:
-    """Returns `seeds`, or the goal's default for this cluster size if `seeds` is 0."""
+    """Returns how many seeds to simulate for a goal: `seeds`, or the default for this cluster size if that is
+    0.
+    """
     return seeds or goal.seeds.get(case.nodes, 10)
 
 

@@ -22,7 +22,8 @@ class InvariantBroken(Exception):
 
 
 class Invariants:
-    """Checks the invariants after every input and outgoing message of a simulated cluster.
+    """Checks safety properties, such as one vote per epoch, each time a simulated node handles an event or
+    sends a message. Raises InvariantBroken on a violation.
 
     It takes over the cluster's `on_input` and `on_send` hooks.
     """
@@ -31,8 +32,8 @@ class Invariants:
         self._cluster = cluster
         self._votes: dict[tuple[str, int], str] = {}
         self._names: dict[Address, str] = {}
-        """The last node seen at each address. A vote can be sent to an address that its candidate has
-        left.
+        """The name of the last node seen at each address. It identifies the candidate that a failover vote is
+        sent to, even if that node has since changed address.
         """
         self._elected: set[tuple[str, int]] = set()
         self._winners: dict[int, str] = {}
@@ -110,9 +111,9 @@ class Invariants:
 
 
 def check_converged(cluster: CoreCluster, *, covered: bool = False) -> None:
-    """Checks that converged nodes agree on slot ownership and that no slot has two owners.
+    """Raises InvariantBroken unless all running nodes agree on slot ownership and no slot has two owners.
 
-    With `covered`, every slot must also have an owner. Raises InvariantBroken.
+    If `covered` is true, every slot must also have an owner.
     """
     running = cluster.running()
     if not running:

@@ -1,7 +1,7 @@
-"""Gossip measurements on the core simulator. Each function runs one scenario with one seed.
+"""Measures the gossip protocol in simulated clusters. Each measurement function does one run with one seed.
 
-Every scenario loads a formed cluster (by default half primaries), lets it warm up, triggers one event and
-measures the result.
+A run creates a cluster (by default half primaries), lets it warm up, triggers one event such as a crash, and
+measures the time and traffic that follow.
 """
 
 from __future__ import annotations
@@ -49,14 +49,14 @@ class Case:
         return max(WAIT_LIMIT_MS_MIN, WAIT_LIMIT_NODE_TIMEOUTS * self.node_timeout_ms)
 
     def formed_cluster(self) -> CoreCluster:
-        """Creates the formed cluster for this case."""
+        """Creates a healthy simulated cluster with these parameters, whose nodes already know each other."""
         cluster = self._empty()
         cluster.load(self.nodes, self.primary_count)
         return cluster
 
     def partitioned_cluster(self) -> tuple[CoreCluster, tuple[list[str], list[str]]]:
-        """Creates a cluster that is already partitioned into halves, and returns it with each half's
-        names.
+        """Creates a simulated cluster that is already partitioned into halves. Returns it and the node names
+        of each half.
         """
         cluster = self._empty()
         return cluster, cluster.load_partitioned(self.nodes, self.primary_count)
@@ -83,11 +83,11 @@ class Case:
 
 @dataclass(slots=True)
 class Outcome:
-    """The result of one measurement with one seed.
+    """The result of one gossip measurement with one seed.
 
-    `figures` maps names, which end in their unit, to values; None means that the event never happened.
-    `times_ms` has the time at which each node reached the goal, and `bytes_by_kind` the traffic per message
-    type.
+    `figures` maps names such as "last_ms" to measured values. None means that the awaited event never
+    happened. `times_ms` has the time that each node took, for example to learn of a crash, and
+    `bytes_by_kind` the traffic per message type.
     """
 
     case: Case
@@ -118,7 +118,10 @@ class Arrivals:
             self.times_ms.append((self._cluster.now_us - self._begin_us) / 1000)
 
     def finish(self, limit_ms: int) -> float | None:
-        """Runs until the condition holds on all nodes. Returns the last node's time, or None on timeout."""
+        """Runs the simulation until the awaited condition has become true on every watched node.
+
+        Returns the milliseconds that the slowest node took, or None if `limit_ms` passes first.
+        """
         self._cluster.run_until(lambda: not self.waiting, limit_ms)
         self._cluster.on_input = None
         return None if self.waiting else max(self.times_ms, default=0.0)
@@ -145,7 +148,9 @@ def rumor(case: Case) -> Outcome:
 
 
 def rumor_with_dead(case: Case) -> Outcome:
-    """Like rumor(), but 10% of the nodes have just crashed and have not been detected yet."""
+    """Measures how fast one node's update spreads when 10% of the nodes have just crashed, undetected
+    so far.
+    """
     return _rumor(case, dead=int(case.nodes * DEAD_SHARE))
 
 
@@ -193,7 +198,9 @@ def _fails(node: SimNode, subject: str) -> bool:
 
 
 def false_fails(cluster: CoreCluster) -> int:
-    """Counts the pairs of live nodes in which the first has marked the second FAIL."""
+    """Counts false failure detections: the pairs of running nodes in which the first has marked the second
+    FAIL.
+    """
     living = {node.core.me.node_id for node in cluster.running()}
     return sum(
         peer.failed and peer.node_id in living
@@ -231,9 +238,9 @@ def heal(case: Case) -> Outcome:
 
 
 def shards(case: Case) -> Outcome:
-    """Kills the largest possible minority of the primaries at once.
+    """Measures a mass failover: kills the largest possible minority of the primaries at once.
 
-    Measures the time until all nodes have marked them FAIL, and until all slots are served again.
+    Reports the time until all nodes have marked them FAIL, and until all slots are served again.
     """
     cluster = case.formed_cluster()
     cluster.run(WARM_UP_MS)
@@ -275,9 +282,10 @@ def _all_fail(node: SimNode, dead: set[str]) -> bool:
 
 
 def pauses(case: Case) -> Outcome:
-    """Keeps 5% of the nodes paused, each for less than half the node timeout, and counts false FAILs.
+    """Measures false failure detections while about 5% of the nodes are paused at any time.
 
-    Each pair of an observer and a node that it ever marks FAIL counts once.
+    Each pause is shorter than half the node timeout, so no node should be marked FAIL. The result counts the
+    pairs (observer, node) for which that happened anyway.
     """
     cluster = case.formed_cluster()
     cluster.run(WARM_UP_MS)

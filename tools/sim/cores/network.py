@@ -1,4 +1,4 @@
-"""The core simulator's network, with delay, loss, duplication, reordering and partitions.
+"""The network of the gossip simulator, with delay, loss, duplication, reordering and partitions.
 
 Datagrams can be lost, duplicated and reordered. Reliable messages behave as over TCP: each pays for a
 handshake, a lost segment adds a retransmission delay, a partition delays delivery until it heals, and
@@ -28,7 +28,9 @@ class LinkConditions:
 
 
 class CoreNetwork:
-    """Decides whether and when each message arrives. Nodes are identified by name."""
+    """A simulated network that decides whether and when each cluster bus message arrives. Nodes are
+    identified by name.
+    """
 
     def __init__(self, rng: random.Random, conditions: LinkConditions) -> None:
         self.conditions = conditions
@@ -53,7 +55,7 @@ class CoreNetwork:
         self._is_healthy = False
 
     def flap(self, one: str, other: str, period_ms: int) -> None:
-        """Makes the link alternate between up and down every `period_ms`."""
+        """Makes the link between two nodes alternate between up and down every `period_ms`."""
         self._flapping[frozenset((one, other))] = period_ms * 1000
         self._is_healthy = False
 
@@ -63,7 +65,9 @@ class CoreNetwork:
         self._is_healthy = False
 
     def heal(self) -> None:
-        """Removes all partitions, one-way cuts, flapping links and filters."""
+        """Restores full connectivity: removes all partitions, one-way blocks, flapping links and UDP
+        blocks.
+        """
         self._side = {}
         self._one_way.clear()
         self._flapping.clear()
@@ -107,7 +111,9 @@ class CoreNetwork:
         return [now_us + self.delay_us()]
 
     def stream_us(self, source: str, target: str, now_us: int) -> int | None:
-        """Returns a reliable message's arrival time, or None if the sender runs out of retransmissions."""
+        """Returns the arrival time of a message sent over simulated TCP, or None if all its retransmissions
+        fail.
+        """
         when_us = now_us + 2 * self.conditions.latency_us
         for _ in range(_RETRANSMITS_MAX):
             cut = self.is_cut(source, target, when_us) or self.is_cut(target, source, when_us)

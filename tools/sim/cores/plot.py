@@ -9,7 +9,11 @@ from starling.tools.sim.cores.measure import Outcome
 
 
 def save(path: Path, outcomes: Mapping[str, Sequence[Outcome]]) -> None:
-    """Plots coverage over time, traffic by message type and completion time for each group of outcomes."""
+    """Writes a PNG with three charts of gossip measurements: the share of nodes reached over time, the
+    traffic by message type, and the time to reach the last node.
+
+    `outcomes` maps each legend label to the results of its runs.
+    """
     from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 

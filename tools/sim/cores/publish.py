@@ -13,20 +13,24 @@ _END_MS = 5000
 
 
 def publish(case: Case) -> Outcome:
-    """Measures the delivery of a series of messages that one node publishes."""
+    """Measures the latency and bus traffic of Pub/Sub messages that one node publishes to the whole
+    cluster.
+    """
     return _publish(case, dead=0)
 
 
 def publish_with_dead(case: Case) -> Outcome:
-    """Like publish(), but 10% of the nodes have just crashed and have not been detected yet."""
+    """Measures cluster-wide Pub/Sub delivery when 10% of the nodes have just crashed, undetected so far."""
     return _publish(case, dead=int(case.nodes * DEAD_SHARE))
 
 
 def _publish(case: Case, dead: int) -> Outcome:
-    """Runs the measurement.
+    """Publishes a series of messages from one node after `dead` nodes have crashed, and measures their
+    delivery.
 
-    `slowest_ms` and `median_ms` cover every delivery to a live node. `frames_per_node` and
-    `receipts_per_node` (acks) are per message. `missing`, `doubled` and `disordered` are totals.
+    In the result, `slowest_ms` and `median_ms` are latencies over all deliveries to live nodes.
+    `frames_per_node` and `receipts_per_node` count the bus messages and acks per delivery. `missing` and
+    `doubled` count lost and repeated deliveries, and `disordered` the nodes that got messages out of order.
     """
     cluster, origin, others = case.cluster_with_dead_nodes(dead)
     begun_ms = cluster.now_ms

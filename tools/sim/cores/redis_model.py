@@ -30,7 +30,9 @@ _CRON_US = 100_000
 _TRIES = 3
 
 _Section = tuple[int, int, bool]
-"""A gossip section: node number, time of its last pong in seconds, and whether it is PFAIL or FAIL."""
+"""One gossip entry of a Redis ping or pong: (node number, time of its last pong in seconds, is PFAIL or
+FAIL).
+"""
 
 
 class RedisNode:
@@ -65,7 +67,9 @@ class RedisNode:
 
 
 class RedisBusModel:
-    """A modelled Redis cluster that is already formed."""
+    """Simulates the ping, pong and FAIL traffic of a running Redis cluster, as a baseline for Starling's
+    gossip.
+    """
 
     def __init__(self, case: Case) -> None:
         self.case = case

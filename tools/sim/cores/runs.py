@@ -1,4 +1,4 @@
-"""Runs a measurement with many seeds in parallel, and aggregates the results."""
+"""Runs a gossip measurement with many random seeds in parallel, and computes percentiles of the results."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ MEASURES: dict[str, Callable[[Case], Outcome]] = {
 
 
 def invalid_reason(measure: str, case: Case) -> str:
-    """Returns the reason why the measurement cannot run with this case, or "" if it can."""
+    """Returns why the named measurement cannot run with the numbers of nodes and primaries in `case`, or ""
+    if it can.
+    """
     nodes, primaries = case.nodes, case.primary_count
     if primaries > nodes:
         return f"{primaries} of {nodes} nodes cannot be primaries"
@@ -46,9 +48,9 @@ def _measured(job: tuple[str, Case]) -> Outcome:
 
 
 def measured(name: str, cases: Sequence[Case], *, workers: int | None = None) -> Iterator[Outcome]:
-    """Runs one measurement for each case in `workers` processes.
+    """Runs the named gossip measurement once for each set of parameters in `cases`, and yields the results.
 
-    The default is one process per CPU, or a single process for very large clusters.
+    It uses `workers` processes. The default is one per CPU, or a single process for very large clusters.
     """
     if workers is None and any(case.nodes >= _SEQUENTIAL_NODES_MIN for case in cases):
         workers = 1
@@ -62,7 +64,10 @@ def percentile(values: Sequence[float], share: float) -> float:
 
 
 def percentiles(outcomes: Sequence[Outcome], share: float = 0.99) -> dict[str, float | None]:
-    """Returns each figure's percentile over the seeds, or None if any seed has no value for it."""
+    """Returns the percentile `share` (0 to 1) of each measured value over all runs, by the value's name.
+
+    The entry is None if any run timed out without producing that value.
+    """
     found: dict[str, float | None] = {}
     for name in outcomes[0].figures:
         values = [outcome.figures[name] for outcome in outcomes]

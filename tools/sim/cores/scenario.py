@@ -1,4 +1,6 @@
-"""Runs a script file with invariant checks, and compares its output with the expected output."""
+"""Runs a simulator script (see script.py) while checking the cluster's safety invariants, and compares its
+output with the expected output in the file.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ from starling.tools.sim.cores.script_args import ScriptError
 
 @dataclass(slots=True)
 class ScenarioResult:
-    """The output of a script file, and its failures.
+    """The output and the failures from running one simulator script file.
 
     Each entry in `failures` has the file, line and seed, followed by an output diff or the error that ended
     the run.
@@ -27,7 +29,10 @@ class ScenarioResult:
 
 
 def play(path: Path) -> ScenarioResult:
-    """Runs a script file. Raises ScriptError, with the file and line, if the script is invalid."""
+    """Runs a simulator script file, and returns its output and any failed checks.
+
+    Raises ScriptError, with the file and line, if the script is invalid.
+    """
     result, script = ScenarioResult(path), blocks(_text(path))
     run = _Run(result)
     try:
@@ -50,7 +55,7 @@ def _text(path: Path) -> str:
 class _Run:
     def __init__(self, result: ScenarioResult) -> None:
         self.line = Line("", 1)
-        """The command being executed."""
+        """The script line being executed, whose line number appears in error messages."""
         self._result = result
         self._script = Script(prepare=Invariants)
 

@@ -76,7 +76,9 @@ from starling.tools.sim.cores.network import LinkConditions
 from starling.tools.sim.cores.script_args import NodeName, ScriptError
 
 _FORMED_MAX = 200
-"""The largest cluster that `form` accepts, because its run time is quadratic in the number of nodes."""
+"""The largest cluster that the script command `form` creates. Its run time is quadratic in the number of
+nodes.
+"""
 _DASHES = "----"
 
 
@@ -97,7 +99,11 @@ def slots_in(args: list[str]) -> tuple[int, ...]:
 
 
 def _keys_in(args: list[str]) -> int:
-    """Parses the optional last argument of some admin commands: the number of keys that the node holds."""
+    """Parses the optional key count that ends a scripted SETSLOT NODE, REPLICATE or RESET. It defaults to 0.
+
+    Those commands depend on whether the node holds keys, and simulated nodes have none, so the script states
+    a number.
+    """
     if len(args) > 1:
         raise ScriptError(f"unexpected argument '{args[1]}'")
     return sum(map(parse.count, args))
@@ -106,7 +112,11 @@ def _keys_in(args: list[str]) -> int:
 def parse_admin_command(
     args: list[str], meet: Callable[[str], admin_commands.Meet]
 ) -> admin_commands.AdminCommand:
-    """Parses a CLUSTER subcommand. `meet` builds the MEET command for a node id."""
+    """Parses a CLUSTER subcommand from a simulator script into a command object. Raises ScriptError if it is
+    invalid.
+
+    Scripts give MEET a node id instead of an address, so the `meet` callback builds that command from the id.
+    """
     match args:
         case ["meet", node_id]:
             return meet(node_id)
@@ -143,20 +153,21 @@ def parse_admin_command(
 
 
 class Script:
-    """Executes script commands and collects their output.
+    """The interpreter for simulator scripts: executes commands such as `kill n1` and collects their output.
 
-    `prepare` is called with each new cluster before it runs, so that checks can be attached.
+    The `prepare` callback gets each new simulated cluster before it runs, so that it can attach invariant
+    checks.
     """
 
     def __init__(self, prepare: Callable[[CoreCluster], object] = lambda _: None) -> None:
         self._prepare = prepare
         self.printed: list[str] = []
-        """The output of the most recent block, even if the block failed midway."""
+        """The output lines of the most recent run() call, even if that call failed midway."""
         self._log: list[str] = []
         self.do_cluster()
 
     def run(self, commands: Iterable[str]) -> list[str]:
-        """Executes one block's commands and returns their output. Raises ScriptError for an invalid
+        """Executes script commands and returns their output lines. Raises ScriptError for an invalid
         command.
         """
         self.printed = []
@@ -416,7 +427,9 @@ class Line(str):
 
 
 def _split_blocks(text: str) -> Iterator[tuple[list[Line], list[Line]]]:
-    """Yields each block's lines above and below the dashes."""
+    """Splits a script at blank lines, and yields each block as two lists: the lines above its `----`
+    separator (commands) and those below it (expected output).
+    """
     lines = [Line(line.rstrip(), number) for number, line in enumerate(text.split("\n"), 1)]
     for has_text, group in groupby(lines, key=bool):
         if has_text:
@@ -431,7 +444,7 @@ def _commands(lines: list[Line]) -> list[Line]:
 
 
 def blocks(text: str) -> list[tuple[list[Line], list[str]]]:
-    """Parses a script into blocks of commands and expected output."""
+    """Parses a simulator script. Returns (commands, expected output) for each block between blank lines."""
     found = []
     for above, below in _split_blocks(text):
         commands, expected = _commands(above), [str(line) for line in below if not line.startswith("#")]

@@ -1,7 +1,7 @@
-"""Parses and validates the arguments of script commands.
+"""Parses and validates the arguments of simulator script commands, such as `flap n1 n2 300`.
 
-Each parameter of a command is annotated with its parser, as in `period_ms: PeriodMs`, much as typer commands
-declare their options.
+Each parameter of the method that implements a command is annotated with its parser, as in `period_ms:
+PeriodMs`, much as typer commands declare their options.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Annotated, Any, NewType, TypeAlias, TypeVar
 
 NODES_MAX = 20_000
 PRIMARIES_MAX = 16_384
-"""Each primary needs at least one slot."""
+"""The maximum number of primaries in a simulation: each needs at least one of the 16384 slots."""
 NODE_TIMEOUT_MS_MIN, NODE_TIMEOUT_MS_MAX = 100, 600_000
 DELAY_MS_MAX = 60_000.0
 SEED_MAX = 2**63 - 1
@@ -81,7 +81,10 @@ _share = decimal(0.0, 1.0)
 _links = {"latency": _delay_ms, "jitter": _delay_ms, "loss": _share}
 
 NodeName = NewType("NodeName", str)
-"""The name of an existing node. The caller of bind_args() supplies the parser, as it knows the cluster."""
+"""Annotates a script command's parameter that must name an existing node, such as n3.
+
+The caller of bind_args() supplies the parser for it, because only the caller knows which nodes exist.
+"""
 NewNode = Annotated[str, _new_node]
 Host = Annotated[str, _host]
 Hostname = Annotated[str, _hostname]
@@ -104,7 +107,12 @@ ClusterPart = Annotated[
 
 
 def bind_args(run: Callable[..., None], args: Sequence[str], node: Parser) -> inspect.BoundArguments:
-    """Parses `args` according to the annotations of `run`. `node` parses node names. Raises ScriptError."""
+    """Converts a script command's string arguments for a call to `run`, the method that implements the
+    command.
+
+    Each is parsed by the parser in its parameter's annotation, and node names by the `node` callback. Raises
+    ScriptError if an argument is invalid or their number is wrong.
+    """
     signature = inspect.signature(run, eval_str=True)
     try:
         arguments = signature.bind(*args)

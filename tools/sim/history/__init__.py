@@ -1,4 +1,4 @@
-"""`starling sim history`: checks client histories for linearizability on the node simulator.
+"""`starling sim history`: checks that client operations on a simulated cluster are linearizable.
 
 Clients record their operations while faults are injected and admin tools reshard the cluster.
 """

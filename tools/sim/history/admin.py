@@ -1,4 +1,6 @@
-"""Schedules the admin operations of a history run, and aims faults at slot migrations in progress."""
+"""Schedules random admin operations in `starling sim history`, and aims faults at slot migrations in
+progress.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,8 @@ _NOT_SHOWN = ("CLUSTER NODES", "CLUSTER INFO", "CLIENT ", "CONFIG GET", "INFO", 
 
 
 class Admin:
-    """Runs random admin operations until stop().
+    """Runs random admin operations (reshard, add-node, failover, ...) on the simulated cluster until the
+    faults end.
 
     Only one operation that moves slots runs at a time. The other operations run concurrently with it.
     """
@@ -30,7 +33,9 @@ class Admin:
         self._random = state.random("admin")
         self._processes: list[SimProcess] = []
         self._is_shown: dict[SimProcess, bool] = {}
-        """For each tool, whether the reply it is waiting for should appear in the timeline."""
+        """For each admin tool's process, whether the reply to its last command belongs in the --timeline
+        output.
+        """
         self._pause_s = self._random.choice((0.02, 0.1, 0.25))
         self._operations: dict[str, Callable[[], None]] = {
             "cli-reshard": partial(operator.reshard, "cli-reshard"),
@@ -44,23 +49,28 @@ class Admin:
         }
 
     def start(self) -> None:
-        """Schedules the first operations."""
+        """Starts running admin operations at random times. Each one schedules the next."""
         self._state.later(self._random.uniform(0, 300), self._next_exclusive)
         self._state.later(self._random.uniform(100, 2500), self._next_concurrent)
 
     def stop(self) -> None:
-        """Kills the running tools if the kill-tool fault is enabled. Otherwise they run to completion."""
+        """Kills the running admin tools if the fault kind "kill-tool" is enabled. Otherwise they run to
+        completion.
+        """
         if "kill-tool" in self._state.kinds:
             for process in self._processes:
                 self._kill(process)
 
     @property
     def is_idle(self) -> bool:
-        """Whether no tool is running."""
+        """Whether no simulated admin tool (reshard, fix, add-node, ...) is running."""
         return not any(process.alive for process in self._processes)
 
     def spawn(self, name: str, operation: Callable[[], None]) -> SimProcess:
-        """Starts an admin tool as a simulated process. Any exception except AdminError fails the run."""
+        """Runs `operation` as a simulated admin tool process, and returns that process.
+
+        An AdminError is only logged. Any other exception is a bug in the tool and fails the simulation.
+        """
 
         def body(process: SimProcess) -> None:
             if self._state.timeline is not None:
@@ -91,10 +101,10 @@ class Admin:
         self._state.later(self._random.uniform(200, 1000), partial(self._next_exclusive, previous))
 
     def _draw_exclusive(self) -> str:
-        """Picks the next operation that moves slots.
+        """Picks the name of the next admin operation that moves slots, or returns "" to run none now.
 
-        While a slot is open, only `fix` is picked: the other tools would load the topology, which is slow,
-        and then refuse to run.
+        While a slot is migrating, only `starling fix` is picked: the other tools would load the topology,
+        which is slow, and then refuse to run.
         """
         if open_slots(self._state):
             return self._draw("fix") if self._random.random() < 0.6 else ""
@@ -111,7 +121,9 @@ class Admin:
         self.operator.failover([replica for host in migration_hosts for replica in state.replicas_of(host)])
 
     def _before_send(self, name: str, process: SimProcess, host: str, data: bytes) -> None:
-        """Slows down slot migrations, and injects faults between and during their steps."""
+        """Runs before an admin tool sends a command. Around MIGRATE and CLUSTER SETSLOT, it randomly adds a
+        delay, a fault or a failover, so that they hit a slot migration in progress.
+        """
         state, rng = self._state, self._random
         is_migrate = b"\r\nMIGRATE\r\n" in data
         if not state.is_over and (is_migrate or b"\r\nSETSLOT\r\n" in data):

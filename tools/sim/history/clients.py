@@ -1,4 +1,6 @@
-"""The clients of a history run, which follow redirects and record every operation and its result."""
+"""The simulated clients of `starling sim history`, which follow redirects and record every operation and its
+result.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,9 @@ from starling.tools.sim.nodes.process import SimProcess
 
 CLIENT_HOST = "10.9.9.9"
 REPLY_S = 1.3
-"""The reply timeout, slightly longer than cluster-write-acks-timeout-ms."""
+"""How long a client waits for a reply. It is slightly longer than a primary waits for its replicas to ack a
+write (cluster-write-acks-timeout-ms).
+"""
 _ATTEMPTS = 5
 _RETRY_S = 0.05
 
@@ -56,12 +60,17 @@ def keys_of(slot: int) -> list[str]:
 
 
 def type_of(key: str) -> str:
-    """Returns how a test key is used: "register", "list", "counter" or "lock"."""
+    """Returns what a test key is used as, according to its name: "register" (SET/GET), "list", "counter" or
+    "lock".
+    """
     return key.partition("}")[2].partition(":")[0]
 
 
 class HistoryClient:
-    """A client that runs one operation at a time inside a SimProcess. `error` describes its last failure."""
+    """A simulated client that runs one operation at a time and records it for the linearizability check.
+
+    `error` is the message of its last failed command.
+    """
 
     def __init__(self, number: int, state: RunState, operations: list[Operation]) -> None:
         self.error = ""
@@ -73,10 +82,12 @@ class HistoryClient:
         self._owners: dict[int, str] = {}
         self._connections: dict[str, Client] = {}
         self._tokens: dict[str, str] = {}
-        """The token of each lock that this client holds or may hold."""
+        """Maps each lock key that this client holds, or may hold, to the unique value that it set with SET
+        NX.
+        """
 
     def work(self, process: SimProcess) -> None:
-        """Runs random operations until the faults end."""
+        """Sends random reads and writes to the test keys until the simulation stops injecting faults."""
         rng = self._random
         while not self._state.is_over:
             keys = keys_of(rng.choice(self._state.slots))
@@ -149,7 +160,9 @@ class HistoryClient:
             self._tokens[first.key] = first.value or ""
 
     def _request(self, process: SimProcess, slot: int, args: list[Arg]) -> tuple[str, Any]:
-        """Sends a command, following redirects. Returns the last host tried, and its reply or the error."""
+        """Sends a command, following redirects. Returns the IP address of the last node tried, and that
+        node's reply or the exception.
+        """
         host = self._owners.get(slot) or self._random.choice(self._state.cluster.hosts).host
         asking: list[list[Arg]] = []
         for attempt in range(1, _ATTEMPTS + 1):

@@ -1,4 +1,6 @@
-"""The faults of a history run: crashes, restarts with lost files, partitions, pauses and packet loss."""
+"""The faults of `starling sim history`: crashes, restarts with lost files, partitions, pauses and packet
+loss.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,11 @@ _SUPERVISOR_MS = 250
 
 
 class Faults:
-    """Injects faults at random times until stop(). Hosts in `targets` are hit more often."""
+    """Injects faults into the simulated cluster at random times.
+
+    `targets` has the IP addresses of the nodes involved in the current slot migration, which are hit more
+    often.
+    """
 
     def __init__(self, state: RunState) -> None:
         self.targets: Sequence[str] = ()
@@ -25,7 +31,7 @@ class Faults:
         self._cluster = state.cluster
         self._random = state.random("faults")
         self._down: dict[str, Callable[[], None]] = {}
-        """A restart callback for each crashed host."""
+        """Maps the IP address of each crashed node to a callback that restarts it."""
         self._backups: dict[str, dict[str, bytes]] = {}
         self._has_wiped = False
         weighted: dict[str, tuple[int, Callable[[SimHost], None]]] = {
@@ -40,7 +46,9 @@ class Faults:
         ]
 
     def start(self) -> None:
-        """Schedules the first faults."""
+        """Starts injecting faults at random times, along with periodic BGSAVEs and restarts of nodes that
+        exit.
+        """
         self._state.later(self._random.uniform(100, 2000), self._inject_repeatedly)
         self._state.later(self._random.uniform(100, 1000), self._save_repeatedly)
         self._supervise()
@@ -58,7 +66,7 @@ class Faults:
             restart()
 
     def inject(self) -> None:
-        """Injects one fault now."""
+        """Injects one random fault into a random node now, preferring nodes that are migrating a slot."""
         if self._state.is_over or not self._choices or not self._state.may_disturb():
             return
         hosts = self._cluster.alive()
@@ -162,7 +170,11 @@ class Faults:
         self._state.later(_SUPERVISOR_MS, self._supervise)
 
     def _save_repeatedly(self) -> None:
-        """Triggers BGSAVE on random nodes, so that they restart with stale data, and backs up their files."""
+        """Periodically sends BGSAVE to a random node, so that a later restart loads stale data.
+
+        It also keeps one early copy of each node's files, which a fault can restore to simulate an old
+        backup.
+        """
         if self._state.is_over:
             return
         host = self._random.choice(self._cluster.hosts)
@@ -172,8 +184,10 @@ class Faults:
         self._state.later(self._random.uniform(50, 700), self._save_repeatedly)
 
     def _fail_system_calls(self, host: SimHost) -> None:
-        """Makes a node's system calls fail. The node may exit, so this needs as much redundancy as a
-        crash.
+        """Makes a node's system calls fail for a while, with an error such as ENOSPC.
+
+        The node may exit as a result, so this is skipped if a crash of the node could lose acknowledged
+        writes.
         """
         state, rng = self._state, self._random
         if host.host in state.failing or not (state.any_crash or is_redundant(state, host)):

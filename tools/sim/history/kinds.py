@@ -32,7 +32,7 @@ FAULTS = {
 NOT_PROMISED = {
     "wipe-overlap": "a primary is wiped while other faults and failovers are under way",
 }
-"""Faults that are used only when named explicitly, because the cluster cannot always recover from them.
+"""Faults that are injected only when named in --only, because the cluster cannot always recover from them.
 
 If one of three primaries is lost permanently while another needs a failover, neither election gets a
 majority.
@@ -44,7 +44,9 @@ DEFAULT = frozenset(GROUPS["all"])
 
 
 def select(only: Iterable[str] = (), without: Iterable[str] = ()) -> frozenset[str]:
-    """Returns the kinds in `only` (default: all) that are not in `without`. Both accept group names."""
+    """Returns the names of the faults and admin operations to enable: those in `only` (default: all) minus
+    those in `without`. Both also accept the groups "all", "operations" and "faults".
+    """
     return (_expand(only) or DEFAULT) - _expand(without)
 
 

@@ -1,4 +1,8 @@
-"""The admin operations of a history run. Each runs in a SimProcess and may raise AdminError."""
+"""The admin operations that `starling sim history` runs during faults, such as reshard, add-node and
+failover.
+
+Each runs as a simulated client process and may raise AdminError.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,7 @@ from starling.tools.sim.nodes.cluster import PORT, SimHost
 
 HOSTS_MAX = 11
 _TIMEOUT_S = 2.0
-"""The tools' timeout for a node to reply: twice the node timeout."""
+"""How long the admin tools wait for a node to reply: twice the simulated cluster-node-timeout."""
 _REPLICATION_COMMANDS = (
     "CONFIG SET repl-backlog-size 16384",
     "CONFIG SET repl-diskless-sync no",
@@ -41,7 +45,7 @@ _PERSISTENCE_COMMANDS = (
 
 
 class _NoProgress:
-    """A MoveProgress that shows nothing."""
+    """A progress display for slot migrations that shows nothing."""
 
     def __enter__(self) -> _NoProgress:
         return self
@@ -54,7 +58,9 @@ class _NoProgress:
 
 
 class Operator:
-    """Plays the human operator: picks random arguments for each operation and runs the real admin tool."""
+    """Imitates a human administrator: picks random arguments for each operation and runs the real admin tool
+    code.
+    """
 
     def __init__(self, state: RunState) -> None:
         self._state = state
@@ -65,14 +71,17 @@ class Operator:
         self._state.note("ADMIN", text)
 
     def connect(self) -> Cluster:
-        """Loads the topology through a random member."""
+        """Connects to a random running node and returns the cluster topology that it reports."""
         members = self._state.members()
         if not members:
             raise AdminError("no node is running")
         return Cluster((self._random.choice(members).host, PORT), timeout_s=_TIMEOUT_S)
 
     def _connect_if_healthy(self) -> Cluster:
-        """Loads the topology and requires the health check to pass, as both reshard tools do."""
+        """Returns the cluster topology, or raises AdminError if the checks of `starling check` fail.
+
+        `starling reshard` and `redis-cli --cluster reshard` both start with such a check.
+        """
         cluster = self.connect()
         health = check(cluster)
         if not health.is_healthy:
@@ -82,7 +91,11 @@ class Operator:
     # Moving slots
 
     def reshard(self, tool: str, target_id: str = "") -> None:
-        """Moves some of the slots under test to one primary."""
+        """Moves a random subset of the slots that hold test keys to the primary `target_id`, or to a random
+        primary.
+
+        `tool` is "reshard" for `starling reshard`, or "cli-reshard" for the commands that redis-cli sends.
+        """
         cluster, rng = self._connect_if_healthy(), self._random
         targets = [each for each in cluster.primaries if each.slots or cluster.replicas_of(each)]
         target = cluster.find(target_id) if target_id else rng.choice(targets)
@@ -110,13 +123,13 @@ class Operator:
         return self._random.choice(sorted(self._state.kinds & {"cli-reshard", "reshard"}) or ["reshard"])
 
     def fix(self) -> None:
-        """Runs `starling fix`."""
+        """Runs `starling fix`, which completes or cancels interrupted slot migrations."""
         fix(self.connect(), _NoProgress(), lambda text: self._note(f"fix: {text}"))
 
     # Adding and removing nodes
 
     def add_primary(self) -> None:
-        """Adds a shard and gives it its first slots."""
+        """Adds a new primary with replicas, and moves some slots to it."""
         replicas = max(1, self._state.cluster.write_acks)
         if len(self._state.cluster.hosts) + replicas < HOSTS_MAX:
             primary_id = self._add(self._connect_if_healthy(), None)
@@ -142,7 +155,11 @@ class Operator:
         return membership.add_node(cluster, (host.host, PORT), primary, lambda _: None)
 
     def del_node(self) -> None:
-        """Drains and removes a primary that has only slots under test, or else removes a spare replica."""
+        """Removes a node with del-node.
+
+        If a primary owns no slots other than the few that hold test keys, it is drained and removed.
+        Otherwise a replica that its shard can spare is removed.
+        """
         state, cluster = self._state, self._connect_if_healthy()
         small = [each for each in cluster.primaries if each.slots.issubset(state.slots)]
         if small:
@@ -181,7 +198,11 @@ class Operator:
             self._removed.append(host)
 
     def forget_absent(self) -> None:
-        """Sends CLUSTER FORGET to all members for nodes that were wiped or whose del-node was interrupted."""
+        """Sends CLUSTER FORGET to all nodes for the ids that no longer belong to a running member and own no
+        slots.
+
+        Such ids remain after a node restarts with an empty disk, or after an interrupted del-node.
+        """
         members = self._state.members()
         ids = {id_of(host) for host in members}
         for host in members:

@@ -1,4 +1,4 @@
-"""Checks that the cluster recovers after the faults of a history run have ended."""
+"""Checks that the simulated cluster recovers after `starling sim history` has stopped injecting faults."""
 
 from __future__ import annotations
 
@@ -23,11 +23,17 @@ _FIX_ATTEMPTS = 3
 
 
 class NotRecovered(Exception):
-    """The cluster did not recover. The message starts with the kind of failure."""
+    """The cluster did not recover after the faults. The message starts with a category, such as "tool
+    hangs".
+    """
 
 
 class Recovery:
-    """Runs the final checks, whose reads and writes join the history. `keys` lists unreachable keys."""
+    """Checks that the cluster works again after the faults.
+
+    Its reads and writes are added to the operations that are checked for linearizability. `keys` collects the
+    keys that stayed unreachable.
+    """
 
     def __init__(self, state: RunState, admin: Admin, operations: list[Operation]) -> None:
         self.keys: list[str] = []
@@ -37,7 +43,9 @@ class Recovery:
         self._client_numbers = itertools.count(-1, -1)
 
     def run(self) -> None:
-        """Checks that all keys work without `fix`, then that `fix` closes all slots. Raises NotRecovered."""
+        """Checks that all test keys are readable and writable without any repair, and then that `starling
+        fix` leaves no slot migrating or importing. Raises NotRecovered otherwise.
+        """
         state = self._state
         self._until("tool hangs", lambda: "" if self._admin.is_idle else "it did not finish", _TOOLS_MS)
         state.later(1500, self._replace_lost_replicas)
@@ -56,7 +64,7 @@ class Recovery:
         self.use_every_key("unreachable after fix", writes=False)
 
     def use_every_key(self, failure: str, *, writes: bool) -> None:
-        """Reads each key, and writes it if `writes` is set, retrying on errors.
+        """Reads each test key, and also writes it if `writes` is set, retrying on errors.
 
         On timeout, raises NotRecovered with `failure` as the start of the message.
         """
@@ -102,7 +110,11 @@ class Recovery:
             simulation.run_for(_POLL_MS)
 
     def _replace_lost_replicas(self) -> None:
-        """Adds replicas as an operator would: a shard with too few replicas rejects all writes."""
+        """Once per second, adds a replica to a primary that has too few, as an administrator would.
+
+        A primary rejects all writes while it has fewer replicas than must ack each write
+        (cluster-write-acks).
+        """
         state = self._state
         if self._admin.is_idle and len(state.cluster.hosts) < 2 * HOSTS_MAX:
             for host in state.members():

@@ -6,13 +6,16 @@ from starling.tools.admin.client import ServerError
 from starling.tools.admin.topology import Cluster, Member
 
 TIMEOUT_MS = 60_000
-"""The default of --cluster-timeout."""
+"""The default of redis-cli's --cluster-timeout, which it passes to MIGRATE as the timeout."""
 
 
 def move_slot(
     cluster: Cluster, slot: int, source: Member, target: Member, batch: int, timeout_ms: int = TIMEOUT_MS
 ) -> None:
-    """Moves one slot. Raises AdminError at the first error, without any cleanup."""
+    """Moves one slot with the SETSLOT and MIGRATE commands that redis-cli sends.
+
+    Raises AdminError at the first error and, like redis-cli, leaves the slot half migrated.
+    """
     source_client, target_client = cluster.client(source), cluster.client(target)
     target_client.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
     source_client.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id)

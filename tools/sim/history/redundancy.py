@@ -1,7 +1,7 @@
-"""Inspects the nodes' internal state to decide whether a fault may destroy a node's data.
+"""Inspects the simulated nodes' internal state to decide whether a fault may destroy a node's data.
 
-cluster-write-acks guarantees nothing if all copies of a write are lost at once, so faults must leave one
-copy.
+Waiting for replica acks (cluster-write-acks) cannot protect a write if all its copies are lost at once, so
+faults must leave one copy.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ def is_redundant(state: RunState, host: SimHost) -> bool:
 
 
 def is_replaceable(state: RunState, host: SimHost) -> bool:
-    """Returns whether the cluster can lose this node permanently.
+    """Returns whether the cluster can lose this node permanently without losing writes or availability.
 
-    Its data must be redundant, and its shard must not be removing from the in-sync set a replica that would
-    have to be elected.
+    Another node must hold all acknowledged writes. Also, the shard's in-sync set (the replicas that may be
+    promoted) must not be changing, because the replica needed for a failover could be dropping out of it.
     """
     primary = _primary_of(state, host)
     if primary is None or not is_redundant(state, host):

@@ -1,7 +1,8 @@
 """Runs one seed of `starling sim history`: clients, admin operations and faults, all concurrently.
 
-After the faults end, every key must be readable and writable without `fix`. Then `fix` must close all open
-slots. The history of every key, including the reads before and after `fix`, must be linearizable.
+After the faults end, every key must be readable and writable without any repair. Then `starling fix` must
+resolve all interrupted slot migrations. The operations on every key, including the reads before and after
+that repair, must be linearizable.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from starling.tools.sim.nodes.process import SimProcess
 
 DURATION_MS = 5000
 _SLOTS = tuple(key_slot(tag) for tag in (b"3", b"1", b"0"))
-"""The slots under test: one in each third of the slot range."""
+"""The three slots that hold all test keys: one in each third of the slot range."""
 _SETUP_MS = 60_000
 
 
@@ -81,7 +82,12 @@ class Outcome:
 def try_history(
     seed: int, acks: int = 1, kinds: frozenset[str] = DEFAULT, *, with_timeline: bool = False
 ) -> Outcome:
-    """Runs one seed with the given kinds of operations and faults (see kinds.py)."""
+    """Simulates a cluster with clients, admin operations and faults for one seed, and returns the result of
+    the checks.
+
+    `acks` is the number of replicas that must ack each write. `kinds` names the enabled operations and faults
+    (see kinds.py).
+    """
     # Each node has 16384 slot objects. The garbage collector would spend a quarter of the run time scanning
     # them.
     was_enabled = gc.isenabled()
@@ -138,11 +144,11 @@ def _run(seed: int, acks: int, kinds: frozenset[str], with_timeline: bool) -> Ou
 
 
 def _form(state: RunState, shards: int, rng: random.Random) -> None:
-    """Forms the cluster.
+    """Joins the simulated nodes into a cluster and assigns the slots.
 
-    Three primaries share the slots and always keep some, so that two can elect a successor to the third. An
-    optional fourth has no slots or one test slot, so that runs cover gaining the first slot and losing the
-    last.
+    Three primaries share the slots and always keep some, so that two can vote in a failover of the third. An
+    optional fourth starts with no slots or one, so that runs include a primary gaining its first slot or
+    losing its last.
     """
     cluster = state.cluster
     hosts = cluster.hosts
@@ -186,7 +192,11 @@ def _evaluate(state: RunState, operations: list[Operation], unreachable: list[st
 
 
 def _appends(operations: list[Operation]) -> Appends:
-    """Compares the appends with the last read of each list. Appends that finish later may be absent."""
+    """Finds lost, duplicated and never-written list elements by comparing all RPUSHes with the last LRANGE of
+    each list.
+
+    An RPUSH that completed after that LRANGE began does not count as lost.
+    """
     reads = {each.key: each for each in operations if each.kind == READ_LIST}
     due = [
         each if each.returned_us <= reads[each.key].called_us else replace(each, returned_us=NEVER_US)

@@ -1,4 +1,4 @@
-"""The state shared by the clients, faults and admin operations of one history run."""
+"""The state shared by the clients, faults and admin operations in one run of `starling sim history`."""
 
 from __future__ import annotations
 
@@ -15,34 +15,44 @@ ADMIN_HOST = "10.9.9.8"
 
 
 def core_of(host: SimHost) -> Core:
-    """Returns the cluster core of the node that runs, or last ran, on a host."""
+    """Returns the cluster state machine (membership, slots, epochs) of the node that runs, or last ran, on a
+    simulated machine.
+    """
     assert host.node.core is not None
     return host.node.core
 
 
 def id_of(host: SimHost) -> str:
-    """Returns the id of the node that runs, or last ran, on a host."""
+    """Returns the cluster node id of the node that runs, or last ran, on a simulated machine."""
     return core_of(host).me.node_id
 
 
 @dataclass
 class RunState:
-    """The cluster of one history run, and the status of its faults and admin operations."""
+    """The simulated cluster of one `starling sim history` run, and the status of its faults and admin
+    operations.
+    """
 
     cluster: SimCluster
     kinds: frozenset[str]
     slots: list[int]
-    """The slots of the keys under test."""
+    """The hash slots that hold the clients' test keys."""
     any_crash: bool = False
-    """All nodes have `appendfsync always` and keep their files, so any number of them may crash at once."""
+    """Whether any number of nodes may crash at once. That is safe only in runs where all nodes have
+    `appendfsync always` and never lose their files.
+    """
     is_over: bool = False
-    """Set when no more faults or operations may start."""
+    """Whether the fault phase has ended. From then on, no new fault or random admin operation starts."""
     leaving: set[str] = field(default_factory=set)
-    """Hosts on which del-node has started. Their data can disappear at any moment."""
+    """The IP addresses of the nodes that del-node has started to remove. Their data can disappear at any
+    moment.
+    """
     failing: set[str] = field(default_factory=set)
-    """Hosts whose system calls fail, so that their node may exit at any moment."""
+    """The IP addresses of the nodes whose system calls are being made to fail. They may exit at any
+    moment.
+    """
     former_ids: dict[str, str] = field(default_factory=dict)
-    """Maps the old id of each wiped node to its host."""
+    """Maps the old id of each node that restarted with an empty disk to the node's IP address."""
     is_disturbed: bool = False
     """Whether a fault or a manual failover has happened in this run."""
     wiped_primary: str = ""
@@ -53,8 +63,9 @@ class RunState:
     """Debugging entries as (time, source, text), or None unless --timeline was given."""
 
     def random(self, purpose: str) -> random.Random:
-        """Returns a separate random generator per purpose, so that disabling one fault changes little
-        else.
+        """Returns a random generator seeded with the run's seed and `purpose`, such as "faults" or "admin".
+
+        With separate generators, disabling one kind of fault barely changes the other random choices.
         """
         return random.Random(f"{purpose} {self.cluster.simulation.seed}")
 
@@ -64,17 +75,23 @@ class RunState:
         simulation.at(simulation.now_us + int(delay_ms * 1000), "history", "action", action)
 
     def note(self, source: str, text: str) -> None:
-        """Records a fault or an admin operation in the log and the timeline."""
+        """Records a fault or an admin operation in `log`, which is printed if the run fails, and in the
+        --timeline output.
+        """
         self.log.append(f"{self.cluster.simulation.now_us} {text}")
         self.detail(source, text)
 
     def detail(self, source: str, text: str) -> None:
-        """Records an entry in the timeline only."""
+        """Records a debugging message that appears only in the output of `starling sim history
+        --timeline`.
+        """
         if self.timeline is not None:
             self.timeline.append((self.cluster.simulation.now_us - START_US, source, text))
 
     def members(self) -> list[SimHost]:
-        """Returns the hosts whose node is running and is part of the cluster."""
+        """Returns the simulated machines whose node is running, has joined the cluster, and is not being
+        removed.
+        """
         return [
             host
             for host in self.cluster.alive()
@@ -82,8 +99,11 @@ class RunState:
         ]
 
     def may_disturb(self) -> bool:
-        """Returns whether a fault or manual failover may start. Both wait until a wiped primary is
-        replaced.
+        """Returns whether a fault or a manual failover may start now.
+
+        After a primary has lost its disk, none may start until its slots have a new owner, because
+        overlapping failures could leave no majority for an election. The fault kind "wipe-overlap" lifts this
+        rule.
         """
         if not self.wiped_primary or "wipe-overlap" in self.kinds:
             return True
@@ -96,7 +116,9 @@ class RunState:
 
 
 def open_slots(state: RunState) -> str:
-    """Describes the migrating or importing slots of the first primary that has any, or returns ""."""
+    """Returns a message such as "slots [5] at 10.0.0.1" for the first primary that is migrating or importing
+    slots, or "" if none is.
+    """
     for host in state.members():
         core = core_of(host)
         if not core.me.is_replica and (core.migrating or core.importing):

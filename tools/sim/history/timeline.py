@@ -1,4 +1,6 @@
-"""Merges faults, tool commands, node logs and the operations on some keys into one timeline."""
+"""Builds the output of `starling sim history --timeline`: faults, admin commands, node logs and the client
+operations on the failing keys, in time order.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,11 @@ _NODE_ID = re.compile(r"\b[0-9a-f]{40}\b")
 def timeline(
     state: RunState, operations: Iterable[Operation], keys: Collection[str], violations: Collection[Operation]
 ) -> list[str]:
-    """Returns the timeline's lines, each starting with the elapsed seconds. Node ids appear as `<host>`."""
+    """Returns a run's faults, admin commands, node logs and client operations on `keys` as lines in time
+    order.
+
+    Each line starts with the elapsed seconds. Node ids are replaced by IP addresses, as in `<10.0.0.1>`.
+    """
     entries = [
         entry
         for entry in state.timeline or ()

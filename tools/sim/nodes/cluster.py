@@ -1,4 +1,4 @@
-"""A cluster of whole nodes on simulated hosts, and a RESP client for sending commands to them."""
+"""A cluster of complete servers on simulated machines, and a RESP client for sending commands to them."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ class NoReplyError(Exception):
 class SimHost:
     """A simulated machine with a disk and at most one running node.
 
-    `settings` override the cluster's directives, starting with the node's next start.
+    `settings` holds config directives for this machine only. They override the cluster-wide ones from the
+    node's next start.
     """
 
     def __init__(self, cluster: SimCluster, host: str) -> None:
@@ -41,7 +42,7 @@ class SimHost:
         self.start()
 
     def start(self) -> None:
-        """Starts a new node process, which loads the files on this host's disk."""
+        """Starts a new node process, which loads the files on this simulated machine's disk."""
         cluster = self._cluster
         self._runs += 1
         self.world = SimWorld(cluster.simulation, cluster.network, self.host, self.disk, self._runs)
@@ -72,7 +73,10 @@ class SimClient:
         self._ended = False
 
     def call(self, *args: str | bytes) -> Reply:
-        """Sends a command and runs the simulation until the reply arrives. Raises NoReplyError."""
+        """Sends a command and runs the simulation until the reply arrives.
+
+        Raises NoReplyError if the connection closes or the reply times out.
+        """
         run_until = self._simulation.run_until
         if (
             not run_until(lambda: self._link is not None or self._ended, _CALL_TIMEOUT_MS)
@@ -100,7 +104,7 @@ class SimClient:
 
 
 class _Sender:
-    """An endpoint that sends one command once connected, and disconnects when the reply arrives."""
+    """A fire-and-forget client: sends one command once connected, and disconnects when the reply arrives."""
 
     def __init__(self, args: list[bytes]) -> None:
         self._args = args
@@ -115,11 +119,11 @@ class _Sender:
             self._link.close()
 
     def closed(self, _reason: str) -> None:
-        """Ignores the close, because no caller waits for the result."""
+        """Does nothing when the connection closes, because no caller waits for the command's result."""
 
 
 class SimCluster:
-    """A set of nodes that run on the hosts 10.0.0.1, 10.0.0.2, ... of one simulation."""
+    """A cluster of complete servers on simulated machines with the addresses 10.0.0.1, 10.0.0.2, ..."""
 
     def __init__(self, seed: int, count: int, **settings: str) -> None:
         """`settings` are config directives for every node, written with underscores instead of hyphens."""
@@ -145,18 +149,22 @@ class SimCluster:
         return options
 
     def client(self, host: str) -> SimClient:
-        """Opens a client connection to the node on `host`."""
+        """Opens a client connection to the simulated node at the IP address `host`."""
         client = SimClient(self.simulation)
         self._client_world.connect(host, PORT, client)
         return client
 
     @property
     def write_acks(self) -> int:
-        """The configured value of cluster-write-acks."""
+        """The number of replicas that must ack a write before the client gets its reply
+        (cluster-write-acks).
+        """
         return int(self._settings.get("cluster_write_acks", "0"))
 
     def connect(self, host: str, endpoint: Endpoint) -> None:
-        """Opens a client connection to the node on `host`, handled by the caller's endpoint."""
+        """Opens a connection to the node at the IP address `host`. `endpoint` gets its connected(),
+        received() and closed() callbacks.
+        """
         self._client_world.connect(host, PORT, endpoint)
 
     def send(self, host: str, *args: str) -> None:
@@ -164,7 +172,9 @@ class SimCluster:
         self.connect(host, _Sender([arg.encode() for arg in args]))
 
     def until(self, condition: Callable[[], bool], timeout_ms: int) -> None:
-        """Runs the simulation until the condition holds. Raises TimeoutError."""
+        """Runs the simulation until the condition holds. Raises TimeoutError after `timeout_ms` of simulated
+        time.
+        """
         if not self.simulation.run_until(condition, timeout_ms):
             raise TimeoutError(f"seed {self.simulation.seed}")
 
@@ -205,12 +215,12 @@ class SimCluster:
         return self._redirected(*args)
 
     def alive(self) -> list[SimHost]:
-        """Returns the hosts whose node is running."""
+        """Returns the simulated machines whose node process is alive."""
         return [host for host in self.hosts if host.world.alive]
 
     @staticmethod
     def is_ok(host: SimHost) -> bool:
-        """Returns whether the host's node reports cluster_state:ok."""
+        """Returns whether the node on this simulated machine reports cluster_state:ok."""
         return host.node.core is not None and host.node.core.is_ok
 
     @staticmethod

@@ -15,13 +15,13 @@ Later = Callable[[int, str, Callable[[], None]], ScheduledEvent]
 
 
 class SimDisk:
-    """The files of one host, which persist across its processes.
+    """The files of one simulated machine, which persist when its node restarts.
 
     - `unsynced` maps each file with unsynced changes to its last synced content (None if it did not exist).
     - `replaced` names the unsynced files that were replaced or removed. The others were appended to.
     - `changes_left` is the number of changes that succeed before the power fails during the next one. None
       disables this.
-    - `errors` injects failures into the host's system calls, including those that do not touch the disk.
+    - `errors` injects failures into the machine's system calls, including those that do not touch the disk.
     """
 
     def __init__(self) -> None:
@@ -34,14 +34,20 @@ class SimDisk:
         self.power_fails: Callable[[], None] = lambda: None
 
     def count_change(self) -> None:
-        """Counts a change that is not durable yet, and cuts the power when `changes_left` runs out."""
+        """Counts one disk modification against `changes_left`, and simulates a power failure when that runs
+        out.
+
+        This lets a test cut the power in the middle of a sequence of file operations.
+        """
         if self.changes_left is not None:
             self.changes_left -= 1
             if self.changes_left < 0:
                 self.power_fails()
 
     def mark_unsynced(self, name: str, *, replaced: bool) -> None:
-        """Remembers a file's durable content before a change, which the next synced() makes durable."""
+        """Saves a file's last fsynced content before the file is modified, so that a simulated power cut can
+        restore it.
+        """
         self.unsynced.setdefault(name, self.contents.get(name))
         if replaced:
             self.replaced.add(name)
@@ -52,7 +58,7 @@ class SimDisk:
         self.replaced.discard(name)
 
     def cut_power(self, rng: random.Random) -> None:
-        """Randomly discards unsynced changes.
+        """Simulates a power cut by randomly discarding changes that were not fsynced.
 
         Appended data is truncated at a random byte. A replacement or removal is either kept or undone
         entirely.
@@ -71,7 +77,9 @@ class SimDisk:
 
 
 class SimFiles:
-    """Implements `cluster.node.world.Files` on a SimDisk."""
+    """The file operations of a node (the `cluster.node.world.Files` interface), performed on a simulated
+    disk.
+    """
 
     def __init__(self, simulation: Simulation, host: str, disk: SimDisk) -> None:
         self._simulation = simulation
@@ -107,7 +115,7 @@ class SimFiles:
         self._disk.synced(name)
 
     def enter(self, folder: str) -> str:
-        """Does not change directory, because the simulated disk has only one."""
+        """Simulates chdir. It changes nothing, because the simulated disk has only one directory."""
         self._check("files.enter")
         return folder
 
@@ -163,7 +171,9 @@ class SimFiles:
 
 
 class SimAppendFile:
-    """Implements `cluster.node.world.AppendFile` on a SimDisk."""
+    """A file opened for appending, such as the AOF, on a simulated disk. Implements
+    `cluster.node.world.AppendFile`.
+    """
 
     def __init__(self, later: Later, disk: SimDisk, name: str) -> None:
         disk.errors.check("open_append")

@@ -1,4 +1,4 @@
-"""Makes calls of a simulated World fail the way system calls do: EMFILE, ENOSPC, EIO, ENOMEM, MemoryError."""
+"""Makes a simulated node's system calls fail with EMFILE, ENOSPC, EIO, ENOMEM or MemoryError."""
 
 from __future__ import annotations
 
@@ -27,8 +27,11 @@ _FORKS = frozenset(("fork_save", "fork_stream"))
 _TRANSFERS = frozenset(("link.read", "datagram.send"))
 
 SYSTEM_CALLS: Final = _OPENS | _CREATES | _WRITES | _METADATA | _SOCKETS | _FORKS | _TRANSFERS
-"""The calls that can fail with an errno. `files.sync_folder` is the last step of write_atomically() and
-rename(): when it fails, the new file is already in place. `child` is the work of a forked child."""
+"""The names of the simulated file, socket and fork calls that can be made to fail with an errno.
+
+`files.sync_folder` is the directory fsync that ends write_atomically() and rename(): when it fails, the new
+file is already in place. `child` stands for any I/O in a forked child.
+"""
 
 ALL_CALLS: Final = SYSTEM_CALLS | {"usage", "allocated"}
 
@@ -39,19 +42,23 @@ CALLS_BY_ERROR: Final = {
     "ENOMEM": SYSTEM_CALLS,
     "MemoryError": ALL_CALLS,
 }
-"""The calls that can fail with each error on a real machine."""
+"""Maps each injectable error to the names of the system calls that can fail with it on a real machine."""
 
 _MARK = "injected by the simulator"
 
 
 def injected(error: Exception) -> Exception:
-    """Marks an exception as deliberate, so that a node may survive it without failing the simulation."""
+    """Marks an exception as injected on purpose, and returns it. Any unmarked exception that a node leaves
+    unhandled fails the simulation.
+    """
     error.add_note(_MARK)
     return error
 
 
 def is_injected(error: BaseException | None) -> bool:
-    """Whether the exception was injected, or explicitly raised `from` one that was."""
+    """Returns whether the simulator injected this exception on purpose, or injected one of its causes (`raise
+    from`).
+    """
     return error is not None and (_MARK in getattr(error, "__notes__", ()) or is_injected(error.__cause__))
 
 
@@ -66,9 +73,11 @@ class _Rule:
 
 
 class ErrorInjector:
-    """Holds the failure rules of one host. They apply to every process on the host until clear().
+    """Decides which system calls fail on one simulated machine. Rules added with fail() survive node
+    restarts, until clear().
 
-    `failed` lists the (call, error) pairs injected so far. If `trace` is a list, every call is added to it.
+    `failed` lists the (call, error) pairs injected so far. If `trace` is a list, the name of every call is
+    added to it.
     """
 
     def __init__(self) -> None:
@@ -86,9 +95,10 @@ class ErrorInjector:
         probability: float = 1.0,
         seed: int = 0,
     ) -> None:
-        """Makes `calls` (default: CALLS_BY_ERROR[error]) fail with one of ERRORS.
+        """Makes the named system calls fail with `error`, such as "ENOSPC". By default, all calls that can
+        get that error on a real machine fail.
 
-        The first `skip` of them succeed. Each later one fails with `probability`, at most `times` in all.
+        The first `skip` calls succeed. Each later one fails with `probability`, at most `times` in all.
         """
         chosen = frozenset(CALLS_BY_ERROR.get(error, ()) if calls is None else calls)
         if error not in ERRORS or not chosen <= ALL_CALLS:
@@ -96,17 +106,20 @@ class ErrorInjector:
         self._rules.append(_Rule(error, chosen, skip, times, probability, random.Random(seed)))
 
     def clear(self) -> None:
-        """Lets all calls succeed again."""
+        """Removes all injected errors, so that system calls succeed again."""
         self._rules.clear()
 
     def check(self, call: str) -> None:
-        """Raises the error planned for this call, if any."""
+        """Raises OSError or MemoryError if a rule added with fail() makes the named system call fail now."""
         error = self._draw(call)
         if error is not None:
             raise error
 
     def reason(self, call: str) -> str:
-        """Like check(), for calls that report failure through a callback. Returns the error text or ""."""
+        """Returns the error message if the named system call should fail now, and "" otherwise.
+
+        It is for calls that report failure through a callback instead of an exception.
+        """
         error = self._draw(call)
         return "" if error is None else error_text(error)
 

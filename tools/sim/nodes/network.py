@@ -1,4 +1,6 @@
-"""The node simulator's network: TCP streams and UDP datagrams with latency, loss and partitions."""
+"""A simulated network for complete servers: TCP streams and UDP datagrams with latency, loss and
+partitions.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ _SYN_RETRY_US = 1_000_000
 
 @dataclass(slots=True)
 class Conditions:
-    """The current network quality. `loss` is the fraction of datagrams dropped; streams lose no data."""
+    """The simulated network's latency, jitter and loss. `loss` is the fraction of UDP datagrams dropped; TCP
+    loses no data.
+    """
 
     latency_us: int = 500
     jitter_us: int = 500
@@ -44,7 +48,7 @@ Received = Callable[[bytes, str, int], None]
 
 
 class Network:
-    """Tracks the listening ports of all hosts and the partitions between hosts.
+    """A simulated network: tracks the listening ports of all machines and the partitions between them.
 
     `names` is the simulated DNS, which maps hostnames to IP addresses.
     """
@@ -100,7 +104,9 @@ class Network:
         timeout_ms: int,
         stall_ms: int = 0,
     ) -> None:
-        """Opens a stream. The endpoint later gets connected(), or closed() if the attempt fails."""
+        """Starts a simulated TCP connection to `target`. Later, `endpoint.connected()` is called, or
+        `endpoint.closed()` if the attempt fails.
+        """
         self._next_port += 1
         source = (owner.host, self._next_port)
         simulation = self.simulation
@@ -130,13 +136,17 @@ class Network:
         simulation.at(simulation.now_us + self.delay_us(), target[0], what, arrive)
 
     def bind_stream(self, owner: SocketOwner, host: str, port: int, accept: Accept) -> Callable[[], None]:
-        """Listens for streams and returns a function that stops listening. Raises OSError."""
+        """Listens on a simulated TCP port, and returns a function that stops listening. Raises OSError if it
+        is in use.
+        """
         return _bind(self.streams, (host, port), (owner, accept))
 
     def bind_datagrams(
         self, owner: SocketOwner, host: str, port: int, received: Received
     ) -> Callable[[], None]:
-        """Binds a datagram port and returns a function that unbinds it. Raises OSError."""
+        """Binds a simulated UDP port, and returns a function that unbinds it. Raises OSError if it is
+        in use.
+        """
         return _bind(self.datagrams, (host, port), (owner, received))
 
     def drop_process(self, owner: SocketOwner) -> None:
@@ -162,8 +172,9 @@ End = tuple[SocketOwner, tuple[str, int], Endpoint]
 
 
 def join(network: Network, one: End, two: End, stall_ms: int = 0) -> None:
-    """Connects two endpoints. With `stall_ms`, the first times out if its data stays undelivered that
-    long.
+    """Creates an established TCP connection between the ends `one` and `two`.
+
+    If `stall_ms` is not 0, `one` times out when its data stays undelivered that long, like TCP_USER_TIMEOUT.
     """
     first = SimLink(network, one, two[1], stall_ms)
     second = SimLink(network, two, one[1])
@@ -191,7 +202,7 @@ class SimLink:
         self.owner.links.append(self)
 
     def start(self) -> None:
-        """Notifies the endpoint that the connection is established."""
+        """Calls connected() on this socket's handler, to report that the connection is established."""
         self._endpoint.connected(self)
 
     def write(self, data: bytes | bytearray) -> None:

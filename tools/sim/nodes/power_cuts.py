@@ -44,12 +44,12 @@ class Outcome:
 
 
 class Writer:
-    """A client that appends consecutive numbers to its own list, sometimes two in one transaction."""
+    """A client that pushes 0, 1, 2, ... to its own Redis list, sometimes two numbers in one MULTI/EXEC."""
 
     def __init__(self, simulation: Simulation, rng: random.Random, key: str) -> None:
         self.key = key.encode()
         self.acknowledged_ms: list[int] = []
-        """The time at which each number was acknowledged, indexed by the number."""
+        """Element n is the simulated time at which the RPUSH of the number n was acknowledged."""
         self._simulation = simulation
         self._rng = rng
         self._reader = ReplyReader()
@@ -62,7 +62,9 @@ class Writer:
         self._write()
 
     def received(self, data: bytes) -> None:
-        """Records a write as acknowledged once all of its replies have arrived, and schedules the next."""
+        """Parses replies. Once the current RPUSH or transaction is fully answered, records it as acknowledged
+        and schedules the next write.
+        """
         self._reader.feed(data)
         for reply in self._reader.replies():
             if isinstance(reply, ErrorReply):
@@ -89,7 +91,9 @@ class Writer:
 
 
 class Trial:
-    """Runs the power cuts of one seed against one node."""
+    """One AOF durability test: cuts a simulated node's power several times under write load, and checks its
+    data after each restart.
+    """
 
     def __init__(self, seed: int, policy: str) -> None:
         self._rng = random.Random(f"power {seed} {policy}")
@@ -114,14 +118,20 @@ class Trial:
         self.lost = 0
 
     def run(self) -> None:
-        """Repeatedly writes, cuts the power, restarts and checks the data. Raises DurabilityViolation."""
+        """Repeatedly writes, cuts the power, restarts the node and checks its data.
+
+        Raises DurabilityViolation if the data is corrupt, or more was lost than the appendfsync policy
+        allows.
+        """
         for round_number in range(_CUTS):
             writers = self._write_until_cut(round_number)
             self._restart()
             self._check(writers)
 
     def _write_until_cut(self, round_number: int) -> list[Writer]:
-        """Runs writers until the power is cut, and returns them."""
+        """Runs writing clients until a power cut at a random time. Returns the clients, which know the
+        acknowledged writes.
+        """
         rng, simulation, disk = self._rng, self._cluster.simulation, self._host.disk
         writers = [Writer(simulation, rng, f"list:{round_number}:{number}") for number in range(_WRITERS)]
         for writer in writers:
@@ -197,7 +207,9 @@ class Trial:
 
 
 def try_power_cuts(job: tuple[int, str]) -> Outcome:
-    """Runs one job, given as (seed, appendfsync policy)."""
+    """Runs the power cut test for one (seed, appendfsync policy) pair. Returns the numbers of acknowledged
+    and lost writes, and any violation.
+    """
     seed, policy = job
     trial = Trial(seed, policy)
     broken = ""

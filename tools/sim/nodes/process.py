@@ -20,17 +20,21 @@ from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.network import SimLink
 
 Tap = Callable[[str, bytes], None]
-"""A hook that receives a node's host and the bytes about to be sent to it or just received from it."""
+"""A callback that observes a simulated client's traffic. It gets the server's IP address, and the bytes about
+to be sent or just received.
+"""
 
 
 class Killed(BaseException):
-    """Unwinds the code of a killed process."""
+    """Raised inside a simulated client process that was killed, to unwind its stack."""
 
 
 class SimProcess:
-    """A client process that runs `body` in the simulation. It implements the network's SocketOwner.
+    """A simulated client process that runs the blocking function `body`, such as an admin tool, in virtual
+    time.
 
-    `body` starts with the simulation's next event. Its exceptions propagate out of Simulation.step().
+    `body` starts with the simulation's next event. Its exceptions propagate out of Simulation.step(). The
+    class implements network.SocketOwner.
     """
 
     def __init__(self, cluster: SimCluster, host: str, body: Callable[[SimProcess], None]) -> None:
@@ -81,7 +85,9 @@ class SimProcess:
             action()
 
     def wake(self) -> None:
-        """Runs the process until it blocks again."""
+        """Resumes the simulated process's code until it blocks again, with simulated `socket` and `time`
+        modules in place.
+        """
         if self._greenlet.dead:
             return
         self._greenlet.parent = getcurrent()
@@ -95,7 +101,9 @@ class SimProcess:
                 setattr(module, name, original)
 
     def wait(self, is_ready: Callable[[], bool], timeout_s: float) -> bool:
-        """Blocks until `is_ready()` is true, checking after each wake(). Returns False on timeout."""
+        """Blocks the simulated process until `is_ready()` is true, checking each time the process is woken,
+        for example by socket data. Returns False on timeout.
+        """
         simulation = self._simulation
         end_us = simulation.now_us + int(timeout_s * 1e6)
         timer = simulation.at(end_us, self.host, "timeout", self.wake)
@@ -112,10 +120,15 @@ class SimProcess:
 
 
 class SimSocket:
-    """A simulated socket with the methods that tools.admin.client uses. It is also a network Endpoint."""
+    """A stand-in for a blocking `socket.socket`, through which the admin client uses the simulated network.
+
+    The network reports events to it by calling connected(), received() and closed().
+    """
 
     def __init__(self, process: SimProcess, address: Address, timeout: float) -> None:
-        """Connects. Raises ConnectionRefusedError, also after a timeout: nothing was sent either way."""
+        """Connects to `address`. Raises ConnectionRefusedError on any failure, even a timeout, so that
+        callers know that no command was sent.
+        """
         self._process = process
         self._address = address
         self._timeout_s = timeout
@@ -133,7 +146,7 @@ class SimSocket:
         self._timeout_s = timeout_s
 
     def setsockopt(self, *_option: int) -> None:
-        """The simulated network has no options."""
+        """Does nothing, because simulated sockets have no options."""
 
     def sendall(self, data: bytes) -> None:
         process = self._process
@@ -173,12 +186,18 @@ class SimSocket:
 
 
 def _numeric_address(host: str, port: int, **_hints: int) -> list[tuple[Address]]:
-    """Replaces getaddrinfo. Simulated hosts have only numeric addresses."""
+    """A stand-in for socket.getaddrinfo that returns the address unchanged: simulated clients use only IP
+    addresses.
+    """
     return [((host, port),)]
 
 
 @cache
 def _imports(_modules_loaded: int) -> list[tuple[ModuleType, str]]:
-    """Lists the imports of `socket` and `time` in tools.admin. The argument only invalidates the cache."""
+    """Returns (module, "socket" or "time") for each such import in the admin tools, so that they can be
+    replaced by simulated versions.
+
+    The argument, the number of loaded modules, only invalidates the cache.
+    """
     admin = [module for name, module in sys.modules.items() if name.startswith("starling.tools.admin.")]
     return [(module, name) for module in admin for name in ("socket", "time") if hasattr(module, name)]

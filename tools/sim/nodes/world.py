@@ -26,11 +26,13 @@ _FAILED_CONNECT_US = 100
 __all__ = ["NO_ALLOCATIONS", "ProcessEnded", "SimAppendFile", "SimChild", "SimDisk", "SimWorld"]
 
 NO_ALLOCATIONS = Allocated(0, 0)
-"""Simulated nodes report no allocated memory: they share one process, and runs must be deterministic."""
+"""The memory usage that simulated nodes report. It is zero because they share one process, and runs must be
+deterministic.
+"""
 
 
 class SimListener:
-    """A listening port, or a bound datagram port."""
+    """A handle for a simulated listening TCP port or bound UDP port. close() releases the port."""
 
     def __init__(self, unbind: Callable[[], None], port: int) -> None:
         self._unbind = unbind
@@ -41,7 +43,7 @@ class SimListener:
 
 
 class SimDatagrams(SimListener):
-    """A bound datagram port."""
+    """A simulated UDP socket that is bound to a port and can send datagrams."""
 
     def __init__(self, world: SimWorld, host: str, port: int, unbind: Callable[[], None]) -> None:
         super().__init__(unbind, port)
@@ -54,7 +56,11 @@ class SimDatagrams(SimListener):
 
 
 class _GuardedEndpoint:
-    """Aborts the connection if its endpoint raises or a read fails, as the real World does."""
+    """Wraps a connection's handler, and aborts the connection if the handler raises or a read error is
+    injected.
+
+    A node on real sockets behaves the same way.
+    """
 
     def __init__(self, world: SimWorld, endpoint: Endpoint) -> None:
         self._world = world
@@ -98,14 +104,16 @@ class _Unaccepted:
         link.abort()
 
     def received(self, _data: bytes) -> None:
-        """Discards the data."""
+        """Discards the data, because accept() failed and the node never got this connection."""
 
     def closed(self, _reason: str) -> None:
-        """Ignored, because the node never saw this connection."""
+        """Does nothing, because accept() failed and the node never got this connection."""
 
 
 class SimChild:
-    """A simulated forked child. Its output is computed at fork time, which gives it a memory snapshot."""
+    """A simulated forked child, as for BGSAVE. Its whole output is computed at fork time, so that later
+    writes do not affect it, and is then delivered in chunks.
+    """
 
     pid = 2
 
@@ -118,8 +126,11 @@ class SimChild:
         *,
         writes_file: bool = False,
     ) -> None:
-        """With `writes_file`, `chunk` is the child's own file write, whose failure is reported only to
-        `done`.
+        """The `chunk` callback gets each piece of the child's output, and `done` gets an error message or ""
+        at the end.
+
+        With `writes_file`, `chunk` stands for a file write inside the child, so its I/O errors are reported
+        only to `done`.
         """
         self._world = world
         self._writes_file = writes_file
@@ -169,14 +180,19 @@ class ProcessEnded(BaseException):
 
 
 class SimWorld:
-    """The World of one node process on one host. Faults are injected with kill(), pause() and resume()."""
+    """The simulated operating system of one node process: its clock, sockets, files and forks.
+
+    Faults are injected with kill(), pause() and resume().
+    """
 
     pid = 1
     keepalive_s = 0
     source_host = ""
 
     def __init__(self, simulation: Simulation, network: Network, host: str, disk: SimDisk, run: int) -> None:
-        """`run` counts the processes started on this host, so that each gets a different random seed."""
+        """`run` is the number of times that a node has started on this machine. It gives each restart a
+        different random seed.
+        """
         self.simulation = simulation
         self.network = network
         self.host = host
@@ -209,7 +225,9 @@ class SimWorld:
         raise ProcessEnded
 
     def pause(self) -> None:
-        """Pauses the process like SIGSTOP. Its callbacks are queued."""
+        """Pauses the simulated process like SIGSTOP. Its timer and socket callbacks are queued until
+        resume().
+        """
         self._paused = True
 
     def resume(self) -> None:
@@ -219,8 +237,8 @@ class SimWorld:
             self.run(self._held.popleft())
 
     def run(self, action: Callable[[], None]) -> None:
-        """Runs a callback of this process. It is queued if the process is paused, and dropped if it is
-        dead.
+        """Runs a timer or socket callback of the simulated process. The callback is queued while the process
+        is paused, and dropped if the process is dead.
         """
         if not self.alive:
             return
@@ -299,7 +317,9 @@ class SimWorld:
         return SimListener(self.network.bind_stream(self, self._bind_address(host), port, guarded), port)
 
     def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
-        """Does nothing, because the simulator reads one connection at a time and has no batches of reads."""
+        """Ignores the hooks that a real event loop calls before and after each batch of socket reads. The
+        simulator reads one connection at a time.
+        """
 
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> SimListener:
         del mode, accept
@@ -322,7 +342,9 @@ class SimWorld:
             self.network.connect(self, (host, port), _GuardedEndpoint(self, endpoint), timeout_ms, stall_ms)
 
     def read_soon(self, _link: Link, /) -> bytes:
-        """Returns no data: a node's code takes no simulated time, so nothing arrives while it runs."""
+        """Returns b"". A real node blocks briefly here for data on one connection, but nothing can arrive:
+        in the simulator, no time passes while a node's code runs.
+        """
         return b""
 
     def address_towards(self, _host: str, /) -> str:
@@ -389,15 +411,15 @@ class SimWorld:
         return Usage(0, 0, 0, 0.0, 0.0, 0.0, 0.0, 0, 0)
 
     def set_oom_score(self, own: int, children: int, *, is_relative: bool) -> None:
-        """Only checks for injected errors, because the simulator has no OOM killer."""
+        """Simulates setting oom_score_adj. It changes nothing, but can fail with an injected error."""
         del own, children, is_relative
         self.errors.check("set_oom_score")
 
     def restore_oom_score(self) -> None:
-        """Does nothing, because set_oom_score() changes nothing."""
+        """Does nothing, because the simulator never changes oom_score_adj."""
 
     def reset_fork_stats(self) -> None:
-        """Does nothing, because usage() reports no fork statistics."""
+        """Does nothing, because the simulator keeps no fork statistics."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
         del force
@@ -417,7 +439,10 @@ class SimWorld:
 
 
 def _produced(produce: Callable[[], Iterable[bytes]], progress: ProgressCounter | None) -> bytes:
-    """Computes a child's whole output at once, and reports zero copy-on-write bytes."""
+    """Runs a simulated forked child's `produce` function to completion, and returns all its output.
+
+    The child's copy-on-write size is reported to `progress` as 0.
+    """
     data = b"".join(produce())
     if progress is not None:
         progress.record_report(progress.keys_done, 0)

@@ -14,7 +14,10 @@ COUNT, PRIMARIES = 24, 12
 
 
 def simulated_partition(seed: int) -> CoreCluster:
-    """Simulates the same partition that load_partitioned() builds directly."""
+    """Returns a cluster that was partitioned by simulating the split and the failure detection.
+
+    Tests compare it with the same state as CoreCluster.load_partitioned() builds it without simulation.
+    """
     loaded = CoreCluster(seed)
     halves = loaded.load_partitioned(COUNT, PRIMARIES)
     cluster = CoreCluster(seed)

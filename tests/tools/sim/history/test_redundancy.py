@@ -1,4 +1,6 @@
-"""Faults may destroy a node's data only while another node holds all acknowledged writes."""
+"""Tests that the simulator lets a fault destroy a node's data only while another node holds all acknowledged
+writes.
+"""
 
 import pytest
 

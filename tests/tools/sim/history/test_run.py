@@ -1,4 +1,6 @@
-"""Tests that history runs lose no write with cluster-write-acks, and that they detect injected bugs."""
+"""Tests that `starling sim history` finds no lost write when writes wait for a replica's ack
+(cluster-write-acks), and that it detects deliberately injected bugs.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,10 @@ def test_writes_are_lost_without_write_acks():
     ("component", "safeguard"), [(SlotFailover, "_open_marked_slots"), (Restart, "data_loaded")]
 )
 def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, safeguard):
-    """Without the safeguards, a promoted replica forgets open slots or a restarted primary serves stale
+    """Disables one protection against data loss, and checks that the simulator finds a lost write or a
+    non-linearizable history.
+
+    Without it, a promoted replica forgets a slot migration in progress, or a restarted primary serves stale
     data.
     """
     monkeypatch.setattr(component, safeguard, lambda *_: 0)

@@ -1,4 +1,4 @@
-"""Tests failover and determinism with whole nodes in the node simulator."""
+"""Tests failover and determinism with complete servers on a simulated clock, network and disk."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ KEYS = {f"key:{number}": f"value {number}" for number in range(60)}
 
 
 def formed(seed: int, **settings: str) -> SimCluster:
-    """Returns a cluster of three primaries and three replicas that holds KEYS."""
+    """Returns a simulated cluster of three primaries and three replicas, filled with the test data in
+    KEYS.
+    """
     cluster = SimCluster(seed, 6, cluster_node_timeout="1000", **settings)
     cluster.form(primaries=3)
     for key, value in KEYS.items():
@@ -63,7 +65,7 @@ def test_replica_that_was_only_briefly_in_sync_takes_over() -> None:
 
 
 def history(seed: int) -> str:
-    """Returns the trace hash of a run that includes a failover."""
+    """Simulates a failover and returns a hash of all its events, which is equal for identical runs."""
     return failed_over(seed).simulation.trace_hash()
 
 

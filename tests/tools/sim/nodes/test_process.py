@@ -1,4 +1,4 @@
-"""The real admin client runs on simulated sockets and simulated time."""
+"""Tests that the admin tools' blocking client works unchanged on simulated sockets and simulated time."""
 
 import socket
 import time

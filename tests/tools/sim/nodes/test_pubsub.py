@@ -1,4 +1,4 @@
-"""Tests Pub/Sub and blocking commands across whole simulated nodes."""
+"""Tests Pub/Sub and blocking commands in a cluster of complete servers on a simulated network."""
 
 from __future__ import annotations
 
