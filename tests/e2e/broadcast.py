@@ -25,9 +25,7 @@ class BroadcastResult:
     faults: list[str] = field(default_factory=list)
     took_s: float = 0.0
     frames_a_node: float = 0.0
-    """The number of cluster bus packets sent, divided by the published messages and by the nodes that
-    received each.
-    """
+    """The average number of cluster bus packets that it took to deliver one published message to one node."""
 
 
 class Subscriber(threading.Thread):

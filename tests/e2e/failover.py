@@ -124,8 +124,8 @@ def _kill_one(cluster: RunningCluster, primary: Member) -> float:
 
 
 def _takes_writes(cluster: RunningCluster) -> bool:
-    """Returns whether every primary accepts a SET. A primary that does not may lack an in-sync replica, so
-    the test must not kill it yet.
+    """Returns whether every primary accepts a SET. The test waits for this before the next kill, because a
+    primary that rejects writes may have no in-sync replica to take over.
     """
     for primary in cluster.primaries():
         client = cluster.client(primary.address[1])

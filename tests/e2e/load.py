@@ -64,8 +64,8 @@ class BackgroundClients:
 class Load(BackgroundClients):
     """A context manager that runs one writer and one reader over `keys` keys.
 
-    Each write increments its key's value. So a read must return at least the value acknowledged before it
-    began, and at most the value attempted when it ended.
+    Each write increments a key's value, which lets the reader check every result. A result must be at least
+    the last value acknowledged before the read began, and at most the last value sent before the read ended.
     """
 
     def __init__(self, connect: Callable[[], RedisCluster], keys: int = 500) -> None:

@@ -19,9 +19,10 @@ TOOLS = ("starling", "redis-cli")
 VICTIMS = ("tool", "source", "target")
 EXPIRY_MS = (1000, 15_000)
 OPTIONS = {"appendonly": "yes", "auto-aof-rewrite-min-size": "4mb", "enable-debug-command": "yes"}
-"""The nodes' directives. The AOF lets killed nodes recover their data. `redis-cli --cluster fix` needs DEBUG
-to compare the two copies of a key that an interrupted MIGRATE left; otherwise it gives up, as it does on
-redis-server.
+"""The nodes' directives. The AOF lets killed nodes recover their data.
+
+DEBUG is enabled for `redis-cli --cluster fix`. An interrupted MIGRATE can leave a key on two nodes, and
+redis-cli gives up unless it can compare the copies with DEBUG. The same happens with redis-server.
 """
 _PIPELINE = 1000
 _TOOL_TIMEOUT_S = 600.0
@@ -113,8 +114,8 @@ def fix(tool: str, cluster: RunningCluster) -> None:
 
 
 def reshard(cluster: RunningCluster, data: Data, tool: str, slots: int) -> Outcome:
-    """Moves slots under load from the primary with the most to the one with the fewest, and returns any lost
-    or misplaced keys. No process is killed.
+    """Runs an uninterrupted reshard under load, and returns any lost or misplaced keys. The slots move from
+    the primary that owns the most slots to the one that owns the fewest.
     """
     source, target = _source_and_target(cluster)
     data.expire_again()

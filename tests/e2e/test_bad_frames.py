@@ -29,8 +29,8 @@ AT_A_TIME = 50
 every node.
 """
 READ_TOGETHER = 2000
-"""After sending this many packets, the test waits until the nodes have read them. They would drop part of a
-longer burst.
+"""After sending this many packets, the test waits until the nodes have read them. In a longer burst, the
+nodes would drop some packets.
 """
 
 

@@ -21,7 +21,9 @@ def cluster(tmp_path, request):
 
 
 def fill_first_shard(cluster):
-    """Writes KEYS, half of them after a snapshot. Returns the ports of their primary and its replica."""
+    """Writes the keys in KEYS to the first shard, with a SAVE halfway, so that the snapshot has only half of
+    them. Returns the ports of that shard's primary and replica.
+    """
     cluster.wait_until_ok()
     primary = next(member for member in cluster.primaries() if member.address[1] == cluster.port)
     with cluster.redis_to(cluster.port, single_connection_client=True) as client:

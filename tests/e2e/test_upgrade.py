@@ -75,12 +75,12 @@ class MixedCluster(RunningCluster):
 
     @contextmanager
     def _spaced_failover(self):
-        """Delays the failover in the block until one node timeout after the previous one, if
-        `cluster-write-acks` is set.
+        """Keeps failovers at least one node timeout apart, if `cluster-write-acks` is set. Wrap each failover
+        in it.
 
         With that directive, a new primary accepts writes only after a majority of the primaries has stored
-        its list of in-sync replicas, and a primary promoted less than a node timeout ago refuses to store
-        one.
+        its list of in-sync replicas. A primary refuses to store such a list for one node timeout after its
+        own promotion. Failovers in quick succession could therefore block writes.
         """
         self.until("the last failover to settle", lambda: time.monotonic() >= self._next_failover_s)
         yield

@@ -1,8 +1,11 @@
 """Compares and reports keys that exist on both the source and the target node of a slot migration.
 
-Either copy can be the newer one. After a MIGRATE whose reply was lost, the source's is. After a failover that
-lost the MIGRATING state, clients have recreated the key at the source, and each copy has writes that the
-other lacks. The nodes do not record which of these happened.
+Such a duplicate has two possible causes, and the nodes do not record which one applies:
+
+- The reply to MIGRATE was lost, so the source kept its copy and went on serving it. That copy is the newer
+  one.
+- The key had moved, but a failover lost the source's MIGRATING state, and clients recreated the key at the
+  source. Each copy then has writes that the other lacks.
 """
 
 from __future__ import annotations

@@ -1,12 +1,13 @@
 """Prevents `starling fix` from running at the same time as a slot migration or another `fix`.
 
-To `fix`, a migration in progress looks like an interrupted one. It would take back slots whose keys the other
-tool is still sending, and the node that finally loses a slot deletes its keys in that slot.
+`fix` cannot tell a running migration from an interrupted one, so it could reassign a slot while another tool
+is still moving the keys. That would lose data, because a node that loses a slot deletes its keys in that
+slot.
 
 Each tool names its connections to the primaries with CLIENT SETNAME, and then looks for other tools in CLIENT
 LIST. If two tools start together, at least one sees the other. The name disappears with the process, so a
-killed tool blocks nothing, and the method also works with redis-server. If the CLIENT command is not
-permitted, the tools run without this protection.
+killed tool blocks nothing. The method also works with redis-server. If the CLIENT command is not permitted,
+the tools run without this protection.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
 """Implements `starling fix`, which repairs slots that were left MIGRATING, IMPORTING or without an owner.
 
-Clients may be writing during the repair. They find a key only at the slot's owner, or through ASK at the node
-to which the owner is migrating. A key anywhere else looks deleted to them, and they recreate it. A slot whose
-keys are on two nodes is therefore always migrated from its owner to the other node, because the first step of
-that migration makes those keys visible. SETSLOT STABLE is sent only when no node except the owner has keys.
+Clients may be writing during the repair. They can reach a slot's keys on two nodes only: the owner and,
+through ASK, the owner's migration target. A key on any other node looks deleted, so clients may recreate it.
+If another node has keys, `fix` therefore migrates the slot from the owner to that node. That node becomes the
+migration target, which makes its keys reachable at once. SETSLOT STABLE is sent only when no node except the
+owner has keys.
 
 The repair runs in rounds. Each round reads the cluster's state and takes one step for every affected slot,
 until a round finds nothing to do.
@@ -32,8 +33,8 @@ Holders = dict[int, list[Member]]
 """Maps each slot to the primaries that have keys in it, ordered from most keys to fewest."""
 
 _ROUNDS_MIN = 8
-"""The repair gives up after this many passes over the slots plus one per primary, because a slot needs one
-pass for each node that has keys in it.
+"""The repair gives up after `_ROUNDS_MIN` + (number of primaries) passes over the slots. The limit grows with
+the cluster because a slot needs one pass for each node that has keys in it.
 """
 
 
@@ -92,8 +93,10 @@ class _Repair:
             self._report(text)
 
     def _round(self) -> bool:
-        """Takes the next repair step: assigns unowned slots, or else resumes migrations, or else cancels
-        those that moved no keys. Returns whether there was anything to repair.
+        """Runs one pass of the repair, and returns whether there was anything to repair.
+
+        A pass takes only the first of these steps that applies: assign unowned slots, resume migrations, or
+        cancel migrations that moved no keys.
         """
         cluster = self._cluster
         self._require_stable()
@@ -121,8 +124,8 @@ class _Repair:
     def _require_stable(self) -> None:
         """Raises UnstableClusterError if a slot owner is unreachable or two primaries claim the same slot.
 
-        A primary that has been replaced and does not know it yet must not take part in the repair: its keys
-        are stale, and a new epoch would let it take the slots back.
+        After a failover, the old primary may still claim its slots, although its keys are stale. The repair
+        could give that node a new config epoch, and its stale claim would then win over the new primary's.
         """
         cluster = self._cluster
         listed = [member for members in cluster.views.values() for member in members]
@@ -134,10 +137,11 @@ class _Repair:
                     raise UnstableClusterError(f"{one.title} and {other.title} both claim slot {slot}")
 
     def _find_successors(self, holders: Holders) -> None:
-        """For each slot migration whose target node has failed, records which replica was promoted in its
-        place: the primary, other than the owner, that has the slot's keys.
+        """Finds the node that replaced each failed migration target.
 
-        This is needed on Redis, where the source's MIGRATING state keeps naming the failed node.
+        On Redis, the source's MIGRATING state keeps naming the failed node after one of its replicas is
+        promoted. That replica is recognised by its data: it is a primary that has keys in the slot but does
+        not own the slot.
         """
         cluster = self._cluster
         for owner in cluster.primaries:
@@ -164,10 +168,10 @@ class _Repair:
         return (owner.id, others[0]) if others else None
 
     def _accepts_writes(self, member: Member) -> bool:
-        """Whether a primary has enough replicas to accept writes.
+        """Whether a primary has enough replicas for its `min-replicas-to-write` and `cluster-write-acks`.
 
-        Replicas that are down count too: one may return at any moment, and clients can then write to this
-        primary.
+        Replicas that are down count too. One may return at any moment, so the repair must assume that clients
+        can write to this primary.
         """
         cluster = self._cluster
         down = [one for one in cluster.absent.values() if one.primary_id == member.id]
@@ -215,9 +219,12 @@ class _Repair:
     def _close(self, slots: list[int]) -> None:
         """Cancels, with SETSLOT STABLE, the migration of slots whose keys are all still at their owner.
 
-        The owner's MIGRATING state is cleared first, and the other nodes' IMPORTING state in a later call.
-        Otherwise an interruption would leave clients in a redirect loop. If the owner is migrating such a
-        slot, the target node accepts no writes and so stays empty.
+        One call clears the owner's MIGRATING state, and a later call clears IMPORTING on the other nodes. In
+        the opposite order, an interruption would leave the owner and the target redirecting clients to each
+        other.
+
+        No key can appear on the target in the meantime, because a migration is cancelled only if its target
+        rejects writes to the slot.
         """
         cluster = self._cluster
         # The nodes were read one after the other, so a migration or a failover may have begun in between.
@@ -264,9 +271,9 @@ class _Repair:
         """Raises UnstableClusterError if the slots only appear to have no owner because a failover is in
         progress.
 
-        The nodes are queried one after the other, so the old primary may already have been a replica while
-        the new primary was still one. Assigning the shard's slots to other nodes at that point would delete
-        all its keys.
+        The nodes are queried one at a time. If we query the new primary before the failover and the old
+        primary after it, both answer that they are replicas, and neither claims the slots. Assigning those
+        slots to other nodes would make the shard delete all its keys.
         """
         cluster = self._cluster
         replicas = {member.id for member in cluster.members if not member.is_primary}
@@ -307,9 +314,10 @@ def _holders(cluster: Cluster, slots: Sequence[int]) -> Holders:
 def _choose_owners(cluster: Cluster, holders: Holders) -> list[tuple[Member, list[int]]]:
     """Chooses an owner for each unowned slot, and returns each new owner with its slots.
 
-    A slot with keys goes to the node that has them. If several nodes have keys, it goes to the one with the
-    second most and then migrates to the one with the most, so that clients see the keys of both. Empty slots
-    are assigned in contiguous ranges, to even out the slot counts of the primaries that accept writes.
+    - If one node has keys in the slot, that node gets the slot.
+    - If several do, the node with the second most keys gets the slot, and later migrates it to the node with
+      the most. During that migration, clients can reach the keys on both nodes.
+    - Empty slots go in contiguous ranges to the primaries that accept writes, evening out their slot counts.
     """
     primaries = cluster.primaries
     taken: dict[str, list[int]] = {member.id: [] for member in primaries}

@@ -110,9 +110,10 @@ def _meet_all(
 ) -> None:
     """Makes the first node meet all others, and waits until every node knows every other.
 
-    `meet_commands` maps node ids to CLUSTER MEET commands. They are pipelined, because gossiping many joins
-    together takes half as many messages as gossiping them one by one. A handshake is dropped if it takes
-    longer than the node timeout, as it can on a busy machine, so the MEET is repeated when that happens.
+    `meet_commands` maps node ids to CLUSTER MEET commands. They are sent in one pipeline, so that the joins
+    are gossiped together, which halves the number of messages.
+
+    On a busy machine, a handshake can exceed the node timeout and be dropped. Its MEET is then sent again.
     """
 
     waiting = list(clients)

@@ -22,8 +22,8 @@ def database_sizes(client: Client) -> dict[int, int]:
 def databases(client: Client) -> list[int]:
     """Returns the numbers of the databases in which the node may have keys to migrate.
 
-    Database 0 is always included, even if it looks empty: Starling's GETKEYSINSLOT also lists deleted keys of
-    which the migration's target node may still have a copy.
+    Database 0 is included even if it looks empty, because deletions may still have to be migrated. Starling's
+    GETKEYSINSLOT keeps listing a deleted key while the migration's target node may have a copy of it.
     """
     return sorted({0, *database_sizes(client)})
 

@@ -146,11 +146,12 @@ def primary_with_fewest_replicas(cluster: Cluster) -> Member:
 
 
 def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) -> None:
-    """Removes a node from the cluster with CLUSTER FORGET, and sends it CLUSTER RESET if it is reachable.
+    """Removes `member` from the cluster. Raises AdminError if it owns slots, is importing slots or has keys.
 
-    Raises AdminError if the node owns slots, is importing slots or has keys. Its replicas are moved to other
-    primaries first, because a node cannot forget its own primary. The reset follows, because a node that
-    still knew the others would rejoin through gossip.
+    1. Its replicas are moved to other primaries, because a replica cannot forget its own primary.
+    2. All other nodes are sent CLUSTER FORGET.
+    3. `member` is sent CLUSTER RESET, if reachable. Otherwise it would still know the other nodes, and would
+       rejoin through gossip.
     """
     if member.slots and member.id in cluster.absent:
         raise AdminError(

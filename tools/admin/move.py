@@ -24,8 +24,8 @@ class MoveError(AdminError):
 
 
 class _SlotTakenError(AdminError):
-    """Another process is migrating, or has migrated, one of the slots that this reshard planned to move. This
-    reshard has left none of them half migrated.
+    """Another process is migrating, or has migrated, a slot that this reshard planned to move. The reshard
+    stops without leaving any slot half migrated.
     """
 
 
@@ -147,8 +147,10 @@ class _Mover:
         )
 
     def _taken(self, slot: int, source: Member, target: Member, target_id: str) -> str:
-        """Returns why the slot must not be moved, or "" if it may be. It must not if `source` no longer owns
-        it, or is already migrating it to a shard other than the target's.
+        """Returns an error message if this reshard can no longer move the slot, and "" otherwise.
+
+        The slot cannot be moved if neither `source` nor `target` owns it, or if `source` is already migrating
+        it to a node outside the target's shard.
         """
         if slot in target.slots:
             return ""

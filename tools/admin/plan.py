@@ -105,7 +105,9 @@ def _interleave_hosts(addresses: Sequence[Address]) -> list[Address]:
 
 
 def _separate_from_primaries(primary_of: dict[Address, Address]) -> None:
-    """Swaps the primaries of two replicas whenever that leaves fewer replicas on their primary's host."""
+    """Reduces the number of replicas that run on the same host as their primary, by letting pairs of replicas
+    swap primaries.
+    """
 
     def shared(replica: Address, primary: Address) -> bool:
         return replica[0] == primary[0]

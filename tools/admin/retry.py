@@ -57,10 +57,11 @@ def is_transient(error: AdminError) -> bool:
 
 
 def retry(cluster: Cluster, attempt: Callable[[], None], work_done: Callable[[], int]) -> None:
-    """Calls `attempt` until it succeeds, reloading the cluster's topology after each transient error.
+    """Calls `attempt` until it succeeds, reloading the cluster's topology after each transient error. Other
+    errors propagate.
 
-    Other errors propagate. Raises AdminError once the counter that the `work_done` callback returns has not
-    grown for RETRY_S seconds.
+    The `work_done` callback returns a progress counter. If RETRY_S seconds of retries do not increase that
+    counter, this function gives up and raises AdminError.
     """
     failure = ""
 

@@ -1,9 +1,8 @@
 """Merges the CLUSTER EVENTS replies of all nodes into one timeline of the cluster.
 
-Most events are observed and reported by many nodes. Each event states something about a subject, for example
-that a node is FAIL or that it is a primary. A report that repeats the latest statement about its subject
-belongs to the same event, however late it comes: a restarted node only then learns what happened while it was
-down. An opposite statement in between, such as a recovery, splits the reports into two events.
+Many nodes report the same event, such as "node A is FAIL". Their reports become one event however far apart
+they are in time, because a restarted node learns only late what happened while it was down. Reports are kept
+apart if the opposite event lies between them: FAIL, recovery, FAIL counts as two failures.
 
 Events are ordered by the nodes' clocks.
 """
@@ -30,8 +29,8 @@ _LISTED = 3
 class _Kind(NamedTuple):
     """The message template for one type of cluster event, and the rules for merging nodes' reports of it.
 
-    `subject` names the event type that this one reverses, if any, such as `fail` for `fail-cleared`. `detail`
-    names a further field that must be equal for two reports to be the same event.
+    `subject` is the opposite event type, if any: for `fail-cleared` it is `fail`. `detail` names a field,
+    such as `epoch`. Two reports that differ in that field are not merged.
     """
 
     text: str
@@ -179,10 +178,10 @@ def _has_equal(event: ClusterEvent, observation: Observation, *names: str) -> bo
 
 
 def _continues(event: ClusterEvent, observation: Observation, new_slots: set[int]) -> bool:
-    """Whether a node's report of moved slots belongs to an existing slot-move event: it has the same source
-    and target, and comes within MERGE_WINDOW_MS.
+    """Whether a node's report of moved slots should be merged into an existing slot-move event.
 
-    It does not if the event already contains one of the slots, because that slot has moved away and back.
+    The report must have the event's source and target, and come within MERGE_WINDOW_MS of it. The event must
+    not already contain any of `new_slots`: a slot that moves a second time starts a new event.
     """
     same_way = _has_equal(event, observation, "event", "node", "from") and event.slots.isdisjoint(new_slots)
     return same_way and observation.fields["time"] - event.last_ms <= MERGE_WINDOW_MS

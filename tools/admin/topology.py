@@ -100,9 +100,10 @@ def _add_slots(member: Member, column: str) -> None:
 class Cluster:
     """The topology of a cluster, discovered from one seed node, `entry`.
 
-    `members` holds each reachable node as it describes itself, and `views` each node's whole CLUSTER NODES
-    reply. Nodes that the seed node lists but that did not respond are in `absent`, as the seed node describes
-    them, and in `lost`, with the reason.
+    - `members` has each reachable node, as described by its own line of CLUSTER NODES.
+    - `views` has each reachable node's whole CLUSTER NODES reply.
+    - `absent` has each unreachable node, as described by the seed node.
+    - `lost` has the reason why each of those nodes could not be reached.
     """
 
     def __init__(self, entry: Address, access: Access = NO_AUTH, *, timeout_s: float = 5.0) -> None:

@@ -54,9 +54,9 @@ class Transfer:
         self._batch = batch
         self._on_conflict = on_conflict
         self._clean_since: dict[int, tuple[str, str]] = {}
-        """For each slot that had no keys on the target node when its migration began: the source's node id
-        and replication id at that time. They show later whether the source has restarted or failed over
-        since.
+        """Maps a slot to the source's (node id, replication id) at the start of the slot's migration. A later
+        change in these ids reveals that the source has restarted or failed over. A slot is recorded only if
+        the target node had no keys in it at the start.
         """
         self._in_doubt: set[tuple[int, bytes]] = set()
         """The (database, key) pairs sent in a MIGRATE whose outcome is unknown, which may now exist on both
@@ -171,9 +171,11 @@ class Transfer:
     def _resolve(self, conflict: Conflict, source: Member, target: Member) -> None:
         """Decides which copy to keep of a key that exists on both the source and the target of a migration.
 
-        The source's copy replaces the target's if they are equal or the target's is provably older. Otherwise
-        the `on_conflict` policy keeps one or both. While the source has a key, clients use only that copy, so
-        the target's copy cannot change between the comparison and MIGRATE REPLACE.
+        The source's copy wins if the two values are equal, or if the target's copy is known to be older.
+        Otherwise the `on_conflict` policy decides.
+
+        The target's copy cannot change between the comparison and MIGRATE REPLACE, because the source
+        redirects no client to the target while it still has the key.
         """
         _, database, key, _, _ = conflict
         source_client, target_client = self._cluster.client(source), self._cluster.client(target)
@@ -190,11 +192,12 @@ class Transfer:
         self._migrate(database, [[key]], source, target, "REPLACE")
 
     def _is_own_leftover(self, conflict: Conflict, source: Member) -> bool:
-        """Whether the migration target's copy of a key is provably older than the source's, and so may be
-        replaced.
+        """Whether the target node's copy of a key is only a leftover of this process's failed MIGRATE. Such a
+        copy is never newer than the source's, so it is safe to overwrite.
 
-        That holds if only this process's own failed MIGRATE can have created it, and the source has served
-        the key ever since. A restart or a failover would have changed the source's replication id.
+        Three conditions must hold. This process sent the key in a MIGRATE with an unknown outcome. The target
+        had no keys in the slot when the migration began. The source still has the same replication id, so it
+        has served the key throughout, with no restart or failover.
         """
         if (conflict.database, conflict.key) not in self._in_doubt:
             return False

@@ -68,8 +68,8 @@ class Load:
         """Measures the command's throughput and CPU time per request. Raises AdminError if redis-benchmark
         fails.
 
-        The time of a minimal run, of one pipeline per client, is subtracted to remove the cost of connecting.
-        With TLS, that cost is mostly handshakes.
+        To exclude the cost of connecting, it first times a minimal run in which each client sends one
+        pipeline, and subtracts that time. With TLS, the cost of connecting is mostly handshakes.
         """
         first = self._run(server, self._smallest)
         wanted = self._counts.get(server.name) or self._calibrate(first.count, first.seconds)

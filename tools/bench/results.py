@@ -41,7 +41,9 @@ class Reading:
     value: float
     unit: str = PER_SECOND
     cpu_s: float = 0.0
-    """The server's CPU time for the operation, or per request for a throughput. It is 0 if not measured."""
+    """The server's CPU time: per request in a throughput benchmark, and for the whole operation otherwise. It
+    is 0 if not measured.
+    """
 
 
 class Named(Protocol):

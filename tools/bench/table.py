@@ -26,8 +26,9 @@ BEGIN, END = "<!-- figures: written by starling bench --write -->", "<!-- end of
 def cells(row: Row) -> Cells:
     """Formats one benchmark result as table cells: each server's value, and its ratio to redis-server's.
 
-    The values come from the repetition with the median ratio, and each ratio is the quotient of the rounded
-    values as printed. The CPU ratio, whose operands are not printed, is the median over all repetitions.
+    The values come from the repetition with the median ratio. Ratios are computed after rounding, so that
+    they match the printed values. The CPU ratio is an exception: CPU times are not printed, so it is the
+    median over all repetitions.
     """
     ours, theirs, pure = (_rounded(row.value(name)) for name in (STARLING.name, REFERENCE, PURE_PYTHON.name))
     return (

@@ -10,8 +10,8 @@ from starling.tools.live.rows import NodeRow
 
 _KEPT_S = 180
 _GAP_S = 5
-"""The longest interval between samples that a chart draws as a continuous line. A busy machine can cause
-shorter gaps; a longer one means that sampling stopped because no browser had the dashboard open.
+"""A chart breaks its line where two samples are further apart than this. Such a gap means that sampling
+stopped because no browser had the dashboard open. Shorter gaps only mean that the machine was busy.
 """
 _LINES_MAX = 10
 """The maximum number of lines per chart. More cannot be told apart, and drawing fifty takes a third of a

@@ -88,10 +88,10 @@ class PageState:
         }
 
     def _beside(self, member: Member, members: Mapping[str, Member]) -> str:
-        """Returns the id of the primary next to which a node is drawn.
+        """Returns the id of the primary next to which the dashboard draws `member`.
 
-        That is the node itself if it owns slots, else its primary, else the node that took over its shard's
-        slots.
+        A slot owner gets its own id, and a replica gets its primary's id. If the shard has lost its slots,
+        the result is the node that took them over.
         """
         own = (member.id, member.primary_id or "")
         successors = (

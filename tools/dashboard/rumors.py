@@ -15,8 +15,8 @@ from starling.tools.admin.client import Address, Client, ServerError
 from starling.tools.live.monitor import NodeStatus
 
 _KEPT = 500
-"""The number of rumors (gossip updates) kept. It exceeds what the nodes report in one poll, so that no rumor
-is dropped before all nodes have reported receiving it.
+"""How many rumors (gossip updates) the dashboard remembers. This is more than the nodes report in one poll. A
+lower limit could discard a rumor before every node has reported receiving it.
 """
 _SHOWN = 20
 _SETTLING_S = 1.0
@@ -89,10 +89,11 @@ class Rumors:
             self._rumors[key].deliveries.setdefault(receiver, delivery)
 
     def to_json(self, names: Mapping[str, str], alive: int) -> list[dict[str, Any]]:
-        """Returns the latest rumor (gossip update) of each kind about each node, oldest first.
+        """Returns recent rumors (gossip updates) for the dashboard, oldest first. Of several rumors of the
+        same kind about the same node, only the latest is included.
 
-        Each lists which node received it from which, and after how many milliseconds. `alive` is the number
-        of nodes that currently respond.
+        Each entry lists the rumor's deliveries: the sender, the receiver and the delay in milliseconds.
+        `alive` is the number of nodes that currently respond.
         """
         with self._lock:
             due = [rumor for rumor in self._rumors.values() if rumor.due_s <= time.monotonic()]
@@ -106,8 +107,10 @@ class Rumors:
             return [_to_json(rumor, names) for rumor in list(latest.values())[-_SHOWN:]]
 
     def _is_redundant(self, rumor: Rumor) -> bool:
-        """Whether the gossip update only says that a node is alive, and the same node announced its slots or
-        role in the same version. The dashboard then shows only that announcement.
+        """Whether the dashboard should hide this gossip update because another one already covers it.
+
+        An update that only says "node A is alive" is hidden if A also announced its slots or role with the
+        same version number.
         """
         fields = rumor.fields
         return fields["rumor"] == "member" and ("claim", fields["node"], fields["version"]) in self._rumors

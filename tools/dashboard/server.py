@@ -32,7 +32,9 @@ from starling.tools.play.api import Play
 
 HOST = "127.0.0.1"
 _HOSTS = {"127.0.0.1", "localhost", "::1"}
-"""The accepted hosts in the `Host` header. Any port is accepted, because ssh may forward another one here."""
+"""The host names accepted in the `Host` header. The header's port is not checked, because a browser that
+connects through an ssh tunnel sends the tunnel's port.
+"""
 _REQUEST_BYTES_MAX = 65536
 _STALL_S = 10.0
 _POLICY = "default-src 'none'; connect-src 'self'; img-src 'self'; script-src 'self'; style-src 'self'"

@@ -14,10 +14,9 @@ from starling.tools.live.processes import Process, is_paused, paused_process_at
 
 
 class Action(NamedTuple):
-    """An operation on a node, such as a kill or a failover, with the question that asks the user to confirm
-    it.
+    """An operation on a node, such as a kill or a failover, together with its confirmation question.
 
-    Calling `run` performs it. That waits for at most one reply from a node, and can raise AdminError.
+    `run` performs the operation. It waits for at most one reply from a node, and can raise AdminError.
     """
 
     question: str
@@ -57,11 +56,11 @@ def pause(monitor: ClusterMonitor, member: Member) -> Action:
 
 
 def wake(monitor: ClusterMonitor, member: Member) -> Action:
-    """Returns an action that sends SIGCONT to the node. Raises AdminError if it is not a paused process on
-    this machine.
+    """Returns an action that sends SIGCONT to the node. Raises AdminError if the node is not a paused process
+    on this machine.
 
-    A node that has been paused since before we connected cannot report its pid, so it is found by its port.
-    That is reliable enough for resuming a process, but not for killing one.
+    A node that was already paused when we connected cannot report its pid, so its process is looked up by
+    port. That lookup could find the wrong process, which is acceptable for SIGCONT but not for a kill.
     """
     process = monitor.of(member).process or paused_process_at(member.address) or _process(monitor, member)
     if not is_paused(process):

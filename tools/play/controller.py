@@ -199,8 +199,10 @@ class ClusterPlay:
             raise AdminError(f"there is no action '{name}'")
 
     def _scenario_argument(self, spec: Argument, value: str) -> str:
-        """Validates a number or node addresses entered in the dashboard, and returns them as they are written
-        in a `starling chaos` scenario line, such as `node 2`. Raises AdminError if they are invalid.
+        """Converts a value entered in the dashboard to the syntax of a `starling chaos` scenario.
+
+        A number stays as it is, and each node address becomes a reference such as `node 2`. Raises AdminError
+        if the value is invalid.
         """
         if spec["kind"] == "number":
             if not value.isdecimal() or int(value) > spec["most"]:

@@ -157,8 +157,8 @@ class Top(App[None]):
         self._show_rows(ordered(rows_of(self._monitor), column), selected)
 
     def action_ask(self, name: str) -> None:
-        """Asks for confirmation, and then runs the action `name` (failover, pause, wake or kill) on the
-        selected node.
+        """Asks for confirmation, and then runs the action `name` on the selected node. `name` is "failover",
+        "pause", "wake" or "kill".
         """
         plan: Callable[[ClusterMonitor, Member], actions.Action] = getattr(actions, name)
         selected = self._selected_id()

@@ -87,7 +87,7 @@ class ForkServer:
         return ForkedNode(self, self.send([args, str(folder.absolute()), str(log.absolute())]))
 
     def has_ended(self) -> bool:
-        """Whether the fork server has exited, which before close() means that it was killed."""
+        """Whether the fork server has exited. Unless close() was called, an exit means that it was killed."""
         return self._process.poll() is not None
 
     def close(self) -> None:
@@ -144,11 +144,13 @@ def _poll_orphan(pid: int) -> int | None:
 
 
 def serve() -> list[str]:
-    """Answers requests on stdin until it is closed, and then returns an empty list.
+    """Runs the fork server's loop, which answers two kinds of request from stdin.
 
-    A request [command, directory, log file] forks a node and is answered with its pid. A request that is a
-    pid is answered with that node's exit code, or null while it runs. In a forked child, this function
-    returns the node's command.
+    - [command, directory, log file] forks a node. The reply is the node's pid.
+    - A pid asks for that node's exit code. The reply is null while the node runs.
+
+    In each forked child, this function returns the command to run. In the fork server itself, it returns an
+    empty list when stdin is closed.
     """
     while line := sys.stdin.readline():
         request = json.loads(line)

@@ -53,7 +53,8 @@ class NodeDir:
     def configure(self, text: str) -> None:
         """Writes the config file, readable only by its owner.
 
-        The directory is private too, which protects the file that CONFIG REWRITE later replaces it with.
+        The directory is made private too. CONFIG REWRITE later replaces the file, and the new file may have
+        wider permissions.
         """
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.config.unlink(missing_ok=True)
@@ -75,10 +76,11 @@ class NodeDir:
         return ""
 
     def overrides(self, directive: str) -> bool:
-        """Whether the config file determines the value of a directive.
+        """Whether the node's config file takes precedence over the cluster's saved options for this
+        directive.
 
-        CONFIG REWRITE omits directives that have Redis's default value, so a rewritten file determines every
-        directive, even one without a line.
+        It does if the file has a line for the directive. After CONFIG REWRITE it always does, because a
+        missing line then means that the directive has Redis's default value.
         """
         beginnings = (_REWRITE_MARK.lower(), f"{directive.lower()} ")
         return any(line.lower().startswith(beginnings) for line in self._config_lines())
@@ -131,10 +133,11 @@ def start(node_dir: NodeDir, options: Mapping[str, str], command: Sequence[str] 
 
 @contextmanager
 def _signals_deferred() -> Iterator[None]:
-    """Defers SIGINT and SIGTERM until the block ends, so that no node is left running without a pidfile.
+    """Defers SIGINT and SIGTERM until the block ends, so that an interrupt cannot come between starting a
+    node and writing its pidfile.
 
-    The signals are caught rather than blocked, because the child would inherit the signal mask. Only the main
-    thread runs signal handlers, so other threads need no protection.
+    It installs temporary handlers instead of blocking the signals, because the new node would inherit the
+    signal mask. Outside the main thread it does nothing, since only the main thread runs signal handlers.
     """
     if current_thread() is not main_thread():
         yield
@@ -204,8 +207,8 @@ def wait_until_serving(
 ) -> None:
     """Waits until a node answers PING.
 
-    Raises AdminError with the end of the node's log if it has exited, or with `advice` appended if it rejects
-    our credentials.
+    Raises AdminError if the node exits, and quotes the end of the node's log. Also raises AdminError if the
+    node rejects our credentials, and appends `advice` to that message.
     """
 
     def missing() -> str:

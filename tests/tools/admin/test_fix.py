@@ -59,10 +59,12 @@ def test_migration_to_an_empty_target_that_rejects_writes_is_undone() -> None:
 
 
 def opened(fake, migrating, importing, holders):
-    """Sets up an interrupted migration of slot 0, which node 1 owns, and returns the fake cluster.
+    """Sets up an interrupted migration of slot 0, and returns the fake cluster. The arguments are node
+    numbers.
 
-    Node 1 is MIGRATING it to the node `migrating`, if any, and the nodes in `importing` are IMPORTING it.
-    Node 1 and the nodes in `holders` each get one counter key in the slot.
+    Node 1 owns the slot. If `migrating` is set, node 1 marks the slot as MIGRATING to that node. The nodes in
+    `importing` mark the slot as IMPORTING. Node 1 and the nodes in `holders` each get one counter key in the
+    slot.
     """
     if migrating:
         fake.nodes[1].migrating[0] = fake.nodes[migrating].id
@@ -77,7 +79,8 @@ class Writer:
     """A fake client that increments the keys of slot 0 before each command that `fix` sends, to detect lost
     writes.
 
-    It starts incrementing an existing key only once redirects have led it to that key.
+    Some keys start on a node to which no redirect leads. The client leaves such a key alone until it first
+    becomes reachable.
     """
 
     def __init__(self, fake):

@@ -14,8 +14,8 @@ PAUSE_S = 0.3
 
 
 def serve(listener: socket.socket, answers: list[bytes], pauses_at: int) -> None:
-    """A fake server that answers PINGs on two connections in sequence, and sleeps once before reply number
-    `pauses_at`.
+    """A fake server that answers PINGs. It serves two connections, one after the other, and stalls once, just
+    before reply number `pauses_at`.
     """
     served = 0
     for _ in range(2):
