@@ -21,8 +21,8 @@ Content = dict[tuple[int, bytes], list[bytes | Frame]]
 """A server's whole contents: maps (database, key) to the key's value, expiry time and encoding."""
 
 NOT_REPLICATED: Final = frozenset((b"seen-time", b"entries-read", b"lag"))
-"""The XINFO STREAM fields that can differ on a replica. Redis replicates XREADGROUP as XCLAIM, which does not
-carry them.
+"""The XINFO STREAM fields that can differ between a primary and its replica. Redis replicates XREADGROUP as
+XCLAIM, which does not carry these fields.
 """
 
 _INTEGERS: Final = (
@@ -211,8 +211,8 @@ class Reader:
     def settle(self, soon_ms: int, databases: int = 16) -> bool:
         """Runs PERSIST on the keys that expire within `soon_ms`, so that the server's data stops changing.
 
-        Returns True if the data was already stable. Returns False if it found such keys, or keys that have
-        expired but are not deleted yet.
+        Returns True if the data was already stable: no key needed PERSIST, and no expired key was still
+        waiting to be deleted.
         """
         settled = True
         for database in range(databases):

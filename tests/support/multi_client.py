@@ -221,8 +221,8 @@ def _same(request: list[bytes], ours: list[bytes], theirs: list[bytes]) -> bool:
 def _is_unordered(args: list[bytes]) -> bool:
     """Returns whether Starling and Redis may send a command's output in a different order.
 
-    PUBSUB lists channels in hash table order. Redis replies to PEXPIREAT before it sends the notification of
-    the change, which a client that is notified of its own writes can observe.
+    PUBSUB lists channels in hash table order. For PEXPIREAT, a client that is notified of its own writes gets
+    both a reply and a notification. Redis sends the reply first, and Starling may not.
     """
     return args in ([b"PUBSUB", b"CHANNELS"], [b"PUBSUB", b"SHARDCHANNELS"]) or args[0] == b"PEXPIREAT"
 

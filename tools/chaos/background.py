@@ -67,7 +67,8 @@ class Background:
         """Starts a spare `starling` process that waits for its arguments, so that the next start() takes
         effect at once.
 
-        Otherwise Python's imports would take longer than many of the faults that should hit the tool.
+        A new process needs time for its Python imports. Many of the faults aimed at the admin tool would be
+        over before it began its work.
         """
         self._spare = self._spare or self._spawn([sys.executable, "-c", _RUN_ARGS_FROM_STDIN])
 

@@ -22,8 +22,8 @@ _T = TypeVar("_T")
 def _when_loaded(call: Callable[[], _T]) -> _T:
     """Returns the result of `call`, retrying while a node replies LOADING.
 
-    A replica may start a full sync after a fault. This wraps wait_until(), which retries but cannot return a
-    result.
+    After a fault, a replica may do a full sync and reply LOADING until it has loaded the RDB. wait_until()
+    does the retrying, but cannot return a result by itself.
     """
     results: list[_T] = []
 

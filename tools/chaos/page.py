@@ -41,8 +41,8 @@ class Page:
 
     @property
     def steps(self) -> list[Step]:
-        """The steps of all `scenario` code blocks in the file. Before each block's steps comes one that
-        prints the paragraph above the block.
+        """The steps of all `scenario` code blocks in the Markdown file. An extra step is inserted before each
+        block to print its caption (the paragraph above it).
         """
         return [step for part in self.parts for step in (Step(part.caption, SAY, 0.0, ()), *part.steps)]
 

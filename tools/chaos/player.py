@@ -248,9 +248,8 @@ class Player:
         self.log(f"failover of {', '.join(map(str, ports))} completed after {found.took_s} s")
 
     def _replaced(self) -> list[Node]:
-        """Returns the primaries that were killed, paused or cut off since the last `heal` step.
-
-        Returns [] unless an earlier step has already waited for the failover of all of them.
+        """Returns the primaries that were killed, paused or cut off since the last `heal` step, once earlier
+        steps have seen all of them fail over. Until then, returns [].
         """
         lost = [node for node in self._cluster.nodes if node.loss]
         return lost if all(node.loss and node.loss.is_over for node in lost) else []

@@ -13,8 +13,8 @@ _KEYS = 1000
 _FATAL = ("kill {}", "kill {}", "restart {}", "restart-with {settings} {}", "lose-data {}", "lose-folder {}")
 """Scenario lines for the faults that destroy a node's in-memory data.
 
-At most one is injected before the cluster is healed, because with cluster-write-acks 1 (one replica must ack)
-a write is guaranteed to be on only two nodes.
+With cluster-write-acks 1, an acknowledged write may exist only on the primary and one replica. Two of these
+faults could destroy both copies, so at most one is injected before the cluster is healed.
 """
 _NON_FATAL = ("pause {}", "partition {}", "partition {} replica-of {key}")
 _NETWORK = ("delay 5", "delay 20", "drop 0.02", "drop 0.1")
@@ -102,11 +102,11 @@ def _moving_key(random: Random) -> str:
 
 
 def conservative_rounds(random: Random) -> Iterator[list[str]]:
-    """Yields random rounds (scenario lines for one fault and a `heal`) that are safe for a user's existing
-    cluster.
+    """Yields random rounds that are safe for a user's existing cluster. A round is a list of scenario lines:
+    one fault, then `heal`.
 
-    That cluster's network cannot be controlled, and its data matters, so a primary is restarted only after
-    its failover.
+    There are no network faults, because that cluster's traffic does not pass through the test proxy. A killed
+    primary is restarted only after its failover, so that its stale data cannot overwrite its replicas' data.
     """
     while True:
         fault, key = random.choice(("kill", "pause")), _key(random)

@@ -19,7 +19,7 @@ from starling.tools.testing.node import Node
 from starling.tools.testing.running import RunningCluster
 
 _KEYS_PER_MIGRATE = "1"
-"""Moving one key at a time keeps slots open long enough for faults to hit them."""
+"""Reshards move one key per MIGRATE, so that each slot migration lasts long enough for faults to hit it."""
 _OPEN_S = 20.0
 
 

@@ -60,9 +60,9 @@ class Report:
 class Run:
     """One run of `starling chaos`: executes scenario steps while clients write, and fills in `report`.
 
-    A failing step ends the run, unless `is_lenient` is set: then it is logged and skipped. The clients that
-    check linearizability (workload.py) run throughout a lenient run, and otherwise only during rounds of
-    steps that include a reshard.
+    By default, a failing step ends the run, and the clients that check linearizability (workload.py) run only
+    while a reshard is being tested. With `is_lenient`, a failing step is logged and skipped, and those
+    clients always run.
     """
 
     def __init__(self, cluster: RunningCluster, output: Callable[[str], None], *, is_lenient: bool) -> None:
@@ -128,8 +128,8 @@ class Run:
             self._player.log(f"{len(writes.lost)} acknowledged writes were lost")
 
     def _check_and_repair(self) -> None:
-        """Checks that every test key is correct and reachable, completes interrupted slot migrations as
-        `starling fix` does, and checks the keys again if there were any.
+        """Checks that every test key is correct and reachable. If faults left slots half migrated, it then
+        completes those migrations as `starling fix` does, and checks the keys again.
         """
         was_open = self._cluster.has_open_slots()
         self._check()

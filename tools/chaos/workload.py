@@ -1,9 +1,11 @@
 """Clients that use lists, counters, locks and registers (SET/GET keys), and record every operation for a
 linearizability check.
 
-Overwriting a register hides a lost update, but lists, counters and locks expose it. Each round of faults uses
-new keys, which keeps the histories short. The keys of the last few rounds are kept, so they move with their
-slots and are checked again.
+Registers alone are not enough, because the next SET hides a lost one. In a list, counter or lock, a lost
+update stays visible.
+
+Each round of faults uses new keys, so that each key's history stays short. Keys from the last few rounds are
+not deleted: later reshards move them, and they are checked again.
 """
 
 from __future__ import annotations

@@ -36,12 +36,13 @@ _UNOBSERVED: Final = "\0unobserved"
 
 @dataclass(slots=True)
 class Operation:
-    """One client operation in a history. Failed operations that are known to have changed nothing are not
-    recorded.
+    """One client operation in a history. Failed operations that certainly changed nothing are not recorded.
 
-    `value` is what it wrote, compared or read (None: no such key; a list's elements are joined by spaces).
-    Written values are unique. `result` is the integer reply; for ACQUIRE, 1 if it got the lock. `returned_us`
-    is NEVER_US if the outcome is unknown. `node` identifies the node that it was last sent to.
+    - `value` is the value written, compared or read, or None for a missing key. Written values are unique.
+    - For a Redis list that was read, `value` has the elements joined by spaces.
+    - `result` is the integer reply. For ACQUIRE, it is 1 if the client got the lock.
+    - `returned_us` is NEVER_US if the outcome is unknown.
+    - `node` is the last node that the operation was sent to.
     """
 
     client: int
@@ -94,9 +95,11 @@ def wrong_keys(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
 class _Search:
     """A depth-first search for an order of one key's operations that explains all their replies.
 
-    A search state is the key's value and two bit sets of the operations applied so far: one for those that
-    got a reply, and one for those whose outcome is unknown. A Redis list is represented by its length: lists
-    only grow here, so their content must be a prefix of the longest LRANGE reply.
+    A search state consists of the key's value and two bit sets that mark the operations applied so far. One
+    set is for operations that got a reply, the other for those with an unknown outcome.
+
+    For a Redis list, the state stores only the length. The clients only append, so the content at any moment
+    must be a prefix of the longest LRANGE reply.
     """
 
     def __init__(self, operations: Sequence[Operation]) -> None:

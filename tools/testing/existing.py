@@ -88,11 +88,10 @@ class ExistingCluster(RunningCluster):
     """
 
     def undo_faults(self) -> None:
-        """Undoes the faults, but restarts a dead primary only after its failover has completed or cannot
-        happen.
+        """Undoes the faults. Before restarting a dead primary, waits for its failover if one is possible.
 
-        Otherwise it could come back as primary with stale data from disk, and its replicas would discard
-        newer writes.
+        A primary restarted too early would keep its role and load stale data from disk. Its replicas would
+        then sync from it and lose their newer writes.
         """
         for node in self.nodes:
             if node.is_paused:

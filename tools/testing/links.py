@@ -1,13 +1,13 @@
-"""A proxy for all traffic between nodes, which can partition, delay and drop it without privileges.
+"""A proxy that can partition, delay and drop the traffic between nodes without root privileges.
 
-Each node has its own loopback address, which it announces to its peers and connects from. The proxy listens
-on that address and forwards to the node's real ports on 127.0.0.1, so it knows the sender and the receiver.
-(Datagrams come from 127.0.0.1, so their sender is identified by its bus port.) Clients are given 127.0.0.1
-and bypass the proxy.
+Each node announces its own loopback address to its peers, and connects from that address. The proxy listens
+on all these addresses and forwards to the nodes' real ports on 127.0.0.1. The two addresses of a connection
+thus identify its sender and receiver. UDP datagrams come from 127.0.0.1, so their sender is identified by its
+bus port instead. Clients connect to 127.0.0.1 and bypass the proxy.
 
-When run as a program, it reads lines of JSON, each with the name of a Links method and its arguments, and
-prints an empty line after each call. It exits when its input closes, and kills any nodes left behind by a
-killed test run.
+Run as a program, the proxy reads lines of JSON, each with a Links method name and its arguments. It prints an
+empty line after each call. When stdin closes, it kills any nodes that a killed test run left behind, and
+exits.
 """
 
 from __future__ import annotations

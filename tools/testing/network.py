@@ -33,8 +33,8 @@ def has_own_addresses() -> bool:
 class Network:
     """Controls the subprocess that proxies all traffic between test nodes and injects network faults.
 
-    The subprocess exits on close() or when the test process dies, and then kills the nodes that still run in
-    `folder`.
+    On close(), or when the test process dies, the subprocess kills the nodes that still run in `folder` and
+    exits.
     """
 
     program = "starling.tools.testing.links"

@@ -174,8 +174,8 @@ class RunningCluster:
     def _served(self) -> list[tuple[Node, set[int]]]:
         """Returns each running primary with the slots that it serves.
 
-        If two claim a slot, the higher config epoch wins, because a primary may not know yet that it was
-        failed over.
+        A primary that was failed over may not know it yet and still claim its old slots. So if two primaries
+        claim a slot, it is counted for the one with the higher config epoch.
         """
         claims = [(fetch_view(node.admin).me, node) for node in self._running()]
         taken: set[int] = set()
@@ -247,8 +247,8 @@ class RunningCluster:
     def wait_failover(self, timeout_s: float = TIMEOUT_S) -> float:
         """Waits for the failover of every primary that was killed, paused or cut off since the last call.
 
-        Returns the longest time in seconds for which a primary's slots were not served, regardless of when
-        this method is called. Raises ValueError if a lost primary had no replica.
+        Returns the duration of the slowest failover in seconds. Each is timed from the fault, so calling this
+        method late does not change the result. Raises ValueError if a failed primary had no replica.
         """
         losses = [(node, node.loss) for node in self.pending_failovers() if node.loss]
         if unreplicated := [node for node, loss in losses if not loss.had_replicas]:
@@ -302,8 +302,10 @@ class RunningCluster:
         self._wait(f"{count} replicas", missing)
 
     def _unserved(self, lost: Node, key: str) -> str:
-        """Checks whether the failed primary `lost` has been replaced, by writing `key` (in one of its slots)
-        to the other nodes. Returns "" if one accepts the write, and otherwise the reason.
+        """Returns "" if another node has taken over from the failed primary `lost`, and otherwise the reason
+        why not.
+
+        The check tries to write `key`, which hashes to one of that primary's slots, on each other node.
         """
         reason = unserved((node.admin for node in self._reachable() if node is not lost), key)
         return f"slots of {lost}: {reason}" if reason else ""
@@ -353,10 +355,10 @@ class RunningCluster:
         return me.slots
 
     def _require_replicas(self, receiver: Node) -> None:
-        """Raises MisuseError if the primary `receiver` has fewer replicas than must ack each write
-        (cluster-write-acks).
+        """Raises MisuseError if the primary `receiver` has too few replicas to be given slots.
 
-        Slots moved to such a primary would reject all writes until it gets more replicas.
+        Each write needs acks from `cluster-write-acks` replicas. With fewer replicas, the primary would
+        reject all writes to its new slots.
         """
         members, me, _ = fetch_view(receiver.admin)
         replicas = [one for one in members.values() if one.primary_id == me.id and "fail" not in one.flags]

@@ -25,8 +25,8 @@ _TIMEOUT_S = 30.0
 _TICK_S = 0.05
 _SUSPENSION_MIN_S = 0.3
 _NUMBERS = count(1)
-"""A counter that gives each `Writes` instance its own key prefix. Values left by an earlier instance would
-hide a lost write.
+"""A counter that gives each `Writes` instance its own key prefix. All instances write the same values, so in
+a shared key a leftover value would hide a lost write.
 """
 
 
@@ -52,8 +52,8 @@ class _Shard:
 class ActiveClock:
     """A monotonic clock that excludes the time during which this process was suspended.
 
-    A suspended machine delays the clients, which is not the cluster's fault. Call now_s() at least every
-    _TICK_S.
+    This keeps a laptop's sleep from being counted as a cluster outage. A long gap between two calls of
+    now_s() is taken for a suspension, so call now_s() at least every _TICK_S seconds.
     """
 
     def __init__(self) -> None:
@@ -74,15 +74,14 @@ class ActiveClock:
 
 
 class Writes:
-    """A context manager that runs one writing client per shard, to find out whether acknowledged writes get
-    lost.
+    """A context manager that runs one writing client per shard, to detect lost acknowledged writes.
 
     On exit, it waits for the cluster to become healthy, reads everything back, and lists the missing writes
     in `lost`.
 
-    With `interval_s`, each client has a write due at that interval regardless of faults, like real users.
-    Delayed writes are made up afterwards, and `late` counts those delayed by more than a second. With 0, each
-    client writes as fast as it can.
+    Each client writes on a fixed schedule, once per `interval_s`, to imitate steady user traffic. A client
+    that a fault has delayed catches up afterwards. `late` counts the writes that were more than a second
+    behind schedule. If `interval_s` is 0, each client writes as fast as it can.
     """
 
     def __init__(

@@ -1,9 +1,8 @@
 """Builds the membership state of an already formed cluster, so that simulations can skip the setup.
 
-The cluster is either healthy or partitioned into two halves that consider each other down. The partitioned
-state is the one that a simulated cluster reaches a few seconds after a split (a test compares the two).
-Building it takes time linear in the number of nodes, while simulating the failure detection takes a quadratic
-number of messages.
+The cluster is either healthy or partitioned into two halves that consider each other down. Simulating such a
+split takes O(n^2) messages for n nodes, whereas building the resulting state directly takes O(n) time. A test
+checks that the two methods give the same state.
 """
 
 from __future__ import annotations
@@ -55,11 +54,11 @@ def shared_view(peers: Collection[Peer]) -> SharedView:
 
 
 def side_view(peers: Collection[Peer], side: Collection[str], cut_ms: int) -> SharedView:
-    """Returns the membership state that the nodes on one side of a partition have long after the node
-    timeout.
+    """Returns the cluster state as one side of a long-lasting partition sees it.
 
-    A side with a majority of the primaries has marked the other side FAIL since `cut_ms`, and has promoted
-    its replicas of the failed primaries. A side without a majority has only marked the other side PFAIL.
+    If `side` has a majority of the primaries, the nodes outside it are marked FAIL as of `cut_ms`, and
+    replicas within `side` have replaced the failed primaries. Otherwise the nodes outside it are only marked
+    PFAIL.
     """
     known = {peer.node_id: copy.copy(peer) for peer in peers}
     primaries = [peer for peer in known.values() if peer.owned]

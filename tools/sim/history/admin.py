@@ -33,8 +33,8 @@ class Admin:
         self._random = state.random("admin")
         self._processes: list[SimProcess] = []
         self._is_shown: dict[SimProcess, bool] = {}
-        """For each admin tool's process, whether the reply to its last command belongs in the --timeline
-        output.
+        """For each admin tool's process, whether its last command was shown in the --timeline output. If so,
+        the reply is shown too.
         """
         self._pause_s = self._random.choice((0.02, 0.1, 0.25))
         self._operations: dict[str, Callable[[], None]] = {
@@ -103,8 +103,8 @@ class Admin:
     def _draw_exclusive(self) -> str:
         """Picks the name of the next admin operation that moves slots, or returns "" to run none now.
 
-        While a slot is migrating, only `starling fix` is picked: the other tools would load the topology,
-        which is slow, and then refuse to run.
+        While a slot is migrating, only `starling fix` is picked. The other tools refuse to run in that state,
+        so starting one would only waste time on loading the topology.
         """
         if open_slots(self._state):
             return self._draw("fix") if self._random.random() < 0.6 else ""

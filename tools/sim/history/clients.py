@@ -30,8 +30,8 @@ from starling.tools.sim.nodes.process import SimProcess
 
 CLIENT_HOST = "10.9.9.9"
 REPLY_S = 1.3
-"""How long a client waits for a reply. It is slightly longer than a primary waits for its replicas to ack a
-write (cluster-write-acks-timeout-ms).
+"""How long a client waits for a reply. It is slightly longer than cluster-write-acks-timeout-ms, the time
+that a primary waits for replica acks.
 """
 _ATTEMPTS = 5
 _RETRY_S = 0.05

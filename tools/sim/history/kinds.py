@@ -34,8 +34,8 @@ NOT_PROMISED = {
 }
 """Faults that are injected only when named in --only, because the cluster cannot always recover from them.
 
-If one of three primaries is lost permanently while another needs a failover, neither election gets a
-majority.
+For example, one of three primaries loses its disk and a second one fails at the same time. Only one primary
+is left to vote, so no replica can win an election.
 """
 
 GROUPS = {"all": (*OPERATIONS, *FAULTS), "operations": tuple(OPERATIONS), "faults": tuple(FAULTS)}

@@ -155,10 +155,11 @@ class Operator:
         return membership.add_node(cluster, (host.host, PORT), primary, lambda _: None)
 
     def del_node(self) -> None:
-        """Removes a node with del-node.
+        """Removes a node with `starling del-node`.
 
-        If a primary owns no slots other than the few that hold test keys, it is drained and removed.
-        Otherwise a replica that its shard can spare is removed.
+        It prefers a nearly empty primary: one that owns at most the few slots that hold test keys. Those
+        slots are moved away first. If there is no such primary, it removes a replica that its shard can
+        spare.
         """
         state, cluster = self._state, self._connect_if_healthy()
         small = [each for each in cluster.primaries if each.slots.issubset(state.slots)]

@@ -112,8 +112,8 @@ class Recovery:
     def _replace_lost_replicas(self) -> None:
         """Once per second, adds a replica to a primary that has too few, as an administrator would.
 
-        A primary rejects all writes while it has fewer replicas than must ack each write
-        (cluster-write-acks).
+        Each write needs acks from `cluster-write-acks` replicas, so a primary with fewer replicas rejects all
+        writes.
         """
         state = self._state
         if self._admin.is_idle and len(state.cluster.hosts) < 2 * HOSTS_MAX:

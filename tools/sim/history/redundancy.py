@@ -38,8 +38,9 @@ def is_redundant(state: RunState, host: SimHost) -> bool:
 def is_replaceable(state: RunState, host: SimHost) -> bool:
     """Returns whether the cluster can lose this node permanently without losing writes or availability.
 
-    Another node must hold all acknowledged writes. Also, the shard's in-sync set (the replicas that may be
-    promoted) must not be changing, because the replica needed for a failover could be dropping out of it.
+    Another node must hold all acknowledged writes. Also, the shard's list of replicas that are eligible for
+    promotion must not be changing. A pending change could remove the very replica that the failover would
+    need.
     """
     primary = _primary_of(state, host)
     if primary is None or not is_redundant(state, host):

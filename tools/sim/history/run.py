@@ -146,9 +146,9 @@ def _run(seed: int, acks: int, kinds: frozenset[str], with_timeline: bool) -> Ou
 def _form(state: RunState, shards: int, rng: random.Random) -> None:
     """Joins the simulated nodes into a cluster and assigns the slots.
 
-    Three primaries share the slots and always keep some, so that two can vote in a failover of the third. An
-    optional fourth starts with no slots or one, so that runs include a primary gaining its first slot or
-    losing its last.
+    Three primaries share the slots and never lose all of them. Only slot owners can vote, so this leaves two
+    voters when one primary fails. An optional fourth primary starts with at most one slot, to test gaining a
+    first slot and losing the last one.
     """
     cluster = state.cluster
     hosts = cluster.hosts

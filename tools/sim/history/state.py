@@ -101,9 +101,9 @@ class RunState:
     def may_disturb(self) -> bool:
         """Returns whether a fault or a manual failover may start now.
 
-        After a primary has lost its disk, none may start until its slots have a new owner, because
-        overlapping failures could leave no majority for an election. The fault kind "wipe-overlap" lifts this
-        rule.
+        The result is False after a primary has lost its disk, until its slots have a new owner. A second
+        failure in that time could leave too few primaries to elect a replacement. The result is always True
+        if the fault kind "wipe-overlap" is enabled.
         """
         if not self.wiped_primary or "wipe-overlap" in self.kinds:
             return True

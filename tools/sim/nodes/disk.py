@@ -34,8 +34,8 @@ class SimDisk:
         self.power_fails: Callable[[], None] = lambda: None
 
     def count_change(self) -> None:
-        """Counts one disk modification against `changes_left`, and simulates a power failure when that runs
-        out.
+        """Decrements `changes_left`, the number of disk modifications allowed before a simulated power cut.
+        If none was left, the power fails now.
 
         This lets a test cut the power in the middle of a sequence of file operations.
         """

@@ -29,8 +29,8 @@ _TRANSFERS = frozenset(("link.read", "datagram.send"))
 SYSTEM_CALLS: Final = _OPENS | _CREATES | _WRITES | _METADATA | _SOCKETS | _FORKS | _TRANSFERS
 """The names of the simulated file, socket and fork calls that can be made to fail with an errno.
 
-`files.sync_folder` is the directory fsync that ends write_atomically() and rename(): when it fails, the new
-file is already in place. `child` stands for any I/O in a forked child.
+`child` stands for any I/O in a forked child. `files.sync_folder` is the fsync of the directory after a file
+was renamed or atomically replaced. If that fsync fails, the new file is already in place.
 """
 
 ALL_CALLS: Final = SYSTEM_CALLS | {"usage", "allocated"}

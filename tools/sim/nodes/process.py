@@ -194,10 +194,11 @@ def _numeric_address(host: str, port: int, **_hints: int) -> list[tuple[Address]
 
 @cache
 def _imports(_modules_loaded: int) -> list[tuple[ModuleType, str]]:
-    """Returns (module, "socket" or "time") for each such import in the admin tools, so that they can be
-    replaced by simulated versions.
+    """Finds the admin tool modules that import `socket` or `time`, so that simulated versions can be patched
+    in. Returns pairs of (module, imported name).
 
-    The argument, the number of loaded modules, only invalidates the cache.
+    The result is cached. `_modules_loaded` is only the cache key, so that the search is repeated after a new
+    import.
     """
     admin = [module for name, module in sys.modules.items() if name.startswith("starling.tools.admin.")]
     return [(module, name) for module in admin for name in ("socket", "time") if hasattr(module, name)]

@@ -126,11 +126,11 @@ class SimChild:
         *,
         writes_file: bool = False,
     ) -> None:
-        """The `chunk` callback gets each piece of the child's output, and `done` gets an error message or ""
-        at the end.
+        """The `chunk` callback gets each piece of the simulated child's output. At the end, `done` gets an
+        error message, or "" on success.
 
-        With `writes_file`, `chunk` stands for a file write inside the child, so its I/O errors are reported
-        only to `done`.
+        Set `writes_file` if `chunk` simulates the child writing to a file. An I/O error in `chunk` is then
+        only passed to `done`, and is not also reported as an internal error of the node.
         """
         self._world = world
         self._writes_file = writes_file
@@ -342,8 +342,8 @@ class SimWorld:
             self.network.connect(self, (host, port), _GuardedEndpoint(self, endpoint), timeout_ms, stall_ms)
 
     def read_soon(self, _link: Link, /) -> bytes:
-        """Returns b"". A real node blocks briefly here for data on one connection, but nothing can arrive:
-        in the simulator, no time passes while a node's code runs.
+        """Always returns b"". On real sockets, this method blocks briefly for data on one connection. In the
+        simulator, no time passes while a node's code runs, so no data could arrive.
         """
         return b""
 

@@ -14,9 +14,9 @@ COUNT, PRIMARIES = 24, 12
 
 
 def simulated_partition(seed: int) -> CoreCluster:
-    """Returns a cluster that was partitioned by simulating the split and the failure detection.
+    """Returns a partitioned cluster, produced by simulating the split and the failure detection.
 
-    Tests compare it with the same state as CoreCluster.load_partitioned() builds it without simulation.
+    CoreCluster.load_partitioned() builds that state directly, and the tests check that the two results match.
     """
     loaded = CoreCluster(seed)
     halves = loaded.load_partitioned(COUNT, PRIMARIES)

@@ -33,11 +33,11 @@ def test_writes_are_lost_without_write_acks():
     ("component", "safeguard"), [(SlotFailover, "_open_marked_slots"), (Restart, "data_loaded")]
 )
 def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, safeguard):
-    """Disables one protection against data loss, and checks that the simulator finds a lost write or a
+    """Disables one safeguard against data loss, and checks that the simulator finds a lost write or a
     non-linearizable history.
 
-    Without it, a promoted replica forgets a slot migration in progress, or a restarted primary serves stale
-    data.
+    The first safeguard makes a promoted replica continue a slot migration in progress. The second keeps a
+    restarted primary from serving stale data.
     """
     monkeypatch.setattr(component, safeguard, lambda *_: 0)
     assert any(outcome.appends.lost or outcome.wrong for outcome in map(try_history, range(1, 41)))
