@@ -124,8 +124,9 @@ class Health:
     def _must_wait(self) -> bool:
         """Returns whether a primary that was partitioned or restarted must still wait before it serves.
 
-        A replica's election may be in progress while a majority still considers this node the owner, and the
-        delay lets it finish. As in Redis, a restart has its own delay, counted from the start of the process.
+        A replica may be in the middle of an election to replace this node, even though a majority still sees
+        this node as the slots' owner. The wait lets that election finish. As in Redis, the wait after a
+        restart has a separate length and counts from the start of the process.
         """
         now_ms = self._state.now_ms
         if self._restarted_ms is not None and now_ms - self._restarted_ms < RESTART_DELAY_MS:

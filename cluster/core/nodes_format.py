@@ -82,9 +82,9 @@ _shown = attrgetter(
     "node_id", "host", "bus_port", "hostname", "is_replica", "primary_id", "handshake", "failed", "suspected",
     "no_address", "no_failover", "ping_sent_ms", "pong_received_ms", "reachable", "owned",
 )  # fmt: skip
-"""Reads the Peer fields that a line of CLUSTER NODES shows, as the key under which the line is cached.
+"""Returns the Peer fields that a line of CLUSTER NODES shows. They form the cache key of that line.
 
-Caching pays because each slot move rewrites nodes.conf but changes only a line or two.
+Lines are cached because each slot move rewrites nodes.conf but changes only a line or two.
 """
 
 

@@ -286,8 +286,8 @@ class CommandSpec:
     def flagged_keys(self, argv: list[bytes]) -> list[tuple[int, tuple[str, ...]]]:
         """Returns the index of each key in a request, with its access flags (such as RW or access).
 
-        A key that no key specification finds, only the command's `key_finder` callback, follows an option
-        such as STORE. It gets the flags of the last key specification.
+        Some keys, such as the one after a STORE option, are found only by the command's `key_finder` callback
+        and match no key specification. They get the flags of the last key specification.
         """
         flags = {index: each.flags for each in self.key_specs for index in each.positions(argv)}
         indexes = self.key_positions(argv)

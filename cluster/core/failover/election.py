@@ -69,8 +69,8 @@ class ManualFailoverStatus:
     can_start: bool = False
     """Whether this replica may start its election now, although its primary is not FAIL."""
     is_chosen: bool = False
-    """Whether this replica's primary has asked for the failover because it restarted with older data than
-    this replica has.
+    """Whether the primary itself asked for this failover, after restarting with older data than this replica
+    has.
     """
 
     @property
@@ -131,10 +131,12 @@ class Election:
             state.send(voter, ElectionEnded(state.me.node_id, state.current_epoch, primary_id, epoch))
 
     def note_doubts(self, voter: Peer, doubted: tuple[str, ...]) -> None:
-        """Asks a voting primary again to withdraw its vote for this replica, if our election is over.
+        """Asks a primary to withdraw its vote for this replica, if the primary still holds the vote after our
+        election has ended.
 
-        `doubted` comes from the voter's probe ack and lists the primaries that it has voted to replace. Our
-        first request (ElectionEnded) may have been lost, or this node may have restarted during the election.
+        That happens if our first request (ElectionEnded) was lost, or if this node restarted during the
+        election. `doubted` comes from the voter's probe ack, and lists the primaries that the voter has voted
+        to replace.
         """
         state = self._state
         if state.me.is_replica and state.me.primary_id in doubted and self._epoch is None:
@@ -231,11 +233,10 @@ class Election:
             self._request_votes(primary)
 
     def _is_hopeless(self, primary: Peer) -> bool:
-        """Returns whether an election to replace a primary that is not FAIL lacks a reachable majority of
-        voters.
+        """Returns whether too few voters are reachable to win an election against a primary that is not FAIL.
 
-        This is checked only with cluster-write-acks. There, a primary that others have voted to replace no
-        longer counts toward any majority, so an election that cannot be won does harm.
+        This is checked only with cluster-write-acks, where even a lost election does harm: once some nodes
+        have voted to replace a primary, that primary no longer counts toward any majority.
         """
         state = self._state
         if not state.settings.write_acks or primary.failed:
@@ -335,10 +336,10 @@ class Election:
                 state.send(voter, request)
 
     def _relay_record(self, voter: Peer, primary: Peer) -> None:
-        """Forwards our primary's newest list of in-sync replicas to a primary that has not voted for us yet.
+        """Forwards our primary's newest list of in-sync replicas to a voter that has not voted for us yet.
 
-        The list comes from the votes received so far. A voter with an older list that leaves this replica out
-        would otherwise refuse it forever.
+        That voter may have an older list that leaves this replica out, and would then refuse its vote
+        forever. We know the newest list because the other voters attach it to their votes.
         """
         known = (each for records in self._voters_records.values() for each in records)
         own = [record for record in known if record.primary_id == primary.node_id and record.version]
@@ -349,10 +350,13 @@ class Election:
     def _asks_primary(self) -> bool:
         """Returns whether the primary that is being replaced is asked for its vote too.
 
-        In a manual failover it is, because a cluster of two primaries has no majority without it. With
-        cluster-write-acks it is not: after that vote it could not update its list of in-sync replicas, and so
-        could not acknowledge writes if the election failed. The exception is a primary that has restarted and
-        is not serving yet, which votes if no majority is possible without it.
+        In a manual failover the primary is asked, because a cluster of two primaries has no majority without
+        it.
+
+        With cluster-write-acks the primary is not asked. Its vote would stop it from updating its list of
+        in-sync replicas, so it could not acknowledge writes if the election failed. The exception is a
+        primary that has restarted and is not serving yet. Such a primary is asked if no majority is possible
+        without it.
         """
         return self._is_unanimous() or (self._manual.can_start and not self._state.settings.write_acks)
 
@@ -398,8 +402,9 @@ class Election:
     def _must_back_off(self, primary: Peer, votes: dict[str, tuple[str, ...]]) -> bool:
         """Returns whether this candidate should back off, so that another shard's election can finish.
 
-        With cluster-write-acks, a primary's vote does not count while others have voted to replace it, so two
-        elections against live primaries can block each other. The one against the smaller node id goes first.
+        With cluster-write-acks, a primary's vote does not count while others have voted to replace that
+        primary. If two live primaries are being replaced at once, each election may need the other primary's
+        vote, and neither can finish. The election to replace the primary with the smaller node id goes first.
         """
         blocked = {node_id for doubted in votes.values() for node_id in doubted} & votes.keys()
         is_live = primary.node_id not in self._unreachable()
@@ -481,16 +486,17 @@ class Election:
     def _is_outdated(primary: Peer, epoch: int) -> bool:
         """Returns whether `epoch` is too low for an election to replace `primary`.
 
-        It must exceed the primary's config epoch, our last vote about it, and any config epoch that we
-        granted it.
+        `epoch` must exceed the primary's config epoch, the epoch of our last vote in an election for its
+        slots, and any new config epoch that we have approved for the primary.
         """
         return epoch <= max(primary.config_epoch, primary.voted_epoch, primary.granted_epoch)
 
     def _remember_votes(self) -> None:
-        """Resets the table of votes by epoch after a start or a CLUSTER RESET, or when it is full.
+        """Clears the table of the epochs in which this node has voted: at startup, after CLUSTER RESET, or
+        when the table is full.
 
-        Only the highest epoch of earlier votes is kept (lastVoteEpoch), and all epochs up to it count as
-        used.
+        Only the highest such epoch is kept (lastVoteEpoch). All epochs up to that one then count as used, so
+        this node cannot vote twice in an epoch.
         """
         last = self._state.last_vote_epoch
         was_reset = last < self._voted_last
@@ -551,10 +557,11 @@ class Election:
         return "" if owner_ids == {primary.node_id} else "the slots that it claims are not its master's"
 
     def _slotless_denial_reason(self, source: Peer, primary: Peer, message: VoteRequest) -> str:
-        """Returns the reason to deny a vote about a primary without slots, or "" to grant it.
+        """Returns the reason to deny a vote to replace a primary that has no slots, or "" to grant the vote.
 
-        A primary that is importing its first slots has keys to take over, but no slots to validate the
-        request against, so its config epoch is compared instead.
+        Such a primary may be importing its first slots, and so have keys to take over. A vote request is
+        normally checked against the current owners of its slots. This one has no slots, so the config epoch
+        in the request must match the one that we know for the primary.
         """
         state = self._state
         newer = primary if primary.owned or primary.is_replica else shards.successor(state, primary)

@@ -19,7 +19,8 @@ class _Vote:
     slots_by_epoch: tuple[tuple[int, int], ...]
     """The slots that the candidate asked to take over, as (election epoch, slot bitmap) pairs.
 
-    The last pair is this vote. The others hold slots that the candidate requested only in earlier epochs.
+    The last pair is the request that this vote granted. Earlier pairs hold slots that the candidate asked for
+    in earlier elections but not in this one.
     """
     at_ms: int
 

@@ -205,7 +205,8 @@ class InSyncSets:
     def renew_soon(self) -> None:
         """Schedules an election in which this primary runs for its own slots, to get a new config epoch.
 
-        It needs one after a failed attempt to replace it, whose voters reject its current config epoch.
+        This is needed after a replica has tried and failed to replace this primary. Nodes that voted for the
+        replica reject our lists of in-sync replicas until we have a greater config epoch.
         """
         self._renews = True
 
@@ -245,10 +246,10 @@ class InSyncSets:
         self._count_renewal(source.node_id)
 
     def receive_refusal(self, message: VoteRefused) -> None:
-        """Handles a vote that was refused because the election epoch is already used, by retrying after a
-        random delay.
+        """Schedules a retry after a random delay, when a voter refuses because it has already voted in our
+        election's epoch.
 
-        This concerns only an election that this primary runs for its own slots, to get a new config epoch.
+        This applies only to an election that this primary runs for its own slots, to get a new config epoch.
         """
         state = self._state
         if message.election_epoch == self._renewal_epoch:
@@ -333,11 +334,11 @@ class InSyncSets:
         return {record.primary_id, *record.members} - {me} or {*self._state.last_in_sync} - {me}
 
     def allow_election_of(self, successor_id: str) -> None:
-        """Asks the other primaries to store `successor_id` as an in-sync replica, so that they may vote for
+        """Asks the other primaries to record the replica `successor_id` as in sync, so that they may vote for
         it.
 
-        A restarted primary calls this before it asks that replica to take over, because its last list of
-        in-sync replicas may not have reached them before the restart.
+        A restarted primary calls this before asking that replica to take over. The list of in-sync replicas
+        that the primary sent before its restart may never have arrived.
         """
         record = self._records.about(self._state.me)
         if record is not None and record.members and successor_id not in (self.proposed or ()):

@@ -165,8 +165,8 @@ class ManualFailover:
     def _send_offset(self) -> None:
         """Sends this primary's replication offset to the replica that asked for the manual failover.
 
-        It waits until the offset has been read after writes were paused, since an earlier one could miss
-        writes.
+        Nothing is sent until the server has reported an offset taken after writes were paused. An earlier
+        offset could miss writes.
         """
         state = self._state
         replica = state.member(self._replica_id or "")

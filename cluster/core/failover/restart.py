@@ -87,10 +87,11 @@ class Restart:
         return {peer.node_id for peer in members if peer is not None and not self._has_left(peer)}
 
     def _has_left(self, peer: Peer) -> bool:
-        """Returns whether an in-sync replica was reset or moved to another shard, so that this restarted
-        primary need not wait for it to reconnect.
+        """Returns whether an in-sync replica was reset or moved to another shard. This restarted primary need
+        not wait for such a replica to reconnect.
 
-        Our view of its role may be outdated, so it must be up and must have had time to reconnect.
+        Our view of the replica's role may be outdated. We therefore trust that view only if the replica is up
+        and has had enough time to reconnect.
         """
         state = self._state
         is_up = peer.pong_received_ms > self._started_ms and not peer.failing
@@ -165,10 +166,11 @@ class Restart:
         return "could not apply all of it" if self._data(node_id).is_diverged else ""
 
     def _drop_expired_reports(self, loaded: DataReport) -> None:
-        """Forgets the replicas that reported newer data than this restarted primary has but then went silent,
-        since they will not take over.
+        """Forgets each replica that reported newer data than this restarted primary has, but then went
+        silent.
 
-        A running replica whose sync is refused reports its replication position again every second.
+        A running replica repeats its report every second while we refuse its sync. A silent one is therefore
+        down and will not take over.
         """
         state = self._state
         since_ms = state.now_ms - self._timeout_ms() - RECONNECT_MS
@@ -267,11 +269,11 @@ class Restart:
             self._state.trace(level, text)
 
     def receive_answer(self, source: Peer, message: RestartedWithoutDataAck) -> None:
-        """Records that a replica has declined this restarted primary's request to take over, for lack of
-        data.
+        """Records that a replica has declined this restarted primary's request to take over, because the
+        replica lacks the data.
 
-        This matters only for replicas that run an older Starling release. Their replication handshake does
-        not say whether they have restarted, but they decline if they have.
+        This matters only for a replica that runs an older Starling release. Its replication handshake does
+        not say whether it has restarted too, so we learn that only when it declines.
         """
         entry = self._reports.get(source.node_id)
         if entry is not None and entry[1].is_estimate and not message.has_data:

@@ -62,8 +62,9 @@ class Roles:
         """Returns whether this primary uses cluster-write-acks and still has every write that it
         acknowledged.
 
-        After a demotion it may be the only node with all those writes, so it stays eligible for election. The
-        voting primaries know whether its successor has acknowledged anything since.
+        Such a node stays eligible for election after a demotion, because it may be the only node with all
+        those writes. If its successor has acknowledged newer writes, the voting primaries know that and
+        refuse to elect it.
         """
         record = self._state.sync_records.get(self._state.me.node_id)
         return record is not None and bool(record.members) and not self._state.is_comparing_data

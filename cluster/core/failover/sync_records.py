@@ -59,11 +59,11 @@ class SyncRecords:
         self._voter_since_ms = self._state.now_ms
 
     def about(self, primary: Peer) -> SyncRecord | None:
-        """Returns the newest list of in-sync replicas (the nodes that may replace `primary`), or None.
+        """Returns the newest list of the in-sync replicas that may replace `primary`, or None.
 
-        The list was written by `primary` or by the primary that it replaced. If a replica on that list has
-        since been promoted and written its own list, and we have not learned of the promotion yet, that list
-        applies.
+        The list normally comes from `primary` or from its predecessor. But a listed replica may have been
+        promoted without our knowledge. If we already have a list from that replica, its list is returned
+        instead.
         """
         known = self._state.sync_records
         own = known.get(primary.node_id)
@@ -83,8 +83,10 @@ class SyncRecords:
         return newest
 
     def _is_ahead(self, record: SyncRecord) -> bool:
-        """Returns whether a list of in-sync replicas was written at a greater config epoch than we know for
-        the node that wrote it, as after a promotion that we have not learned of yet.
+        """Returns whether a list of in-sync replicas has a greater config epoch than the last one that we
+        know for the list's author.
+
+        This happens when the author has been promoted and we have not learned of that yet.
         """
         author = self._state.peers.get(record.primary_id)
         return author is not None and record.version > 0 and record.term > author.config_epoch
@@ -118,8 +120,10 @@ class SyncRecords:
             known[primary.node_id] = replace(record, fence=max(record.fence, epoch))
 
     def withdraw(self, candidate: Peer, message: ElectionEnded) -> None:
-        """Withdraws our failover vote after its candidate has given up, so that we again accept lists of
-        in-sync replicas from the primary that it tried to replace.
+        """Withdraws our failover vote after the candidate has given up.
+
+        The vote made us reject lists of in-sync replicas from the candidate's primary. We now accept them
+        again.
         """
         state = self._state
         primary = state.peers.get(message.primary_id)
@@ -166,8 +170,10 @@ class SyncRecords:
         return (primary.node_id,)
 
     def voted_against_myself(self) -> bool:
-        """Returns whether this primary has voted for one of its replicas to replace it, in an epoch above its
-        own config epoch. That replica may have won without our knowledge.
+        """Returns whether this primary has voted to be replaced by one of its replicas, which may have won
+        without our knowledge.
+
+        Only a vote in an epoch above this primary's config epoch counts.
         """
         return self._is_voted_against(self._state.me)
 
@@ -196,8 +202,8 @@ class SyncRecords:
         """Returns the lowest config epoch at which we accept a list of in-sync replicas from the primary
         `owner`.
 
-        That is the epoch of our latest failover vote about that primary, its slots or a primary that it
-        replaced.
+        That is the epoch of our latest failover vote in an election for the slots that `owner` has now. Votes
+        to replace `owner` or its predecessor count too.
         """
         claimants = [each for each in self._state.members if each.stale() and each.claims & owner.owned]
         if not owner.owned:
@@ -206,8 +212,10 @@ class SyncRecords:
         return max(self._votes.last_epoch_for_slots(owner.owned), *fences)
 
     def has_voted_against(self, primary: Peer) -> bool:
-        """Returns whether this node has cast a failover vote about the primary or its slots in an epoch above
-        the primary's config epoch.
+        """Returns whether this node has voted in a failover election for the primary or its slots, and that
+        vote still applies.
+
+        A vote applies while its epoch is above the primary's config epoch.
         """
         return self._owner_fence(primary) > primary.config_epoch
 
@@ -234,11 +242,10 @@ class SyncRecords:
             self._state.sync_records[record.primary_id] = replace(newest, fence=fence)
 
     def store(self, record: SyncRecord) -> None:
-        """Stores a primary's newest list of in-sync replicas, and has nodes.conf fsynced before the ack is
-        sent.
+        """Stores a primary's newest list of in-sync replicas. nodes.conf is fsynced before the ack is sent.
 
-        The lists of the primaries that it replaced are dropped, unless one still records a vote of ours to
-        replace its author.
+        The lists of the shard's earlier primaries are dropped. If we voted to replace one of those primaries
+        and the vote still applies, that primary's list is kept, because the vote is stored with it.
         """
         known = self._state.sync_records
         for other in list(known.values()):
@@ -288,9 +295,11 @@ class SyncRecords:
     def _old_lease_may_hold(self) -> bool:
         """Returns whether a primary that has been replaced may still be serving reads.
 
-        A primary may serve reads for one node timeout after a majority has acked its probes. This is true if
-        we acked a since-replaced primary's probe in that time, or if we were promoted or restarted in that
-        time and so cannot know.
+        A primary may serve reads for one node timeout after a majority has acked its probes. The result is
+        therefore True if, within the last node timeout:
+
+        - this node acked a probe from a primary that has since been replaced, or
+        - this node was promoted or restarted, and so does not know which probes were acked before.
         """
         state = self._state
         if self._is_new_voter():
@@ -312,7 +321,7 @@ class SyncRecords:
         """Returns whether the primary that this node has just replaced may still count itself toward a
         majority.
 
-        A shard has only one vote, so this node must not count itself until then.
+        While that is so, this node must not count itself too, or their shard would have two votes.
         """
         me = self._state.me
         return self._is_new_voter() and any(
@@ -321,21 +330,21 @@ class SyncRecords:
 
 
 def count_undoubted(doubts: Mapping[str, Iterable[str]]) -> int:
-    """Returns how many of the replying primaries count toward a majority.
+    """Returns how many of the primaries that have replied count toward a majority.
 
-    `doubts` maps the id of each one to the primaries that it has voted to replace. A primary that is listed
-    there does not count, because it may have been replaced already.
+    `doubts` maps each of them to the primaries that it has voted to replace. If A has voted to replace B,
+    then B does not count, because B may have been replaced already.
     """
     doubted = {node_id for ids in doubts.values() for node_id in ids}
     return sum(voter not in doubted for voter in doubts)
 
 
 def settled(votes: Mapping[str, Iterable[str]]) -> frozenset[str]:
-    """Returns the ids of the primaries whose failover votes the candidate need not request again.
+    """Returns the ids of the primaries that the candidate need not ask again for their failover vote.
 
-    `votes` maps each primary that has voted to the primaries that it has voted to replace. If one voter lists
-    another, the latter's vote does not count. All are then asked again, because the vote to replace it may
-    have been withdrawn or superseded.
+    `votes` maps each voter to the primaries that it has voted to replace. Normally all voters are returned.
+    But if voter A has voted to replace voter B, then B's vote does not count. The result is then empty, so
+    that all are asked again: A's vote against B may no longer apply by then.
     """
     return frozenset(votes if count_undoubted(votes) == len(votes) else ())
 

@@ -52,8 +52,10 @@ DIFFERENCE_MIN_MS = 100
 A shorter difference may just be gossip that is still in transit.
 """
 TRIPS_MIN = 2
-"""How many network round trips the nodes' views of the cluster must differ for before this node reconciles
-them. This matters on slow networks, where reconciling takes that long too.
+"""How long our view of the cluster must differ from other nodes' views before we reconcile them, measured in
+network round trips.
+
+This minimum matters on slow networks, where reconciling takes that long too.
 """
 DIFFERENCES_MIN = 2
 MEMBERS_PER_PART = 8
@@ -151,9 +153,11 @@ class AntiEntropy:
     def receive_view(self, source: Peer, message: View) -> None:
         """Merges the membership, slot and FAIL updates that a member has sent from its view of the cluster.
 
-        If they answer our request, this node replies with whatever it has in a newer version. After CLUSTER
-        MEET, a node gossips what it has learned only if it also had news for the other node. Otherwise it is
-        a single node joining a cluster, and would repeat the updates to the cluster that they came from.
+        If the updates answer our request, this node sends back those of which it has a newer version.
+
+        After CLUSTER MEET, this node also gossips what it has learned, so that two clusters can merge. It
+        skips that if it had nothing new for the other node. In that case it is a lone node joining a cluster,
+        whose members already have these updates.
         """
         is_answer = is_count(message.count) and _are_valid_parts(message.parts, message.count)
         facts = [fact for fact in message.facts if not isinstance(fact, UnknownFact)]

@@ -111,8 +111,10 @@ def _lies_in(arc: Arc, node_id: str) -> bool:
 
 
 def _wraps(outer: Arc, inner: Arc) -> bool:
-    """Returns whether the id range `inner` ends before it starts, going around the ring of sorted node ids
-    from the start of `outer`. Such a range leaves `outer` even if both of its ends lie inside.
+    """Returns whether the id range `inner` wraps past the start of the range `outer`, on the ring of sorted
+    node ids.
+
+    If so, `outer` does not contain all of `inner`, even if it contains both ends of `inner`.
     """
     return _ring_order(outer.after, inner.after) > _ring_order(outer.after, inner.until)
 

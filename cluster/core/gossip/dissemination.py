@@ -96,9 +96,10 @@ class Spreading:
     is_unsent: bool = False
 
     def accept_duty(self, duty: Duty) -> Duty | None:
-        """Makes this node responsible for passing the update on to the members in `duty`.
+        """Makes this node responsible for forwarding the gossip update to the members in `duty`.
 
-        Returns the members that this adds, or None if all have the update or were already our responsibility.
+        Returns the members that this node must now send it to. Returns None if each one already has the
+        update or was already our responsibility.
         """
         if isinstance(duty, Names):
             new = tuple(
@@ -253,11 +254,11 @@ class Gossip:
         return self._names(fact, member_ids)
 
     def _names(self, fact: Fact, ids: tuple[str, ...]) -> Names:
-        """Returns the members of `ids` that should be sent the update `fact`, in id order starting after this
-        node.
+        """Returns the members of `ids` that should be sent the gossip update `fact`, in id order starting
+        after this node.
 
-        This node is left out. So is the node that the update is about, which either announced the update
-        itself or does not answer. Only a FAIL is also sent to the node that it is about.
+        This node is left out. The node that the update is about is left out too, unless the update marks it
+        FAIL. For other updates, that node is either the author or a suspect that does not answer.
         """
         me = self._state.me.node_id
         author = fact.node_id if isinstance(fact, MemberFact | ClaimFact | SuspectFact) else ""

@@ -11,8 +11,9 @@ FIRST_MS = 60.0
 MIN_MS = 6
 MAX_MS = 250
 LATE_MS_MAX = 2000
-"""The most that a late timer on this node counts for when retransmission timeouts are extended. A longer
-delay means that the node was suspended rather than busy.
+"""When this node's timer fires late, the delay is added to the retransmission timeouts, up to this limit.
+
+A longer delay means that the node was suspended rather than busy.
 """
 _MEMORY_MS = 1000
 
@@ -37,9 +38,9 @@ class RoundTrip:
     def woke(self, now_ms: int, late_ms: int) -> None:
         """Records how late this node's timer fired. Recent lateness is added to the retransmission timeouts.
 
-        When many nodes share few CPUs, the others are just as late. Their replies would arrive only after the
-        retransmissions, so no round trip could be measured, and the extra traffic would make every node later
-        still.
+        When many nodes share few CPUs, all of them run late. Without the longer timeouts, every message would
+        be retransmitted before its reply arrived. A retransmitted message yields no round-trip sample, and
+        the extra traffic would delay the nodes further.
         """
         if now_ms - self._since_ms >= _MEMORY_MS:
             self._since_ms, self._late_before_ms, self._late_ms = now_ms, self._late_ms, 0

@@ -37,8 +37,10 @@ class RumorTrace:
         self._last_id = 0
 
     def add(self, now_ms: int, fact: Fact, sender_id: str = "") -> None:
-        """Logs a gossip update that has arrived or that originates here, if the log was read in the last
-        minute.
+        """Records a gossip update that has arrived or that originates here.
+
+        If nobody has read the trace for a minute, the trace is discarded instead. Recording then stays off
+        until the next read().
         """
         if self._rumors is None:
             return
@@ -49,8 +51,10 @@ class RumorTrace:
         self._rumors.append(TracedRumor(self._last_id, now_ms, fact, sender_id))
 
     def read(self, now_ms: int, since: int) -> list[TracedRumor]:
-        """Returns the logged gossip updates with an id above `since`, oldest first, and keeps logging on for
-        another minute.
+        """Returns the recorded gossip updates with an id above `since`, oldest first.
+
+        Recording turns itself off when nobody reads the trace for a minute. Each call turns recording on and
+        restarts that minute.
         """
         self._read_ms = now_ms
         if self._rumors is None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 LONG_MS = 10_000
-"""After differing from other nodes' for this long, this node's view of the cluster is reported as out of
-sync. Gossip normally converges much sooner.
+"""This node reports its view of the cluster as out of sync once the view has differed from other nodes' views
+for this long. Gossip normally converges much sooner.
 """
 
 

@@ -71,8 +71,8 @@ def part_bounds(part: int, count: int) -> tuple[str, str]:
 
 
 def parts_for(members: int, each: int) -> int:
-    """Returns into how many ranges, a power of two, to split the node ids for about `each` members per
-    range.
+    """Returns the number of ranges to split the node ids into, so that a range has about `each` members. The
+    result is a power of two.
     """
     return min(PARTS_MAX, 1 << max(0, (members // each).bit_length() - 1))
 

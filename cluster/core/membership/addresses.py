@@ -81,8 +81,9 @@ class Addresses:
             self._prober.probe(peer, indirect=True)
 
     def try_other_addresses(self, peer: Peer) -> None:
-        """Tries to reach a member that does not answer at its announced address, at the address that its
-        messages last came from and at its announced hostname.
+        """Tries other ways to reach a member that does not answer at its announced address.
+
+        It tries the source address of the member's latest messages, and the member's announced hostname.
         """
         observed = self._observed_hosts.get(peer.node_id, peer.host)
         if observed != peer.host:

@@ -56,11 +56,11 @@ majority.
 """
 SAMPLE = 32
 SILENT_SHARE = 1 / 3
-"""A node that may be partitioned probes a sample of the primaries, and then all of them if more than this
-fraction of the sample does not answer.
+"""The fraction of sampled primaries that must be silent before this node probes all primaries.
 
-With 10% of the members dead and 5% packet loss, that happens for one sample in forty. With the majority
-unreachable, it fails to happen for only one sample in thousands.
+A node that suspects a partition first probes only a sample. With 10% of the members dead and 5% packet loss,
+one sample in forty exceeds this fraction needlessly. With the majority unreachable, only one sample in
+thousands stays below it.
 """
 
 
@@ -149,8 +149,8 @@ class Prober:
         return list(found.values())
 
     def silent_ms(self, timeout_ms: int) -> int | None:
-        """Returns the time at which the oldest unanswered probe will be `timeout_ms` old, or None if no
-        member that is not PFAIL yet has one.
+        """Returns the time at which the oldest unanswered probe will be `timeout_ms` old, or None if there is
+        no such probe. Probes of members that are already PFAIL are ignored.
         """
         peer = self._longest_unanswered()
         return None if peer is None else peer.ping_sent_ms + timeout_ms

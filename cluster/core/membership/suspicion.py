@@ -46,10 +46,11 @@ GATHER_MS = 20
 """How long a new failure report waits, so that others can share its message."""
 RECHECKS_MAX = 16
 RECHECK_PERIOD_MS = 1000
-"""The interval in which at most RECHECKS_MAX members are probed right after they refute a suspicion.
+"""A member that refutes a suspicion is probed at once, but at most RECHECKS_MAX members are probed that way
+in this interval.
 
-The rest is left to the periodic probes. Otherwise a node would probe half of the cluster at once when a
-partition heals.
+The others wait for the periodic probes. Without the limit, a node would probe half of the cluster at once
+when a partition heals.
 """
 VOTERS_NAMED = 16
 """The event logged for a FAIL names at most this many of the primaries that reported the failure, since a

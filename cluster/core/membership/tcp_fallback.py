@@ -45,10 +45,10 @@ class TcpFallback:
         self._tries[peer.node_id] = number
 
     def answered(self, peer: Peer, number: int) -> bool:
-        """Records whether a probe ack came for the UDP or the TCP probe, and switches the member's transport
-        if due.
+        """Records whether a member acked our UDP probe or our TCP probe.
 
-        Returns True if only the TCP probe was acked and the caller should probe again at once, to retest UDP.
+        The member is switched to TCP after LOST_MAX TCP-only acks in a row, and back when it acks a UDP
+        retry. Returns True if the caller should probe again at once, to retest UDP before switching to TCP.
         """
         node_id = peer.node_id
         if node_id in self._state.by_link:

@@ -18,10 +18,11 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Publication, Published, ShardBatch
 
 GAP_MS = 3_000
-"""How long to wait for a missing Pub/Sub message that may never be retransmitted, before skipping it.
+"""How long to wait for a missing Pub/Sub message before skipping it.
 
-That applies to messages published before this node started or relayed by the oldest supported release. For
-others the wait is the node timeout if that is longer, because a paused node may still hold them.
+This applies to messages that may never be retransmitted: those published before this node started, and those
+relayed by the oldest supported Starling release. Any other message may still be held by a paused node, so the
+wait for it is extended to at least the node timeout.
 """
 
 LATE_MS = 100
@@ -31,9 +32,9 @@ This node was paused in that case, and the message may be unread in its socket.
 """
 
 HELD_BYTES_MIN = 3 * WINDOW_BYTES
-"""The lowest limit on the bytes of Pub/Sub messages that are buffered while an earlier one is missing.
+"""Pub/Sub messages are buffered while an earlier one is missing, up to cluster-link-sendbuf-limit bytes.
 
-This much can arrive during a normal retransmission.
+A lower limit is raised to this value, because this much can arrive during a normal retransmission.
 """
 
 

@@ -66,8 +66,9 @@ class Outbox:
         self.backlog_bytes += frame.size
 
     def fill_window(self, now_ms: int, window_bytes: int) -> list[Frame]:
-        """Returns the queued frames to send now, until `window_bytes` are unacknowledged. The last frame may
-        exceed that limit.
+        """Takes frames from the queue and returns them for sending, until `window_bytes` bytes are in flight.
+
+        The last frame may exceed that limit.
         """
         if not self.in_flight:
             self.progress_ms = now_ms
@@ -82,8 +83,10 @@ class Outbox:
         return frames
 
     def acknowledge(self, now_ms: int, ack: PublishAck) -> list[Frame]:
-        """Removes the acknowledged frames, and returns earlier ones to resend: TCP keeps order, so they were
-        lost.
+        """Removes the acknowledged frames, and returns the frames to resend.
+
+        TCP delivers in order, so an unacknowledged frame that was sent before an acknowledged one must have
+        been lost.
         """
         self.timeouts = 0
         lost = []

@@ -226,8 +226,10 @@ class Publishing:
                 self._state.send(peer, message, reliable=True)
 
     def _floor(self, node_id: str, message: bus.Published) -> int:
-        """Returns the sequence number below which the member `node_id` should stop waiting for Pub/Sub
-        messages from this frame's publisher, because they were already acked or have been dropped.
+        """Returns the lowest sequence number that the member `node_id` should still wait for from this
+        frame's publisher.
+
+        Pub/Sub messages with lower numbers have already been acked or dropped.
         """
         state, receiver = self._state, self._receivers[node_id]
         kind, origin = type(message), message.origin

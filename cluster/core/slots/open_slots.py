@@ -105,11 +105,11 @@ class SlotFailover:
         self._redirect_marks()
 
     def _adopt(self, predecessor: Peer) -> None:
-        """Takes the slots that our former primary gained just before we replaced it, without our knowing of
-        them.
+        """Takes the slots that our former primary still owns. It gained them just before we replaced it, so
+        the failover did not include them.
 
-        A former primary that runs an older Starling release is skipped. It does not step down when it has no
-        slots, so it may be a working primary again.
+        Nothing is taken from a former primary that runs an older Starling release. Such a node stays a
+        primary when it has no slots, so its slots may have been assigned to it after the failover.
         """
         state = self._state
         if predecessor.is_replica or predecessor.lacks(Capability.SLOT_FAILOVER):
@@ -142,8 +142,8 @@ class SlotFailover:
         """Sets slots to importing when a migration's source reports that it is still migrating them to our
         shard.
 
-        This node may have been promoted before that state was replicated to it. The source and this node
-        would then redirect clients to each other forever.
+        This node may have been promoted before its old primary replicated the importing state. Without that
+        state, the source and this node would redirect clients to each other forever.
         """
         state = self._state
         slots = slotset.to_slots(message.slots & source.owned)

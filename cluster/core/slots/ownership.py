@@ -68,7 +68,7 @@ class Slots:
         owner need to be checked when ownership is recomputed.
         """
         self._disputed = 0
-        """A bitmap with at least every slot that is claimed by a member that does not own it."""
+        """A bitmap of the slots that a member claims but does not own. It may contain other slots too."""
 
     def begin(self, base: SharedView) -> None:
         """Notes which members claim slots that they do not own, when a simulation starts from a formed
@@ -143,12 +143,14 @@ class Slots:
         return True
 
     def _outbid(self, peer: Peer, changed: int) -> None:
-        """Raises our config epoch above `peer`'s, so that its late claim does not win slots that we just
-        imported.
+        """Raises our config epoch above `peer`'s, so that a late announcement from `peer` does not win slots
+        that we have just imported.
 
-        Nothing is done if the peer is in our own shard, which means that our replica has replaced us. The
-        owners of the peer's other slots are recomputed first. Otherwise two nodes that imported slots from
-        each other would keep raising their epochs in turn.
+        Nothing is done if `peer` is in our own shard, because then it is our former replica and has replaced
+        us.
+
+        Before raising the epoch, this node lets `peer` win the other slots that it announces. Otherwise two
+        nodes that imported slots from each other would keep raising their epochs in turn.
         """
         if self._state.shard_id(peer) != self._state.shard_id(self._state.me):
             self.resolve(without(changed, self._states.slots_in(DEFENDED) & peer.claims))
@@ -157,8 +159,8 @@ class Slots:
     def _may_outbid(self) -> bool:
         """Returns whether this node may raise its config epoch without the approval of a majority.
 
-        With cluster-write-acks it may not if a replica could have replaced it without its knowledge, because
-        the greater epoch would take all the slots back from that replica.
+        Without cluster-write-acks it always may. With it, the answer is no if a replica could have replaced
+        this node unnoticed, because the greater epoch would take all the slots back from that replica.
         """
         state = self._state
         return not state.settings.write_acks or (state.is_ok and not state.claims_need_consent())
@@ -305,8 +307,10 @@ class Slots:
             self._roles.replicate(winner, same_data=same_data)
 
     def _reclaim(self, slots: int) -> None:
-        """Tries again to take ownership of recently imported slots that the migration's source has won back,
-        because an announcement with a greater config epoch arrived late.
+        """Tries again to take ownership of recently imported slots that the migration's source has won back.
+
+        The source wins them back if one of its earlier announcements arrives late and has a greater config
+        epoch than ours.
         """
         state = self._state
         if not (slots and self._outbids_left and state.claims_need_consent()):
@@ -347,12 +351,12 @@ class Slots:
         return {slot: node_id for node_id, slots in held.items() for slot in slotset.to_slots(slots)}
 
     def _winner(self, lost: int, before: int) -> Peer | None:
-        """Returns the node that this one should replicate now that its shard's primary has lost its last
-        slot.
+        """Returns the node to replicate now that our shard's primary has lost its last slot, or None if this
+        node keeps its role.
 
-        That is the node that has taken over the shard, even if some slots have moved elsewhere since.
-        Otherwise it is the new owner of the lost slots, if it took exactly our slots or replica migration is
-        allowed. None means that this node keeps its role.
+        If a node has taken over the shard, that node is returned, even if some slots have moved elsewhere
+        since. Otherwise the new owner of the lost slots is returned, provided that it took exactly our slots
+        or that replica migration is allowed.
         """
         state = self._state
         shard_id = state.shard_id(state.me)

@@ -52,10 +52,10 @@ class SlotState(StrEnum):
     """
 
     EXPECTED = auto()
-    """The slot's owner has stopped announcing it, and the new owner's announcement has not arrived yet.
+    """The slot's owner has stopped announcing the slot, and the new owner's announcement has not arrived yet.
 
-    So that clients are not refused meanwhile, the old owner still counts as the owner. If it has become a
-    replica, its new primary does.
+    The old owner still counts as the owner, so that clients are not refused meanwhile. If the old owner has
+    become a replica, the primary that it replicates counts instead.
     """
 
     OVERRIDDEN = auto()
@@ -74,9 +74,10 @@ class SlotState(StrEnum):
     """This node has just imported the slot, and raises its config epoch if another node announces the slot
     too.
 
-    A previous owner may have taken a greater epoch just before, unknown to this node. We would then lose the
-    slot to a node that has given it away, and no node would serve it. The state lasts for OVERRIDE_MS, and
-    longer while another node still announces the slot.
+    A previous owner may have raised its own epoch just before the migration, and that announcement may arrive
+    late. It would win the slot back for a node that has given the slot away, so no node would serve the slot.
+
+    The state lasts for OVERRIDE_MS, and longer while another node still announces the slot.
     """
 
 
@@ -210,8 +211,10 @@ class SlotStates:
             self._add(starts, slots, holder)
 
     def change_holder(self, old_id: str, new_id: str | None) -> None:
-        """Makes `new_id` the expected owner of the slots that were expected to go to `old_id`, which has
-        become its replica. If `new_id` is None, those slots no longer have an expected owner.
+        """Makes `new_id` the expected owner of the slots that were expected to go to `old_id`.
+
+        This is needed when `old_id` becomes a replica of `new_id`. If `new_id` is None, those slots no longer
+        have an expected owner.
         """
         for state in (HANDED_OVER, EXPECTED):
             slots = self._held[state].pop(old_id, 0)

@@ -195,8 +195,10 @@ class Cluster:
         self.nodes[name].paused = True
 
     def resume(self, name: str) -> None:
-        """Resumes a paused node like SIGCONT. It handles the waiting messages before its overdue timer, the
-        order in which it is more likely to act on an outdated view.
+        """Resumes a paused node, as SIGCONT does.
+
+        The node handles its waiting messages first, and its overdue timer afterwards. This is the riskier
+        order, because the node is more likely to act on an outdated view of the cluster.
         """
         node = self.nodes[name]
         node.paused = False
