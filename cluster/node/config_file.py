@@ -27,7 +27,7 @@ class ConfigError(Exception):
 
 
 class UnreadableConfigError(Exception):
-    """A config file cannot be opened. The exception's message is logged as it is before the process exits."""
+    """A config file cannot be opened. The process logs this exception's message verbatim and exits."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -77,8 +77,8 @@ class NodeCoreHost:
         node.engine.when_idle(node.data_set.discard_files)
 
     def serving_changed(self) -> None:
-        """Re-checks delayed requests and sharded Pub/Sub subscribers after slot ownership or the cluster
-        state (ok or fail) has changed, because they may now be served or redirected.
+        """Called when slot ownership or the cluster state (ok or fail) has changed. Re-checks delayed
+        requests and sharded Pub/Sub subscribers, which may now have to be served or redirected.
         """
         node = self._node
         if (

@@ -212,9 +212,9 @@ class CoreDriver:
     def _input_failed(self, where: str, error: Exception) -> None:
         """Logs an exception from the gossip and failover state machine, and forces a save of nodes.conf.
 
-        The state machine normally requests the save when it has finished handling a message or timer. An
-        exception may leave an election vote queued without that request, and a vote must not be sent before
-        it is saved.
+        An election vote must be saved before it is sent, or the node could vote twice after a crash. The
+        state machine requests that save only at the end of handling a message or timer. An exception can skip
+        the request and leave the vote queued for sending.
         """
         self._world.report_error(where, error)
         if not run_guarded(

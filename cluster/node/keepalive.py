@@ -19,8 +19,8 @@ from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.server import ServerNode
 
 BUSY_MIN_MS = 30
-"""A slow command is interrupted to answer failure detection probes only after it has run this long. A shorter
-delay cannot get the node suspected.
+"""A slow command is interrupted to answer failure detection probes only after it has run this long. A command
+that ends sooner cannot delay the answers enough for other nodes to suspect a failure.
 """
 
 LIMIT_NODE_TIMEOUTS = 20
@@ -52,9 +52,12 @@ _INTERRUPTIBLE_IN_NODE_LAYER = (
     "starling.cluster.node.os.files",
     "starling.cluster.node.replication.primary_connection",
 )
-"""The modules under starling.cluster.node that may be interrupted to answer failure detection probes. The
-others may not, because they share sockets, timers and the log with the cluster bus. These are allowed because
-compiled code has no stack frames, so a slow save, load or replicated command appears to run in them.
+"""The modules under starling.cluster.node whose code may be interrupted to answer failure detection probes.
+The rest of that package shares sockets, timers and the log with the cluster bus, so interrupting it is
+unsafe.
+
+The listed modules call compiled code for slow work: saving, loading and applying replicated commands.
+Compiled code has no stack frames, so that work appears to run in the calling module.
 """
 
 

@@ -26,9 +26,11 @@ CONFIRMATION_WAIT_MS = 2000
 to confirm the change before it fails. Confirming may take several fsyncs on those nodes.
 """
 LOST_SLOT_GRACE_MS = 2000
-"""After losing a slot, this node still remembers for this long which of its keys a failed MIGRATE may have
-copied to the migration target. The delay is needed because `redis-cli --cluster fix` assigns the slot to the
-target first, and migrates the remaining keys afterwards.
+"""A node remembers which keys a failed MIGRATE may have copied to the target. After losing their slot, it
+keeps that record for this long.
+
+The record may still be needed, because `redis-cli --cluster fix` assigns the slot to the target first and
+migrates the remaining keys afterwards.
 """
 
 UNCONFIRMED = ErrorReply(
@@ -94,8 +96,10 @@ class OpenSlots:
                 state.doubt(slot, database.slot_keys(slot, database.slot_count(slot)))
 
     def _expire_doubts(self) -> None:
-        """Forgets which keys a failed MIGRATE may have copied to its target, once another shard has owned
-        their slot for LOST_SLOT_GRACE_MS. By then that shard's copies may be newer than ours.
+        """Expires the record of keys that a failed MIGRATE may have copied to its target.
+
+        The record marks the target's copies as stale. It is dropped once another shard has owned the slot for
+        LOST_SLOT_GRACE_MS, because clients may have updated the keys there by then.
         """
         core, state, now_ms = self._core, self._state, self._world.now_ms()
         lost = [slot for slot in state.in_doubt if core.owners[slot] not in (core.me, None)]
@@ -156,9 +160,11 @@ class OpenSlots:
                 batch.finish()
 
     def _reply(self, request: Setslot) -> Reply:
-        """Returns the reply to a CLUSTER SETSLOT that is blocked until replicas acknowledge it, or None if it
-        must keep waiting. On timeout or demotion, the reply is NOREPLICAS with cluster-write-acks and OK
-        without.
+        """Returns the reply to a CLUSTER SETSLOT that is waiting for replicas to acknowledge it, or None if
+        it must keep waiting.
+
+        The wait also ends on a timeout, or if this node becomes a replica. The reply is then NOREPLICAS if
+        cluster-write-acks is on, and OK otherwise.
         """
         if not self._core.me.is_replica:
             if self._is_done(request):

@@ -257,9 +257,10 @@ class ServerNode:
             self.aof.flush()
 
     def primary_link_changed(self) -> None:
-        """Updates the failover logic at once when this replica gets in or out of sync with its primary. The
-        primary may die right after the first full sync, and only a replica known to have been in sync may
-        replace it.
+        """Notifies the failover logic that this replica has got in or out of sync with its primary.
+
+        A replica may be promoted only if it is known to have been in sync. The notification cannot wait for a
+        timer, because the primary may die right after the first full sync.
         """
         if self.driver is not None:
             self.driver.tick()
@@ -281,8 +282,8 @@ class ServerNode:
         return self.options.protected_mode and not self.server.users.default.needs_password
 
     def replication_advanced(self) -> None:
-        """Replies to the CLUSTER SETSLOT commands that were blocked until replicas acknowledged the new slot
-        state, if they now have.
+        """Called when a replica has acknowledged more of the replication stream. Replies to the CLUSTER
+        SETSLOT commands that were waiting for that ack.
         """
         if self.open_slots is not None:
             self.open_slots.check()
@@ -320,8 +321,10 @@ class ServerNode:
             self.open_slots.role_changed()
 
     def _rdb_aux(self) -> dict[bytes, bytes]:
-        """Returns the replication fields for an RDB file. They include the selected database, because the
-        stream that follows a snapshot does not repeat its last SELECT.
+        """Returns the replication fields for an RDB file.
+
+        They include the database that is currently selected in the replication stream. A replica that
+        continues from this file needs that number, because the stream does not repeat the SELECT.
         """
         replication = self.replication
         is_replica = replication.primary is not None

@@ -14,17 +14,19 @@ from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 
 GRACE_MS = 1000
-"""The delay before the keys of a lost slot are deleted. `redis-cli --cluster fix` assigns a slot to the node
-with most of its keys and only then fetches the keys from other nodes. It relies on ownership changes
-spreading as slowly as they do in Redis.
+"""The delay before the keys of a lost slot are deleted.
+
+`redis-cli --cluster fix` first assigns a slot to one node, and then migrates the slot's keys there from the
+other nodes. Starling spreads the new ownership faster than Redis does. Without the delay, the other nodes
+could delete their keys before the tool has migrated them.
 """
 
 _DROP_BATCH = 128
 
 
 class StrayKeys:
-    """Deletes keys in slots that this node does not own. If they may be the only copy, it has their slot
-    marked as IMPORTING instead, so that `redis-cli --cluster fix` can find them.
+    """Deletes keys in slots that this node does not own. Keys that may exist nowhere else are kept instead,
+    and their slot is marked as IMPORTING so that `redis-cli --cluster fix` can find them.
     """
 
     def __init__(self, world: World, log: Log, server: Server, engine: Engine) -> None:
@@ -34,9 +36,11 @@ class StrayKeys:
         self._engine = engine
 
     def promoted(self) -> None:
-        """Called when this replica has become a primary: has each slot marked as IMPORTING that holds keys
-        here but belongs to another node. A former primary on an older Starling release did not replicate its
-        IMPORTING states, so no tool would otherwise find those keys.
+        """Called when this replica has become a primary. If it holds keys in a slot that another node owns,
+        marks that slot as IMPORTING so that cluster tools can find the keys.
+
+        A replica normally inherits the IMPORTING state from its primary, but older Starling releases do not
+        replicate that state.
         """
         core = self._server.core
         if core is not None:

@@ -224,9 +224,10 @@ class Bus:
         datagrams.send(data, to.host, to.port)
 
     def _send_for_key(self, to: Address, frame: bytes) -> None:
-        """Sends a message over a new TCP connection, because there is no key yet to encrypt it for UDP. The
-        connection's handshake negotiates that key, so an existing connection, whose handshake is over, is
-        replaced.
+        """Sends a message over TCP because there is no key yet to encrypt it for UDP.
+
+        Only the handshake of a new TCP connection negotiates a UDP key. Any established connection to the
+        peer is therefore closed and replaced.
         """
         link = self._outgoing.get(to)
         if link is not None and link.is_ready:
@@ -333,11 +334,11 @@ class Bus:
         return None
 
     def _send_unknown_key_notice(self, source: Address, data: bytes) -> None:
-        """Notifies a datagram's sender that this node does not have the key that encrypted it, so that the
-        sender negotiates a new one.
+        """Notifies a datagram's sender that this node lacks the key to decrypt the datagram. The sender then
+        negotiates a new key.
 
-        The notice quotes the key id, so only a party that saw the datagram can produce it. It is shorter than
-        the datagram, so it cannot be used for traffic amplification.
+        The notice quotes the datagram's key id, so nobody can forge a notice without seeing the traffic. The
+        notice is shorter than the datagram, which rules out traffic amplification.
         """
         if self._notices >= NOTICES_MAX:
             return

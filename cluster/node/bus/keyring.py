@@ -62,9 +62,10 @@ class KeyRing:
         """Verifies the first handshake message (`hello`) of an incoming bus connection, and returns the
         response and the new encryption keys. Returns None if the peer knows none of the secrets.
 
-        The new UDP keys are accepted at once, because datagrams may overtake the connection's first encrypted
-        message. `hello` could be a replay, however, and only that message proves that the peer is live. The
-        caller must call install() when it arrives, or drop() if it never does.
+        The new UDP keys are valid for receiving at once, because datagrams may arrive before the first
+        encrypted TCP message. They are not used for sending yet, because `hello` could be a replay. The first
+        encrypted TCP message rules that out. The caller must call install() when that message arrives, or
+        drop() if it never does.
         """
         for secret in self.secrets:
             if verify_hello(secret, hello):
@@ -110,9 +111,11 @@ class KeyRing:
         return self._by_id.get(datagram[len(ENCRYPTED_DATAGRAM) : KEY_ID_END])
 
     def handle_unknown_key(self, notice: bytes) -> tuple[Peer, bytes] | None:
-        """Discards a peer's encryption keys after it has sent a notice that it no longer has them, for
-        example after a restart. Returns the peer's address and the last message sent to it, for
-        retransmission, or None if the notice is not about the current keys.
+        """Handles a peer's notice that it has lost the UDP encryption keys that this node uses, for example
+        in a restart.
+
+        Discards those keys. Returns the peer's address and the last message sent to the peer, so that the
+        caller can resend the message. Returns None if the notice is not about the current keys.
         """
         keys = self.find(notice)
         if keys is None or keys.peer is None or self._by_peer[keys.peer][-1] is not keys:

@@ -154,9 +154,11 @@ class ClientConnection:
             self._clients.memory.update_usage(self)
 
     def peer_closed(self) -> None:
-        """Closes the connection after the client has shut down its sending side. Replies that wait for
-        replica acks are still sent first, unless a command such as BLPOP is blocked as well: it could pop an
-        element that no client would receive.
+        """Closes the connection after the client has shut down its sending side.
+
+        Normally, replies that are waiting for replica acks are sent first. But a client that is blocked in a
+        command such as BLPOP is disconnected without that wait. Otherwise the command could pop an element
+        that nobody receives.
         """
         if self._waiting and self._link is not None:
             self._link.close()
@@ -422,7 +424,9 @@ class ClientConnection:
             batch.is_filling = False
 
     def _reply(self, reply: Reply, argv: list[bytes], out: bytearray) -> None:
-        """Encodes a reply into `out`, or holds it if it or an earlier reply has to wait for replica acks."""
+        """Encodes a reply into `out`. A reply that must wait for replica acks is held back instead. So are
+        all replies after it, to preserve their order.
+        """
         acks, now_ms = self._acks, self._clients.host.world.now_ms()
         need = acks.requirement_for(self.session, argv, reply, self._began_offset, now_ms)
         if need is None and not self._held.size_bytes:

@@ -11,8 +11,8 @@ UNCOUNTED_BYTES = 16 << 10
 fixed-size buffer.
 """
 COUNTED_BYTES_MIN = 20504
-"""The size of the first reply block that Redis allocates when its fixed-size reply buffer is full. Redis
-counts the whole block toward the output buffer limit.
+"""The least that a client's output counts toward its buffer limit, once it overflows Redis's fixed-size reply
+buffer. Redis then allocates a block of this size and counts the whole block, however little of it is used.
 """
 
 

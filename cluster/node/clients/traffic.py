@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import deque
 
 SAMPLES = 3
-"""How many samples of the byte counters are kept for INFO's instantaneous_*_kbps fields. One is taken per
-second, so the rates are averaged over two seconds.
+"""How many samples of the byte counters are kept for INFO's instantaneous_*_kbps fields. Samples are one
+second apart, so three of them span two seconds.
 """
 RECENT_S = 8
 """INFO reports the largest client buffers of this many recent seconds, as Redis does."""

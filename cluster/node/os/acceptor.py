@@ -21,8 +21,8 @@ class Acceptor:
     callback. At most `at_once` are accepted per event loop iteration, so that existing clients are served in
     between.
 
-    If file descriptors are running out, a new connection is instead sent the bytes that the `rejected`
-    callback returns, and closed.
+    If file descriptors are running out, new connections are sent an error and closed. The `rejected` callback
+    supplies the bytes of that error.
     """
 
     def __init__(

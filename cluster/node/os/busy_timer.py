@@ -53,7 +53,7 @@ class BusyTimer:
 
 
 def stop_busy_timer() -> None:
-    """Stops the timer. Call this before exec or exit: both keep the timer running but drop its handler, so
-    the next signal would kill the process.
+    """Stops the CPU timer. Call this before exec or exit, which remove the signal handler but leave the timer
+    running. The next timer signal would then kill the process.
     """
     signal.setitimer(signal.ITIMER_VIRTUAL, 0)

@@ -1,9 +1,12 @@
 """Spare file descriptors, so that connections can never use up the ones that a node needs itself.
 
-Lowering maxclients to `ulimit -n` minus 32, as Redis does, is not enough: TLS handshakes, bus links, metrics
-scrapes and clients that are about to be rejected all hold descriptors too, and the limit can be lowered from
-outside. So the node keeps some descriptors open on /dev/null, and closes one whenever a call fails with
-EMFILE. Files may use all of them; a connection is kept only if it leaves enough for more important uses.
+Redis lowers maxclients to `ulimit -n` minus 32, but that is not enough. TLS handshakes, bus links, metrics
+scrapes and clients that are about to be rejected hold descriptors too. Another process can also lower the
+limit.
+
+The node therefore keeps spare descriptors open on /dev/null, and closes one whenever a call fails with
+EMFILE. Opening a file may use the last spare. A new connection is closed again if it would leave too few
+spares for more important uses.
 """
 
 from __future__ import annotations
@@ -29,9 +32,11 @@ _FLOOR = 4
 switches files.
 """
 _SPARES_REQUIRED: Final = {"bus": SPARES, "outgoing": 8, "metrics": 6}
-"""For each kind of connection, how many spare file descriptors must remain for a new one to be kept. Client
-connections are not listed, because they may use no spares at all. The minimum is 6, which a fork needs for
-its pipes.
+"""Maps each kind of connection to the number of spare file descriptors that it must leave unused. A new
+connection that leaves fewer is closed.
+
+Every kind leaves at least 6, which a fork needs for its pipes. Client connections are not listed, because
+they may use no spares at all.
 """
 
 

@@ -43,11 +43,11 @@ class OsFiles:
             return None
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
-        """Replaces a file's contents atomically. Unless `durable` is set, it skips the fsync: it overwrites
-        `<name>.spare` in place and swaps the two file names.
+        """Replaces a file's contents atomically, and fsyncs the file only if `durable` is set.
 
-        Reusing that file takes 20 us. Renaming a new file over the old one takes milliseconds on a busy disk,
-        because ext4 allocates its blocks and starts writing them during the rename.
+        Without `durable`, the data is written into a reusable file, `<name>.spare`, which then swaps names
+        with `name`. That takes 20 us. Creating a new file and renaming it would take milliseconds on a busy
+        disk, because ext4 allocates and starts writing the file's blocks during the rename.
         """
         spare = f"{name}.spare"
         if durable:

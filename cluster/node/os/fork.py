@@ -58,9 +58,10 @@ class ForkedChild:
         progress: ProgressCounter | None,
         clean: Callable[[int], None] = lambda _: None,
     ) -> None:
-        """Forks a child process, in which the `write` callback outputs the chunks that `produce()` yields. In
-        the parent, `chunk` receives the piped output, `done` receives "" or an error message, and
-        `clean(pid)` removes partial output if a signal kills the child. Raises OSError.
+        """Forks a child process, which passes the chunks from `produce()` to `write`. Raises OSError.
+
+        The other callbacks run in the parent. `chunk` receives the output that the child pipes back. `done`
+        receives "" or an error message. `clean(pid)` removes partial output if a signal kills the child.
         """
         self._loop = loop
         self._chunk = chunk

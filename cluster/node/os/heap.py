@@ -63,8 +63,10 @@ class Heap:
             _LIBC.free(address)
 
     def _take_free(self) -> Iterator[tuple[int, int]]:
-        """Yields the address and size of free blocks, largest first. The blocks are found by allocating them,
-        which guarantees that their pages are unused. The caller must free them.
+        """Finds free heap blocks by allocating them, and yields the address and size of each, largest first.
+
+        While a block is allocated here, no other code uses it, so its pages can safely be returned to the
+        operating system. The caller must free the blocks.
         """
         end = _LIBC.sbrk(0)
         if end - self._start < 2 * STEP_BYTES:

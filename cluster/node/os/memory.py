@@ -25,8 +25,8 @@ CACHE_TIME_FACTOR = 20
 5% of the time.
 """
 HANDSHAKE_BYTES_MAX = 400 << 10
-"""The most memory that a pending TLS handshake can use. It typically needs 60 kB, and this much with the
-largest ClientHello that OpenSSL accepts.
+"""The most memory that a pending TLS handshake can use, measured with the largest ClientHello that OpenSSL
+accepts. A typical handshake needs 60 kB.
 """
 HANDSHAKE_OWN_BYTES_MAX = 8 << 10
 """The most memory that Python allocates for one pending TLS handshake, not counting what OpenSSL

@@ -23,16 +23,20 @@ _BATCHES_MAX = 4
 and other sockets.
 """
 _MERGE_BYTES_MAX = 1 << 16
-"""Small queued writes are merged into one system call, up to this size. Output queued beyond this size is
-also sent at once, unless a batch of ready connections is being served.
+"""Small queued writes are merged into one system call, up to this size.
+
+A queue that grows beyond this size is flushed immediately. The exception is during a batch of socket reads,
+when all output waits until the batch ends.
 """
 _SENT_BYTES_MAX = 4 << 20
 """The most bytes sent to one connection at a time, so that a fast reader cannot starve other connections."""
 _SOON_MS = 1
 _GRACE_S = 1.0
 _RETRY_S = 0.5
-"""The interval for retrying a write to a full socket. epoll reports it writable only when a third of its
-buffer is free, which can be over a megabyte, so a slow reader would look as if it read nothing.
+"""How often a write to a full socket is retried without waiting for epoll.
+
+epoll reports a socket as writable only once a third of its buffer is free, which can be over a megabyte.
+Without retries, a slow reader would seem to make no progress until then.
 """
 
 
@@ -182,9 +186,10 @@ class SocketLink:
             self._watch(self._watched | _READING)
 
     def unsent_bytes(self) -> int:
-        """Returns the size of the queued output if the socket's send buffer is full, else 0. Output that is
-        queued only because this node has not tried to send it yet is not counted, since the peer is not to
-        blame.
+        """Returns how many queued bytes are waiting for the peer to read.
+
+        This is 0 unless the socket's send buffer is full. Output that this node has not yet tried to send is
+        no sign of a slow peer.
         """
         return self._queued_bytes if self._is_full else 0
 
@@ -302,8 +307,8 @@ class SocketLink:
             self.close()
 
     def _cannot_send(self, reason: str) -> None:
-        """Closes the connection after a failed write. If its handler has paused reading, it is still
-        processing earlier input, so the close is delayed by a second.
+        """Closes the connection after a failed write. If the connection's handler has paused reading, the
+        close is delayed by a second, so that the handler can finish processing earlier input.
         """
         if self._is_ending or self._watched & _READING:
             self._end(reason)

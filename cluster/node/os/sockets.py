@@ -17,8 +17,9 @@ from starling.cluster.node.os.descriptors import RESERVE
 
 _DATAGRAMS_PER_POLL = 256
 _BATCHING_RATE = 300
-"""Up to this many datagrams per second are read as they arrive, which is more than a healthy node receives.
-Above that rate they are read in batches, because wake-ups dominate the cost and anyone can flood the port.
+"""Above this many UDP datagrams per second, the socket is read in batches instead of on each arrival. A
+healthy node receives fewer. But anyone can flood the port, and waking up for each datagram would be most of
+the cost.
 """
 
 _BATCH_INTERVAL_S = 0.1
@@ -26,8 +27,8 @@ _SOCKET_BUFFER_BYTES = 1 << 21
 
 
 class OsDatagramPort:
-    """A UDP socket. It avoids asyncio's transport, which would queue datagrams that the kernel refuses;
-    gossip retransmits them anyway.
+    """A UDP socket that drops any datagram that the kernel refuses to send. asyncio's transport would queue
+    such datagrams, which is pointless because gossip retransmits lost messages.
     """
 
     def __init__(

@@ -83,10 +83,12 @@ class AofWriter:
     def begin_increment(self) -> None:
         """Switches to a new incremental file at the start of a rewrite. On OSError the old file stays in use.
 
-        If the AOF buffer cannot be flushed to the old file, for example on a full disk, writing is suspended
-        until the rewrite ends. Writing to a new file would leave a gap, which would become permanent if the
-        rewrite failed. If the rewrite succeeds, the new base contains the missing writes and
-        replace_increment() continues after them. If it fails, resume_old_file() continues with the old file.
+        The AOF buffer must first be flushed to the old file. That can fail, for example on a full disk.
+        Switching anyway would leave a gap between the two files, and the gap would be permanent if the
+        rewrite failed. AOF writing is therefore suspended until the rewrite ends.
+
+        After a successful rewrite, the new base file contains the unflushed writes, and replace_increment()
+        resumes writing. After a failed rewrite, resume_old_file() continues the old file.
         """
         if self.state == WAITING:
             old = self._file
@@ -151,8 +153,8 @@ class AofWriter:
         self._log("notice", f"Creating AOF incr file {name} on background rewrite")
 
     def _discard_buffered(self, fed_bytes: int) -> None:
-        """Discards the buffered AOF data up to `fed_bytes`, a position in all bytes ever buffered, because a
-        new base file contains those writes.
+        """Discards the buffered AOF writes that a new base file already contains. `fed_bytes` is the offset
+        at which those writes end, counted from the first byte ever buffered.
         """
         aof_buffer = self._aof_buffer
         del aof_buffer.pending[: fed_bytes - aof_buffer.taken_bytes]
@@ -161,8 +163,9 @@ class AofWriter:
             self._clear_write_error()
 
     def adopt_increment(self, name: str) -> None:
-        """Renames the temporary incremental file, which takes the writes while a newly enabled AOF has no
-        base file yet, to `name` and continues writing to it. Raises OSError.
+        """Renames the temporary incremental file to `name`, and continues writing to it. Raises OSError.
+
+        A newly enabled AOF appends to that temporary file until its first base file is complete.
         """
         self.flush(force=True)
         self._close()

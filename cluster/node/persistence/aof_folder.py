@@ -106,11 +106,12 @@ class AofFolder:
         self.manifest = manifest
 
     def repair(self) -> None:
-        """Puts the previous AOF manifest back on disk after writing a new one has failed. Errors are ignored,
-        so the cron keeps calling this.
+        """Puts the previous AOF manifest back on disk after writing a new one has failed. Errors are ignored;
+        the cron retries until the repair succeeds.
 
-        If only the final fsync of the directory failed, the new manifest is in place. It may not name the
-        file that is still being appended to, and a restart would then lose those writes.
+        A write can fail at its last step, the directory fsync, when the new manifest is already in place. The
+        node keeps appending to the old AOF file, which the new manifest may not list. Without the repair, a
+        restart would lose those writes.
         """
         if self._rejected is None:
             return

@@ -1,8 +1,8 @@
-"""Writes annotations (comment lines) into the AOF that record the replication id and offset it has reached.
+"""Records the node's replication id and offset in the AOF, as annotations (comment lines).
 
-Before serving clients, a restarted primary compares that offset with its replicas' to see whether they have
-newer data. Each annotation follows the writes that it covers, so a truncated file never claims more than it
-holds.
+A restarted primary needs that offset: before serving clients, it checks whether a replica has newer data.
+Each annotation comes after the writes that it covers. Even in a truncated file, the recorded offset is
+therefore never ahead of the data.
 """
 
 from __future__ import annotations
@@ -25,15 +25,17 @@ class PositionAnnotations:
         self._last = Position()
 
     def files_match_memory(self) -> None:
-        """Resumes recording replication offsets in the AOF, because a new base file is about to be written.
-        Recording stops when a full sync replaces the data, since the old AOF files then no longer match the
-        offset.
+        """Resumes recording replication offsets in the AOF. Called just before a new base file is written.
+
+        Recording stops when a full sync replaces the data in memory, because the AOF still holds the old
+        data. The new base file makes the AOF match memory again.
         """
         self._data_generation = self._replication.data_generation
 
     def file_begins(self) -> None:
-        """Called when a new AOF file starts. Makes its first annotation (comment line) include the
-        replication id as well as the offset, because a rewrite deletes the earlier files that had the id.
+        """Called when a new AOF file starts. Makes the file's first annotation (comment line) include the
+        replication id, not just the offset. Otherwise the id would be lost when a rewrite deletes the earlier
+        files.
         """
         self._last = Position()
 

@@ -229,8 +229,10 @@ class AofRewriter:
         self._folder.delete_history()
 
     def _failed(self) -> None:
-        """Records a failed rewrite. From the third failure on, retries are delayed, twice as long each time,
-        because every attempt leaves another incremental file, even if the fork fails.
+        """Records a failed rewrite. From the third failure on, retries back off exponentially.
+
+        Every attempt creates another incremental file, even if the fork fails. Without the backoff, those
+        files would pile up.
         """
         self.last_ok = False
         self._failed_attempts += 1

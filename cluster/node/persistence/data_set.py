@@ -44,8 +44,8 @@ class DataSet:
         self._aof_loader = AofLoader(host.world, host.log, host.server, host.engine, folder)
 
     def load(self, done: Callable[[LoadError | None], None]) -> None:
-        """Loads the data at startup. With `appendonly yes` only the AOF is used, even if just an RDB file
-        exists. `done` is called at the end, which may be before or after this method returns.
+        """Loads the data at startup. With `appendonly yes` the RDB file is ignored, even if there is no AOF.
+        `done` is called when loading ends, which may be before or after this method returns.
         """
         host = self._host
         if host.server.options.appendonly:

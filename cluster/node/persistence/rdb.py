@@ -199,8 +199,10 @@ class RdbPersistence:
         return self.write()
 
     def write(self) -> str | None:
-        """Saves the RDB file synchronously, and returns an error message on failure. The caller sees that
-        error, so unlike a failed background save it does not make the node reject writes.
+        """Saves the RDB file synchronously, and returns an error message on failure.
+
+        Unlike a failed background save, a failure here does not make the node reject writes, because the
+        caller sees the error.
         """
         try:
             self._world.files.write_atomically(self._options.dbfilename, self.snapshot())
@@ -228,8 +230,8 @@ class RdbPersistence:
             self.save_after_flush()
 
     def save_after_flush(self) -> None:
-        """Saves the RDB file if a FLUSHALL has run and the file has not been overwritten for it yet. A
-        replica calls this after each batch of replicated commands.
+        """Performs the RDB save that a FLUSHALL has left pending, if any. A replica calls this after each
+        batch of replicated commands.
         """
         if self._flush_is_due:
             self._flush_is_due = False

@@ -1,6 +1,7 @@
 """Decides whether a cluster node may sync a replica.
 
-It must be that replica's primary, and must not have older data than the replica.
+The node must be that replica's primary. Its data must also not be older than the replica's, or the sync would
+destroy newer writes.
 """
 
 from __future__ import annotations
@@ -54,8 +55,9 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
 
 
 def _estimate(psync_id: str, psync_offset: int) -> DataReport:
-    """Estimates how much data a replica has from its PSYNC replication id and offset, assuming the most that
-    it could have. This is for replicas on older Starling releases, which do not report it themselves.
+    """Estimates how much data a replica has from the replication id and offset in its PSYNC. The estimate
+    errs on the high side. It is needed because replicas on older Starling releases send no report about their
+    data.
     """
     return DataReport(Position(psync_id, max(0, psync_offset - 1)), Content.KEYS, is_live=True)
 

@@ -1,10 +1,10 @@
 """Hands a primary's role to its best replica before shutdown (`shutdown-on-sigterm failover`).
 
-The replica acts as if it had received CLUSTER FAILOVER. Writes are paused here until it has caught up and won
-the election, and are then redirected to it. This node then stays up briefly as a replica, so that active
-clients are redirected instead of disconnected.
+The replica acts as if it had received CLUSTER FAILOVER. This node pauses writes until the replica has caught
+up and won the election. This node then stays up briefly as a replica, so that active clients are redirected
+to the new primary instead of being disconnected.
 
-If the best replica does not respond, the next attempt picks another one, whose acks are newer by then. If no
+A replica that does not respond falls behind with its acks, so the next attempt picks a different one. If no
 replica takes over in time, the node shuts down anyway and is failed over like any dead node. A late takeover
 is harmless: writes were paused, so that replica has all the data.
 """

@@ -212,9 +212,10 @@ class Transfer:
             self._host.world.call_at(self._host.world.now_ms(), partial(self._end, keeps_link=True))
 
     def _restore(self, key: bytes, is_in_doubt: bool) -> bytes:
-        """Encodes the RESTORE command that MIGRATE sends for a key, or returns b"" if the key no longer
-        exists. If an earlier, failed MIGRATE may have left a copy of such a missing key on the target node
-        (`is_in_doubt`), returns a command that deletes that copy instead.
+        """Encodes the RESTORE command that MIGRATE sends for a key. Returns b"" if the key no longer exists.
+
+        `is_in_doubt` means that an earlier, failed MIGRATE may have left a copy on the target node. If such a
+        key no longer exists here, the result is a command that deletes the target's copy.
         """
         entry = self._database.peek(key)
         if entry is None and is_in_doubt:
@@ -271,9 +272,10 @@ class Transfer:
             self._end(keeps_link=self._error is None)
 
     def lost(self, reason: str, *, was_connected: bool) -> None:
-        """Fails this MIGRATE with IOERR because the connection to its target node has closed. If it was a
-        cached connection that has not answered yet, it may just have been stale, so the MIGRATE retries on a
-        new one.
+        """Handles the loss of the connection to the target node: this MIGRATE fails with IOERR.
+
+        The exception is a cached connection on which this MIGRATE has received nothing yet. That connection
+        may just have been stale, so the MIGRATE retries on a new one.
         """
         if self._is_over:
             return
@@ -307,9 +309,9 @@ class Transfer:
     # Completion
 
     def _doubt_unclear(self) -> None:
-        """Marks as "in doubt" the keys that this MIGRATE leaves here although its target node may have stored
-        a copy, for example because a reply was lost. This node keeps serving such keys, so that the stale
-        copy is never used.
+        """Marks keys as "in doubt" if they stay on this node but the MIGRATE target may also have stored
+        them, for example when its reply was lost. This node keeps serving such keys, so that clients never
+        see the target's stale copy.
         """
         unclear = self._unclear + [key for key in self._awaited if key is not None]
         if self._was_demoted or (self._request.copy and self._fence and self._target_id):
@@ -353,8 +355,8 @@ class Transfer:
         self._host.after_requests()
 
     def _delete_moved(self) -> Reply:
-        """Deletes the local keys that the MIGRATE target has confirmed, unless COPY was given or this node
-        was demoted, and returns the reply to MIGRATE.
+        """Deletes the local keys that the MIGRATE target has confirmed, and returns the reply to MIGRATE.
+        Nothing is deleted if COPY was given or this node has been demoted to a replica.
         """
         reply = OK if self._error is None else self._error
         if self._request.copy:
@@ -394,9 +396,10 @@ class Transfers:
         self.demotions = 0
         """The number of times that this node has been made a replica."""
         self.failed = 0
-        """The number of MIGRATEs that failed but may have left a key copy on their target node. It is part of
-        the fencing token sent with each RESTORE, which lets the target reject a late RESTORE from such a
-        MIGRATE.
+        """The number of MIGRATEs that failed but may have left a copy of a key on their target node.
+
+        Each RESTORE carries this count in its fencing token. The target can thus recognize a delayed RESTORE
+        from a failed MIGRATE by its outdated count, and reject it.
         """
         self._incarnation = host.server.core.me.incarnation if host.server.core is not None else 0
         self._is_awaiting = False
@@ -492,8 +495,10 @@ class Transfers:
 
 
 def _are_different(host: str, other: str) -> bool:
-    """Whether two host strings certainly denote different machines. It returns False if either is a host name
-    or `host` is a loopback address, because those may be aliases.
+    """Whether two host strings certainly denote different machines.
+
+    A host name or a loopback address may be an alias for the same machine. The result is therefore False if
+    one of the strings is a host name, or if `host` is a loopback address.
     """
     if host == other:
         return False

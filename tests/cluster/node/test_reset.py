@@ -1,5 +1,5 @@
-"""Tests that a replica's old keys stay gone after CLUSTER RESET and a restart, and that a reset replica does
-not confuse its former primary when that restarts.
+"""Tests restarts after CLUSTER RESET on a replica. The replica's old keys must not come back when it
+restarts. The reset must also not disrupt a restart of the former primary.
 """
 
 from __future__ import annotations

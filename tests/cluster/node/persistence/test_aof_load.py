@@ -68,8 +68,10 @@ def test_each_prefix_is_loaded_up_to_its_last_whole_command(files: dict[str, byt
 
 
 def _key_offsets(ends: list[int]) -> list[int]:
-    """Returns, for each of the test AOF's five keys (a, b, c, l, d), the shortest file length that still
-    contains it. `ends` holds 0 and the end offsets of the AOF's SELECT, SET, transaction, RPUSH and SET.
+    """Returns the file offsets at which the writes of the keys a, b, c, l and d are complete in the test AOF.
+
+    `ends` holds 0, followed by the end offset of each AOF entry: SELECT, SET a, a transaction that writes b
+    and c, RPUSH l and SET d.
     """
     _, _, first, both, pushed, last = ends
     return [first, both, both, pushed, last]
