@@ -25,8 +25,8 @@ CACHE_TIME_FACTOR = 20
 5% of the time.
 """
 HANDSHAKE_BYTES_MAX = 400 << 10
-"""The most memory that a pending TLS handshake can use, measured with the largest ClientHello that OpenSSL
-accepts. A typical handshake needs 60 kB.
+"""The most memory that a pending TLS handshake can use. The worst case is the largest ClientHello that
+OpenSSL accepts; a typical handshake needs 60 kB.
 """
 HANDSHAKE_OWN_BYTES_MAX = 8 << 10
 """The most memory that Python allocates for one pending TLS handshake, not counting what OpenSSL
