@@ -19,7 +19,9 @@ from functools import lru_cache
 _ANY = b"[\\x00-\\xff]"
 _NONE = b"(?!)"
 _SINGLE = re.compile(rb"\[\^?(?:\\.|[^\]\\]-.|[^\]])*\]?|\\.", re.DOTALL)
-"""Matches the parts of a glob pattern that stand for one byte but are longer: `[...]` classes and escapes."""
+"""Finds the `[...]` classes and backslash escapes in a glob pattern. Each matches exactly one byte of
+text.
+"""
 _MARKS = re.compile(rb"\?+")
 _ESCAPE = re.compile(rb"\\(.)", re.DOTALL)
 _SPECIAL = frozenset(b"*?[\\")

@@ -134,10 +134,10 @@ class _Compressor:
 
 
 def _match_length(data: bytes, earlier: int, position: int) -> int:
-    """Returns for how many bytes the input at `position` repeats the input at `earlier`.
+    """Returns the length of the match between the input at `position` and the input at `earlier`.
 
-    When more than 16 bytes remain, liblzf compares 16 without a bounds check and so can match two bytes
-    further. This does the same, so that the output equals Redis's.
+    This copies a quirk of liblzf, so that the output equals Redis's. If the length limit is above 16, liblzf
+    compares 16 bytes without checking the limit. The match can then exceed the limit by up to two bytes.
     """
     limit = min(len(data) - position - 2, _MATCH_MAX)
     end = max(limit, 19) if limit > 16 else limit

@@ -16,7 +16,8 @@ ANCESTORS_MAX = 8
 UNCOUNTED = -1
 """The offset recorded for an earlier replication id under which the node had no replication backlog.
 
-Without a backlog, writes do not advance the offset, so the real one would be misleading.
+Without a backlog, writes do not advance the offset. The real offset would therefore suggest that the node has
+the same data as a replica that missed those writes.
 """
 AUX_FIELD = b"repl-position"
 """The RDB auxiliary field that holds the data's replication ids and offsets. Redis ignores unknown fields."""
@@ -115,9 +116,13 @@ class Relation(Enum):
 
 
 def relation(one: Position, other: Position) -> Relation:
-    """Returns whether replication history `one` includes, supersedes, is behind or is unrelated to `other`.
+    """Compares the replication positions of two copies of a shard's data.
 
-    Equal positions give INCLUDES in both directions.
+    - INCLUDES: `one` has every write that `other` has. Equal positions include each other.
+    - SUPERSEDES: `one` lacks the last writes of `other`, but is still the newer copy. It switched to a new
+      replication id, as in a failover, without having received those writes.
+    - BEHIND: `other` is the newer copy. It includes or supersedes `one`.
+    - UNRELATED: the replication ids do not show which copy is newer.
     """
     if any(reached >= other_reached for reached, other_reached in _shared(one.lineage, _aliases(other))):
         return Relation.INCLUDES
@@ -129,7 +134,8 @@ def relation(one: Position, other: Position) -> Relation:
 def _aliases(position: Position) -> Ancestors:
     """Returns the (replication id, offset) pairs that identify the same data as `position`.
 
-    They are its current pair, and those of earlier ids if nothing has been written since they were replaced.
+    The current id and offset always do. So does an earlier id, if nothing has been written since that id was
+    replaced.
     """
     lineage, count = position.lineage, 0
     while count < len(lineage) and lineage[count][1] == position.offset:
@@ -144,10 +150,10 @@ def _shared(one: Ancestors, other: Ancestors) -> list[tuple[int, int]]:
 
 
 def is_newer(one: DataReport, other: DataReport) -> bool:
-    """Returns whether the copy of a shard's data that `one` describes should be kept rather than `other`.
+    """Returns whether `one` describes a newer copy of a shard's data than `other`. A tie gives False.
 
-    The replication histories decide. If they are unrelated, it prefers a copy with keys, then a replica that
-    has not restarted, then the higher offset. A tie gives False.
+    The replication positions decide. If they cannot be compared, these preferences apply in order: a copy
+    that has keys, a replica that has not restarted, and the higher offset.
     """
     if one.content is other.content is Content.NOTHING:
         return False

@@ -93,13 +93,14 @@ class Loader:
     """Loads an RDB file into databases incrementally.
 
     Call feed() with each chunk and then iterate steps(). Call end() after the last chunk. `is_done` becomes
-    True once the file has ended correctly.
+    True once the file has ended correctly. `libraries` collects the source code of the file's function
+    libraries. `checksum` is the rdbchecksum setting.
 
-    Keys that expire before `alive_at_ms` (unix time) are skipped and appended to `expired` as (database
-    index, key). A primary drops such keys; a replica passes 0 and keeps them until its primary sends DEL.
-    `libraries` collects the source code of the file's function libraries. An existing key is replaced, unless
-    the databases started empty: then the file contains the key twice and is rejected. `checksum` is
-    rdbchecksum.
+    Keys that expire before `alive_at_ms` (unix time) are skipped, and appended to `expired` as (database
+    index, key). A replica passes 0, because it must keep expired keys until its primary sends DEL.
+
+    A loaded key replaces an existing key of the same name. But if the databases started empty, the file must
+    contain that key twice, and it is rejected as corrupt.
     """
 
     def __init__(
@@ -139,10 +140,10 @@ class Loader:
             raise BytesLeftOver(self.offset)
 
     def steps(self) -> Iterator[None]:
-        """Loads the data fed so far, yielding after every KEYS_PER_STEP keys.
+        """Loads the data fed so far, yielding after every KEYS_PER_STEP keys and once more at the end.
 
-        It always yields at least once, because a chunk may hold only a few keys that are large. Raises
-        CorruptFile. The databases then hold part of the file, and the caller must clear them.
+        The final yield lets other work run even if a chunk holds only a few large keys. Raises CorruptFile
+        for invalid data. The databases then hold part of the file, and the caller must clear them.
         """
         alive_at_ms = self._alive_at_ms
         for count, part in enumerate(self._reader.parts(), 1):

@@ -25,8 +25,8 @@ from starling.cluster.store.table import KeyEntry
 ROUND_KEYS = 120
 """How many keys of a database are sampled at once as eviction candidates.
 
-One sample serves several evictions in the same millisecond, because finding a random position in the keyspace
-costs more than reading a few keys there.
+Finding a random position in the keyspace costs more than reading a few keys there. So one large sample is
+taken, and it serves several evictions in the same millisecond.
 """
 POOL_MAX = 128
 """The maximum number of eviction candidates kept between sampling rounds."""

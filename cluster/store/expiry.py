@@ -12,7 +12,7 @@ from zlib import crc32
 from starling.cluster.store.values.large import shrink_dict
 
 SLACK = 4
-"""A heap of key expiry times is rebuilt once it has more than twice as many items as keys, plus this many.
+"""The expiry heap is rebuilt once it has more than 2 * (number of keys) + SLACK items.
 
 The surplus items are left by keys that were deleted or whose TTL changed.
 """
@@ -21,8 +21,8 @@ PARTS = 256
 PART_KEYS_MAX = 1024
 """Above this many keys with a TTL, the expiry index is split from one heap into `PARTS` heaps.
 
-Rebuilding a single heap of a million keys takes a second. The limit is low because splitting blocks too: 10
-ms at 4096 keys.
+Heaps are rebuilt from time to time, and rebuilding a single heap of a million keys would block the node for a
+second. The split itself also blocks the node (10 ms at 4096 keys), so it is done early.
 """
 
 FREED_KEYS_PER_STEP = 200
@@ -32,9 +32,10 @@ It is small because a client request may have to wait for several steps.
 """
 
 SAMPLE_TRIES = 4
-"""Random picks from the expiry heaps per key that sample() must return.
+"""For each key requested, sample() makes at most this many random picks from the expiry heaps.
 
-About half of the heap items may be out of date, left by keys that were deleted or whose TTL changed.
+A pick can fail because about half of the heap items may be outdated. They are left by keys that were deleted
+or whose TTL changed.
 """
 
 

@@ -1,8 +1,10 @@
 """An index of the hashes that have expiring fields, for active expiry.
 
-The heap items (expiry, key) may be stale because the hash was deleted or renamed, or its field TTLs changed.
-Stale items are skipped when they reach the top. A hash is pushed again only for an earlier expiry, and the
-heap is rebuilt whenever it has doubled, so its size stays proportional to the number of such hashes.
+It is a heap of (expiry, key) items. An item goes stale when its hash is deleted or renamed, or when the field
+TTLs change. Stale items are skipped when they reach the top.
+
+Two rules keep the heap's size proportional to the number of hashes. A hash gets a further item only if its
+next expiry becomes earlier, and the heap is rebuilt whenever it has doubled.
 """
 
 from __future__ import annotations

@@ -40,7 +40,10 @@ twice.
 
 EXPIRY_TUPLE_BYTES = 56
 EXPIRY_CELLS_BYTES = 70
-"""The bytes that a key with a TTL adds to the list and the dict of the expiry index, excluding its tuple."""
+"""The bytes that one key with a TTL occupies in the expiry index's heap list and dict.
+
+The (expiry, key) tuple that the heap refers to is not included.
+"""
 
 _LEAVES = (bytes, bytearray, int, float, str, bool, type(None), type)
 _SEQUENCES = (list, tuple, set, frozenset, deque)
@@ -51,7 +54,10 @@ version.
 """
 
 _EMPTY_SIZES: Final = {kind: getsizeof(kind()) for kind in (dict, list, set, bytearray, EditableSketch, Slot)}
-"""The size in bytes of an empty container of each type. Any size beyond that is a second allocation."""
+"""The size in bytes of an empty container of each type.
+
+A container that reports a larger size keeps the extra bytes in a separate allocation.
+"""
 
 _DEQUE_BLOCK_BYTES: Final = getsizeof(deque(range(65))) - getsizeof(deque())
 _DEQUE_HEAD_BYTES: Final = getsizeof(deque()) - _DEQUE_BLOCK_BYTES

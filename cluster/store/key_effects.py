@@ -1,10 +1,13 @@
 """Turns a custom Python command's changes to one key into ordinary commands for replicas and the AOF.
 
-A custom command (one that a user has added to the server) changes values in place, so there is no single call
-to intercept. A small value is compared with a snapshot taken at its lookup and, if it differs, propagated
-whole. That would make every lookup of a large collection O(N), so the command gets a proxy for it, which logs
-each change as a command such as HSET. The proxy falls back to a snapshot when the command uses an attribute
-that the proxy does not know.
+A custom command is one that a user has added to the server. It changes values in place, so its changes are
+detected in one of two ways:
+
+- A small value is snapshotted when the command looks it up. If the value differs afterwards, it is propagated
+  whole.
+- Snapshotting a large collection would cost O(N) per lookup, so the command gets a proxy instead. The proxy
+  logs each change as a command such as HSET. It takes a snapshot only if the command uses an attribute that
+  the proxy does not know.
 """
 
 # ruff: noqa: ARG005 - the lambdas in _WRITES must take the same keywords as the methods
@@ -144,11 +147,11 @@ class KeyEffects:
         return result
 
     def effects(self) -> list[tuple[bytes, list[bytes]]]:
-        """Returns (keyspace event name, command) pairs that reproduce the key's changes on replicas and in
-        the AOF.
+        """Returns the commands that reproduce the key's changes on replicas and in the AOF.
 
-        If the key changed although this node must not accept writes to it, this undoes the change and raises
-        the error from the `refusal` callback instead.
+        Each item is (keyspace event name, command). The key may have been changed at a time when this node
+        must not accept writes to it. In that case this method undoes the change and raises the error from the
+        `refusal` callback.
         """
         entry = self.database.stored(self.key)
         value, expire_ms = (None, 0) if entry is None else (entry.value, entry.expire_ms)
@@ -185,8 +188,8 @@ class KeyEffects:
     def finish(self, seen: dict[int, Value]) -> None:
         """Cleans up the key after a user-defined command has run.
 
-        It deletes the key if its collection is empty, and copies the value if the command stored the same
-        object under another key too. `seen` holds the values of the command's other keys, by id().
+        If the key's collection is now empty, the key is deleted. If the command stored one object under two
+        keys, this key gets its own copy. `seen` holds the values of the command's other keys, by id().
         """
         entry = self.database.stored(self.key)
         if entry is None or isinstance(value := entry.value, bytes):

@@ -56,9 +56,10 @@ SLOT_BITS = 14
 SCAN_WHOLE_SLOT_MAX = 16
 """SCAN returns all keys of a hash slot in one call, even beyond COUNT, if it has at most this many."""
 SLOT_BIG = 4096
-"""SCAN visits a slot's keys in CRC-32 order, unless it has more keys than this and sorting would be too slow.
+"""The most keys that a slot may have for SCAN to sort them and visit them in CRC-32 order.
 
-Such a slot gets a list of its keys on the first scan, which is then kept up to date.
+Sorting a larger slot would be too slow. SCAN walks an unsorted list of that slot's keys instead. The list is
+built on the first scan and then kept up to date.
 """
 LISTED = 1 << CURSOR_BITS
 """A SCAN cursor bit that is set while scanning a slot with too many keys to sort.
@@ -257,10 +258,10 @@ class Keyspace:
         return self._narrowed(key, value, kind, writes=True)
 
     def _narrowed(self, key: bytes, value: Value, kind: type[_V], *, writes: bool) -> _V | None:
-        """Finishes a lookup that found a value whose class is not exactly the expected `kind`.
+        """Handles a lookup that expected a value of class `kind` but found another class.
 
-        If a hash was expected and the value is a hash with field TTLs, it returns that without its expired
-        fields, or None if none remain. Otherwise it raises WRONGTYPE.
+        This is a WRONGTYPE error, except when a hash was expected and the value is a hash with field TTLs. In
+        that case it returns the hash without its expired fields, or None if no fields remain.
         """
         if isinstance(value, ExpiringHash) and isinstance(value, kind):
             return self._without_expired_fields(key, value, writes=writes)
@@ -472,7 +473,8 @@ class Keyspace:
         """Returns a random unexpired key, or None if there is none.
 
         Random keys are drawn in batches, so a key added since the last batch cannot be chosen yet. A replica
-        cannot delete expired keys, so it returns one if it finds nothing else.
+        cannot delete the expired keys that it draws, so after many tries it gives up and returns an expired
+        key.
         """
         tries = 0
         while (key := self._random.one(self.slots, self._filled, self._count, random)) is not None:
@@ -514,9 +516,9 @@ class Keyspace:
         """Performs one SCAN step within a non-empty slot. Returns the next position (0 at the end) and some
         keys.
 
-        `position` is the CRC-32 of the next key, since keys are visited in that order. For a slot too large
-        to sort, it has the LISTED bit and is an index into a list of the slot's keys. A scan keeps the same
-        kind of position until it has finished the slot.
+        Keys are normally visited in CRC-32 order, and `position` is the CRC-32 of the next key. A slot that
+        is too large to sort has a list of its keys instead. `position` is then an index into that list,
+        marked with the LISTED bit. A scan never switches between the two methods within a slot.
         """
         keys, listed = self.slots[slot], self._lists.get(slot)
         if position & LISTED == 0 and (position or (listed is None and len(keys) <= SLOT_BIG)):

@@ -23,8 +23,8 @@ REMAINING_DIVISOR = 32
 class LazyFreeQueue:
     """A queue of large deleted values and flushed databases, which are freed in small steps between requests.
 
-    When the idle queue gets work, it calls the `begin` callback with an iterator that frees one batch per
-    item. The callback must arrange for that iterator to be exhausted.
+    When work is added to an idle queue, the queue passes an iterator to the `begin` callback. Each next() on
+    that iterator frees one batch. The callback must schedule those calls until the iterator is exhausted.
     """
 
     def __init__(self, begin: Callable[[Iterator[bool]], None]) -> None:

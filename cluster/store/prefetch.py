@@ -1,7 +1,8 @@
-"""Prefetches the memory that a pipeline's requests will read into the CPU cache.
+"""Speeds up pipelined requests by loading the memory that they will need into the CPU cache in advance.
 
-Finding a key, or a member of a large collection, takes three dependent cache misses: a third of a simple
-request's time. Overlapped, the misses of sixteen requests take barely longer than those of one.
+Finding a key, or a member of a large collection, causes three cache misses in a row. They take a third of a
+simple request's time. Prefetching lets the CPU wait for the misses of sixteen requests at once, which takes
+barely longer than for one request.
 
 Source: https://valkey.io/blog/unlock-one-million-rps-part2/
 """

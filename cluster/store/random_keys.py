@@ -15,14 +15,17 @@ from starling.protocol.keyslot import key_slot
 RANDOM_POOL = 256
 """How many random keys are drawn in one batch. Later requests for a random key use up the batch first."""
 SIZES_KEYS = 64 * RANDOM_POOL
-"""How many random keys are drawn before the cached per-slot key counts, which weight the draws, are renewed.
+"""The cached number of keys per slot is recounted after this many random keys have been drawn.
 
-Recounting all slots takes milliseconds.
+A draw uses these counts to pick a slot in proportion to its size. They are cached because recounting all
+slots takes milliseconds.
 """
 NEIGHBOURS = 4
-"""For renewing the cached per-slot key counts, this many keys of an eviction sample count as one random draw.
+"""How many keys of an eviction sample count as one random draw.
 
-A sample takes keys from adjacent slots, and needs the counts only to pick the first slot.
+The cached number of keys per slot is recounted after a fixed number of draws. An eviction sample uses those
+counts only to pick its first slot, and takes its other keys from the adjacent slots. It therefore counts as
+fewer draws than it has keys.
 """
 CROWDED_KEYS, CROWDED_TIMES = 64, 8
 """A slot is crowded if it has more than CROWDED_KEYS + CROWDED_TIMES * the average number of keys per slot.
@@ -75,9 +78,9 @@ class RandomKeys:
         """Returns up to `count` roughly uniform (key, KeyEntry) pairs for eviction, and at least one if any
         key exists.
 
-        The keys come from adjacent slots, because a cache miss per key would dominate the cost. If some slot
-        has far more keys than average, they are drawn independently instead. Keys accessed at or after
-        `before_ms` may be left out.
+        The keys normally come from adjacent slots, which avoids a CPU cache miss per key. If some slot has
+        far more keys than average, that would bias the sample, so each key is drawn independently instead.
+        Keys accessed at or after `before_ms` may be left out.
         """
         found: list[tuple[bytes, KeyEntry]] = []
         if size > RANDOM_POOL:

@@ -18,8 +18,9 @@ from collections.abc import Collection
 from zlib import crc32
 
 VIEWS_MAX = 8
-"""How many slots have a sorted copy of their keys cached for SCAN. Scanning more at once repeats the
-sorting.
+"""SCAN caches a sorted copy of the keys of at most this many slots.
+
+If concurrent scans are in more slots than this, some slots must be sorted again.
 """
 
 CURSOR_BITS = 32

@@ -67,10 +67,12 @@ class PackedData(bytes):
 class CollectionView:
     """A handle to a hash, list, set or sorted set whose data is stored in a KeyEntry (a key's table record).
 
-    The handle's only state is `_home`, that KeyEntry. A small collection is stored there as serialized bytes,
-    and handles are created on lookup, which saves one object per key. Several handles may therefore refer to
-    one collection, and storing a handle under another key moves the collection there. A handle reads as empty
-    once its KeyEntry holds another value.
+    The handle holds only `_home`, a reference to that KeyEntry. Handles are created on lookup instead of
+    being stored, which saves one object per key. A small collection is then just serialized bytes in the
+    KeyEntry.
+
+    Several handles may refer to one collection. Storing a handle under another key moves the collection to
+    that key. A handle reads as empty once its KeyEntry holds another value.
     """
 
     __slots__ = ("_home",)
@@ -140,10 +142,10 @@ def value_in(entry: KeyEntry) -> _Value:
 
 
 def put_in(entry: KeyEntry, value: Storable | None) -> Freeable | None:
-    """Stores a key's new value. Returns what collection_in() gave for the old value, so it can be freed
-    lazily.
+    """Stores a key's new value.
 
-    That is the object that held a large collection, or None for a string or a small serialized collection.
+    If the old value was a large collection, returns its storage so that the caller can free it lazily.
+    Returns None if the old value was a string or a small serialized collection.
     """
     old = None if type(entry.held) is bytes else collection_in(entry)
     if type(value) is bytes:
@@ -209,10 +211,11 @@ class Slot(dict[bytes, KeyEntry]):
 
 
 def gather(slots: list[Slot], random: Random, count: int, before_ms: int) -> list[tuple[bytes, KeyEntry]]:
-    """Samples up to `count` keys from consecutive slots, for eviction.
+    """Samples up to `count` keys from consecutive slots, and returns (key, entry) pairs for eviction.
 
-    It takes whole slots until one has too many keys, and draws randomly from that one. Returns (key, entry)
-    for the first key and for each key last accessed before `before_ms`.
+    It takes every key of each slot until the next slot would exceed `count`, and draws the rest randomly from
+    that slot. Keys accessed at or after `before_ms` are then dropped from the sample, except that the first
+    key is always kept.
     """
     found: list[tuple[bytes, KeyEntry]] = []
     for slot in filter(None, slots):

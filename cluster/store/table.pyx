@@ -120,8 +120,9 @@ cdef int keep(KeyEntry entry, value) except -1:
 
 
 cdef void release(short code, void* held) noexcept:
-    """Frees a key's former value `held`: a Python object or a serialized collection, as the type tag `code`
-    says.
+    """Frees a key's former value `held`.
+
+    The type tag `code` says whether `held` points to a Python object or to a serialized collection.
     """
     if code == AN_OBJECT:
         Py_DECREF(<object>held)

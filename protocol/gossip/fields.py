@@ -295,8 +295,9 @@ class Layout:
         self._required_size = layout_size(required)
 
     def uses_added(self, value: Any) -> bool:
-        """Returns whether `value` needs the optional trailing fields written, because one differs from its
-        default.
+        """Returns whether the optional trailing fields of `value` must be written.
+
+        They are omitted if they all have their default values.
         """
         return bool(self._added) and any(getattr(value, name) != default for name, default in self._defaults)
 
@@ -329,10 +330,12 @@ class Layout:
 def facts(layouts: dict[int, Layout], *, short_kinds: frozenset[int]) -> Field:
     """Returns the field type that encodes any kind of fact (a gossiped statement about a node).
 
-    The first byte is the kind's number in `layouts`, from 1 to 127. In the short form, only the required
-    fields follow. Only `short_kinds` have that form, and the oldest supported release (commit 41037ec) reads
-    nothing else. The long form, used for other kinds and for optional fields, sets the top bit of the first
-    byte and adds a length prefix, so that a reader can skip what it does not know.
+    The first byte is the kind's number in `layouts`, from 1 to 127. There are two forms:
+
+    - The short form has only the required fields, and exists only for `short_kinds`. It is the only form that
+      the oldest supported release (commit 41037ec) can read.
+    - The long form is used for other kinds, and when optional fields are needed. It sets the top bit of the
+      first byte and adds a length prefix, so that a reader can skip what it does not know.
     """
     numbers = {layout.kind: number for number, layout in layouts.items()}
 

@@ -18,19 +18,21 @@ from typing import ClassVar, TypeAlias
 from starling.protocol.values import value
 
 COUNTER_MAX = 1 << 40
-"""The largest epoch or incarnation (a node's counter that versions the gossip about it) accepted from a peer.
+"""The largest epoch or incarnation accepted from a peer. An incarnation versions the gossip about a node.
 
-Incrementing once per millisecond reaches it in 34 years, and a bogus value cannot bring a counter near
-VERSION_MAX, where it could no longer be incremented. A report that a node is suspected or has failed must
-stay below this limit, so that the node can refute it with a higher incarnation that is still accepted.
+Without a limit, a bogus message could raise a counter so far that it can no longer be incremented. A real
+counter would need 34 years to reach this limit, at one increment per millisecond.
+
+A node refutes a report of its failure by announcing a higher incarnation. Such reports must therefore stay
+strictly below the limit.
 """
 
 EPOCH_STEP_MAX = 1 << 20
-"""The most by which one bus message can raise this node's currentEpoch beyond COUNTER_MAX (2**40).
+"""The most that one bus message can add to this node's currentEpoch once that passes COUNTER_MAX (2**40).
 
-Epochs above COUNTER_MAX cannot simply be rejected: one bogus message may push the whole cluster to that
-limit, and elections must still work. A node that lags behind soon catches up, because every message carries
-the sender's epoch.
+One bogus message can push every node's epoch to COUNTER_MAX. If higher epochs were rejected, no election
+could succeed after that, so they are accepted in limited steps. A node that is several steps behind soon
+catches up, because every message carries its sender's epoch.
 """
 
 VERSION_MAX = 1 << 62
@@ -83,10 +85,13 @@ cluster.
 class ClaimFact:
     """A node's gossiped statement of its own role, its config epoch and all the slots that it claims to own.
 
-    `primary_id` is "" for a primary, and a replica claims no slots. `slots` is an integer with one bit per
-    slot; it is left out of the repr because Python refuses to print such large integers. `version` is the
-    node's incarnation (its own update counter) at the time, and a higher one replaces a lower one. A shard's
-    id defaults to its primary's node id, so `shard_id` is set only by a primary that took over from another.
+    - `version` is a counter that only this node raises (its incarnation). The statement with the highest
+      version wins.
+    - `primary_id` is "" for a primary.
+    - `slots` has one bit per slot, and a replica claims none. It is left out of the repr because Python
+      refuses to print such large integers.
+    - `shard_id` is set only by a primary that took over from another. By default, a shard's id is the node id
+      of its primary.
     """
 
     node_id: str
@@ -101,8 +106,9 @@ class ClaimFact:
 class SuspectFact:
     """A gossiped early warning that node `node_id` has missed several pings, like SWIM's suspect message.
 
-    Every primary that owns slots then pings that node itself, so that their node timeouts run in parallel.
-    The node refutes the warning by announcing a higher `incarnation`, a counter that only it may raise.
+    Every primary that owns slots then starts to ping the suspect. If the suspect is down, they all time out
+    at about the same moment. A live suspect refutes the warning by announcing a higher `incarnation`, a
+    counter that only the suspect may raise.
     """
 
     node_id: str
@@ -195,9 +201,10 @@ class RumorAck:
     """Acknowledges one rumor (a gossiped statement about a node, which its receiver must forward to others).
 
     `has_fact` is True if the acknowledging node now stores that statement. `notified` is a bitmap of the
-    nodes to which it has forwarded or will forward the rumor, and 0 if there are none. The bits index the
-    sorted list of node ids, so they are meaningful only if the enclosing RumorAcks message has that list's
-    hash.
+    nodes to which it has forwarded or will forward the rumor, or 0 for none.
+
+    Bit i stands for the i-th id in the sorted list of node ids. The bitmap is usable only if both nodes have
+    the same list, so the enclosing RumorAcks message carries a hash of the list.
     """
 
     has_fact: bool
@@ -222,10 +229,10 @@ class FailureReport:
 
 @value
 class FailureReportGroup:
-    """The failure (PFAIL) reports about all nodes that exactly the same primaries consider unreachable.
+    """A group of nodes that are all reported as unreachable (PFAIL) by the same set of primaries.
 
-    `voters` has a bit for each of those primaries, by its index in the sorted list of node ids. Grouping the
-    reports avoids repeating that bitmap.
+    `reports` identifies the nodes. `voters` is a bitmap of the primaries, in which bit i stands for the i-th
+    id in the sorted list of node ids. Grouping avoids repeating that bitmap for each node.
     """
 
     voters: int
@@ -234,16 +241,17 @@ class FailureReportGroup:
 
 @value
 class SyncRecord:
-    """A primary's list of its in-sync replicas: those that hold every write that it has acknowledged to a
-    client.
+    """A primary's list of its in-sync replicas, which hold every write that it has acknowledged to a client.
 
-    With cluster-write-acks, the primaries that own slots store these records and vote only for a listed
-    replica. `members` has the node ids, including the primary's own; if it is empty, the record promises
-    nothing. The record with the greater (`term`, `version`) wins. `term` is the primary's config epoch when
-    it issued the record, and `version` counts its records.
+    With cluster-write-acks, the primaries that own slots store these records. In a failover they vote only
+    for a listed replica.
 
-    `fence` is set by the node that stores the record. It is the epoch of that node's last failover vote to
-    replace this primary, after which it rejects the primary's records with a lower term.
+    - `members` has the node ids, including the primary's own. An empty list promises nothing.
+    - `term` is the primary's config epoch when it issued the record, and `version` counts its records. The
+      record with the greater (`term`, `version`) wins.
+    - `fence` is set by the node that stores the record, to the epoch in which it last voted to replace the
+      primary. That node rejects records with a lower term, so the primary cannot change the list after the
+      vote.
     """
 
     primary_id: str
@@ -317,11 +325,10 @@ class Welcome(Message):
 
 @value
 class AddressHint(Message):
-    """Tells node `target_id` that it does not answer at the address it announces, but may be reachable at
-    `host`.
+    """Tells node `target_id` that it does not answer at its announced address, and suggests another.
 
-    That node can then announce `host` instead. `host` is the address that its messages came from, or the one
-    that its hostname resolves to.
+    The suggestion `host` is the source address of the target's messages, or the address that the target's
+    hostname resolves to. The target can then announce `host` instead.
     """
 
     kind: ClassVar[str] = "sought"
@@ -334,10 +341,12 @@ class Probe(Message):
     """A ping that checks whether the receiver is alive. The receiver replies with an Ack that echoes
     `number`.
 
-    `view` is a hash of the sender's knowledge of the cluster, by which two nodes notice that they disagree,
-    and `offset` is the sender's replication offset. `accused` is 0 unless the sender has marked the receiver
-    PFAIL or FAIL. It is then the receiver's incarnation (a counter that only the receiver raises) at that
-    time, and the receiver clears the flag by announcing a higher one.
+    `view` is a hash of the sender's cluster state, which lets the two nodes notice that they disagree.
+    `offset` is the sender's replication offset.
+
+    `accused` is nonzero if the sender has marked the receiver PFAIL or FAIL. It holds the receiver's
+    incarnation (a counter that only the receiver raises) at the time of marking. The receiver clears the mark
+    by announcing a higher incarnation.
     """
 
     kind: ClassVar[str] = "ping"
@@ -349,12 +358,13 @@ class Probe(Message):
 
 @value
 class Ack(Message):
-    """The reply (pong) to a Probe (ping). It echoes `number`; its other Probe fields describe the replying
-    node.
+    """The reply (pong) to a Probe (ping). It echoes `number`.
 
-    `stale` is True if slots that the pinging node claims belong, or may soon belong, to another node. With
-    cluster-write-acks, `doubted` lists the primaries that the replying node has voted to replace, whose
-    replies must not count toward the same majority as this one.
+    `view`, `offset` and `accused` are as in a Probe from the replying node. `stale` is True if the pinging
+    node claims slots that belong, or may soon belong, to another node.
+
+    With cluster-write-acks, `doubted` lists the primaries that the replying node has voted to replace. They
+    may no longer be primaries, so a majority that counts this reply must not count theirs.
     """
 
     kind: ClassVar[str] = "pong"
@@ -405,10 +415,11 @@ class Rumors(Message):
 class RumorAcks(Message):
     """Acknowledges the batch of gossip (Rumors message) with this `number`, with one ack per item, in order.
 
-    Each ack has a bitmap over the sorted list of node ids, and `member_list_hash` is that list's hash. The
-    reply to an empty batch carries `capabilities`, the optional bus features that the sender supports. They
-    are valid while the sender's incarnation (its own update counter) is at most `valid_until`, which it
-    exceeds after a restart.
+    Each ack has a bitmap over the sorted list of node ids, and `member_list_hash` is that list's hash.
+
+    The reply to an empty batch carries `capabilities`, the optional bus features that the sender supports. A
+    restart may change those features. They are therefore trusted only until the sender's incarnation (its
+    update counter) exceeds `valid_until`, which a restart always causes.
     """
 
     kind: ClassVar[str] = "receipt"
@@ -438,9 +449,12 @@ class VoteRequest(Message):
 class Vote(Message):
     """A primary's failover vote for the receiver in `election_epoch`, like Redis's FAILOVER_AUTH_ACK.
 
-    The other fields serve cluster-write-acks. `records` has every primary's list of in-sync replicas as far
-    as the voter knows them, so the winner learns all that a majority knew. `doubted` lists the primaries that
-    the voter has voted to replace, whose votes must not count toward the same majority as this one.
+    Two fields serve cluster-write-acks:
+
+    - `records` has the lists of in-sync replicas that the voter has stored for each shard. The winner thus
+      learns every list that a majority has stored.
+    - `doubted` lists the primaries that the voter has voted to replace. They may no longer be primaries, so a
+      majority that counts this vote must not count theirs.
     """
 
     kind: ClassVar[str] = "auth-ack"
@@ -465,10 +479,12 @@ class InSync(Message):
 class InSyncAck(Message):
     """The reply to InSync, a primary's request to store its list of in-sync replicas (cluster-write-acks).
 
-    `term` and `version` identify that list, and `stored` is True if the sender has it on disk. `fence` is the
-    epoch of the sender's last failover vote to replace the requesting primary; the sender rejects lists with
-    a lower term. `doubted` names the primaries that the sender has voted to replace. Their replies must not
-    count toward the same majority as this one.
+    - `term` and `version` identify the list. The term is the requester's config epoch.
+    - `stored` is True if the replying node has the list on disk.
+    - `fence` is the epoch in which the replying node last voted to replace the requester. Since that vote, it
+      rejects lists with a lower term.
+    - `doubted` names the primaries that the replying node has voted to replace. They may no longer be
+      primaries, so a majority that counts this reply must not count theirs.
     """
 
     kind: ClassVar[str] = "insync-ack"
@@ -547,10 +563,11 @@ class SlotsHandedOver(Message):
 
 @value
 class StillMigrating(Message):
-    """Tells a newly promoted replica that the sender was migrating `slots` (a bitmap) to its former primary.
+    """Tells a newly promoted replica about a slot migration that was in progress when it took over.
 
-    The receiver marks them as importing, unless it already has. The message is sent only to nodes that
-    advertise Capability.SLOT_FAILOVER.
+    The sender was migrating `slots` (a bitmap) to the receiver's former primary. The receiver marks those
+    slots as importing, unless it already has. The message is sent only to nodes that advertise
+    Capability.SLOT_FAILOVER.
     """
 
     kind: ClassVar[str] = "migrating"
@@ -559,13 +576,14 @@ class StillMigrating(Message):
 
 @value
 class EpochRequest(Message):
-    """Sent by a primary to the primaries that own slots, asking them to approve `config_epoch` as its new
-    one.
+    """Asks the primaries that own slots to approve `config_epoch` as the sending primary's new config epoch.
 
-    A primary needs a greater config epoch to claim an imported slot or to resolve an epoch collision. With
-    cluster-write-acks a majority must approve it, so that a primary that was failed over without knowing
-    cannot win its slots back. `claim` has the sender's current slots and config epoch. The receiver must
-    advertise Capability.SLOT_FAILOVER.
+    A primary needs a greater config epoch to claim an imported slot or to resolve an epoch collision. But it
+    may have been replaced in a failover without knowing, and a greater epoch would then win its old slots
+    back. With cluster-write-acks, a majority must therefore approve the new epoch.
+
+    `claim` has the sender's current slots and config epoch. The receiver must advertise
+    Capability.SLOT_FAILOVER.
     """
 
     kind: ClassVar[str] = "epoch-req"
@@ -577,9 +595,10 @@ class EpochRequest(Message):
 class EpochGrant(Message):
     """Approves the new `config_epoch` that the receiver, a primary, has asked for in an EpochRequest.
 
-    The sender promises to vote for a failover of the receiver only in a greater epoch. `doubted` lists the
-    primaries that the sender has voted to replace, whose approvals must not count toward the same majority as
-    this one.
+    The sender promises that any later vote to replace the receiver will be in an epoch above `config_epoch`.
+
+    `doubted` lists the primaries that the sender has voted to replace. They may no longer be primaries, so a
+    majority that counts this approval must not count theirs.
     """
 
     kind: ClassVar[str] = "epoch-ack"
@@ -592,9 +611,11 @@ class ViewRequest(Message):
     """Asks the receiver for the cluster state on which the two nodes differ, to repair missed gossip.
 
     Each node divides its facts (versioned statements about nodes) into a power-of-two number of buckets.
-    `hashes` has the sender's hash of each bucket, and the receiver replies with a View message of those that
-    differ. The reply echoes `spread`, which is set when two clusters have met and means that new facts must
-    be gossiped on.
+    `hashes` has the sender's hash of each bucket. The receiver replies with a View message that holds its
+    facts from the differing buckets.
+
+    `spread` is set when two clusters are being joined. It means that newly learned facts must be gossiped to
+    the other nodes. The reply echoes it.
     """
 
     kind: ClassVar[str] = "view-req"
@@ -606,11 +627,15 @@ class ViewRequest(Message):
 class View(Message):
     """Carries some of the sender's facts (versioned statements about nodes), to repair missed gossip.
 
-    If `count` is nonzero, this answers a ViewRequest, which divided all facts into `count` buckets and sent a
-    hash of each. `facts` then has the sender's facts in the differing buckets listed in `parts`, and `more`
-    is True if further buckets differ. The requester sends back its newer facts in a View with `count` 0.
+    The exchange has three steps:
 
-    `spread` is set when two clusters have met, and asks the receiver to gossip the facts that are new to it.
+    1. A node divides its facts into buckets and sends a hash of each bucket in a ViewRequest.
+    2. The peer replies with a View of its facts from the buckets that differ. `count` is the total number of
+       buckets, and `parts` lists those included. `more` is True if further buckets differ.
+    3. The first node sends back the facts of which it has newer versions, in a View with `count` 0.
+
+    `spread` is set when two clusters are being joined. It asks the receiver to gossip the facts that it
+    learns.
     """
 
     kind: ClassVar[str] = "view"
@@ -639,16 +664,17 @@ class PauseRequest(Message):
 class Published(Message):
     """A batch of Pub/Sub messages that clients of node `origin` have published.
 
-    The receiver delivers them to its subscribers. It also relays them to the nodes that follow it in node id
-    order, wrapping around, up to and including node `until`. It relays nothing if `until` is its own id.
+    The receiver delivers the messages to its subscribers. It also relays them to the next nodes in node id
+    order, wrapping around, up to and including node `until`. If the receiver is `until`, it relays nothing.
 
-    `origin` numbers its Pub/Sub messages from 1 after each start, `life` identifies that start, and `first`
-    is the number of the first one here. `number` counts the batches from this sender to this receiver, for
-    acknowledgement.
+    - `life` identifies the current run of `origin`, which numbers its messages from 1 after each restart.
+    - `first` is the number of the first message in this batch.
+    - `number` counts the batches from this sender to this receiver, so that they can be acknowledged.
 
-    The remaining fields need Capability.RELIABLE_PUBLISH. The receiver need not wait for missing Pub/Sub
-    messages numbered below `floor`. If `parts` is nonzero, the batch holds only fragment `part` (from 0) of
-    one large message.
+    The remaining fields need Capability.RELIABLE_PUBLISH:
+
+    - The receiver need not wait for missing messages numbered below `floor`.
+    - If `parts` is nonzero, the batch holds only fragment number `part` (from 0) of one large message.
     """
 
     kind: ClassVar[str] = "publish"
@@ -708,12 +734,13 @@ class PausedOffset(Message):
 
 @value
 class FailureReports(Message):
-    """Tells another primary which primaries report which nodes as unreachable (PFAIL), as far as the sender
-    knows.
+    """Passes the failure (PFAIL) reports that the sender has collected to another primary.
 
-    Each of `groups` has a bitmap of the reporting primaries. Its bits index the sorted list of all node ids,
-    whose hash is `member_list_hash`. `sender_index` is the sender's own bit, the only one that a receiver
-    with a different list can use.
+    Each item of `groups` has some unreachable nodes and a bitmap of the primaries that report them. Bit i
+    stands for the i-th id in the sorted list of all node ids, whose hash is `member_list_hash`.
+
+    A receiver with a different list cannot tell which primary a bit stands for. It can use only the sender's
+    own reports, which are marked by bit number `sender_index`.
     """
 
     kind: ClassVar[str] = "ballots"

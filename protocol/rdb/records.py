@@ -1,7 +1,8 @@
 """Plain data classes for the values in RDB files and DUMP payloads.
 
-`encoding` is an OBJECT ENCODING name. After decoding it says how the value was stored, and for encoding it
-selects the format. Lists have no such field because they are always quicklists.
+A record's `encoding` field is an OBJECT ENCODING name, such as listpack. The RDB reader sets it to the format
+that it found, and the RDB writer uses it to select the format. Lists have no such field because they are
+always quicklists.
 
 Source: https://github.com/sripathikrishnan/redis-rdb-tools/wiki/Redis-RDB-Dump-File-Format
 """

@@ -238,10 +238,10 @@ class StreamNode:
 
 
 def _items_of(fields: int, *, same: bool) -> int:
-    """Returns how many listpack items encode a stream entry with `fields` fields, not counting this number
-    itself.
+    """Returns the number of listpack items that encode a stream entry with `fields` fields.
 
-    `same` means that the field names are omitted because they equal those of the listpack's first entry.
+    The entry ends with one more item, which stores this number and is not counted. `same` means that the
+    entry omits its field names, because they equal those of the listpack's first entry.
     """
     return _ENTRY_HEAD_ITEMS + (fields if same else 1 + 2 * fields)
 

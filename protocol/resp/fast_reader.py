@@ -1,9 +1,11 @@
 """The fast request parser, for the common case: small requests that arrive complete in one socket read.
 
-It splits the input at CRLF and accepts requests for as long as they are "plain": arrays of bulk strings with
-small counts and lengths, no leading zeros, and no CRLF inside an argument. RequestReader handles the rest.
-hiredis is faster but is made for replies, so it would need guards against nested and other types, and against
-allocating memory for a length that a client has merely declared.
+It splits the input at CRLF and stops at the first request that is not "plain". A plain request is an array of
+bulk strings with small counts and lengths, no leading zeros, and no CRLF inside an argument. RequestReader
+handles the rest.
+
+hiredis is faster, but it is made for parsing replies. It accepts types that are invalid in a request, such as
+nested arrays, and allocates memory for any length that a client declares.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """A cache of argument offsets (layouts) that lets the pure-Python request parser skip repetitive input.
 
-Applications repeat the same commands, often with keys and values of the same sizes. If the bytes of a socket
-read have all their RESP headers and CRLFs at the same offsets as an earlier read, they are sliced without
-parsing, three times as fast.
+Applications repeat the same commands, often with keys and values of the same sizes. A socket read then has
+its RESP headers and CRLFs at the same offsets as an earlier read. Its arguments can be sliced out at the
+cached offsets, which is three times as fast as parsing.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from typing import Final
 BYTES_MAX: Final = 4096
 LAYOUTS_MAX: Final = 16
 LEARNT_EVERY: Final = 256
-"""The argument offsets of only one in this many parsed socket reads are cached for reuse.
+"""The parser caches the argument offsets of a socket read only once per this many parsed reads.
 
-Caching them costs more than parsing, and is wasted if request sizes keep changing.
+Caching the offsets costs more than parsing the read, and is wasted if request sizes keep changing.
 """
 
 

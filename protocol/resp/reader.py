@@ -238,12 +238,12 @@ class RequestReader:
         return args
 
     def _line(self, end: bytes, too_big: str) -> bytes | None:
-        """Returns the buffered bytes before the next terminator `end` (CR or LF), or None if it has not
-        arrived.
+        """Returns the buffered bytes up to the next terminator `end` (CR or LF), or None if the line is
+        incomplete.
 
-        A CR counts only once the byte after it has arrived too. As in Redis, which searches with strchr(), a
-        NUL byte hides all later terminators. Raises ProtocolError with the text `too_big` if the line exceeds
-        64 kB.
+        A line that ends in CR is complete only when one more byte, normally LF, has arrived. Terminators
+        after a NUL byte are not found, as in Redis, which searches with strchr(). Raises ProtocolError with
+        the text `too_big` if an incomplete line exceeds 64 kB.
         """
         buffer, start = self._buffer, self._position
         at = buffer.find(end, start)

@@ -73,9 +73,9 @@ class Push(list["Reply"]):
 
 
 class Batch(list["Reply"]):
-    """An EXEC reply that has push messages for the same client between the commands' replies.
+    """An EXEC reply in which push messages for the same client are mixed in with the commands' replies.
 
-    The array header counts only the `replies` real replies, not the pushes.
+    `replies` is the number of command replies. The array header uses that number, so it excludes the pushes.
     """
 
     __slots__ = ("replies",)

@@ -326,10 +326,10 @@ cdef class Elements:
         char* tail, Py_ssize_t tail_bytes,
         Py_ssize_t count
     ) except -1:
-        """Inserts a new block of `count` list elements before block `next`, unless `count` is 0.
+        """Inserts a new block of `count` list elements before block `next`. It does nothing if `count` is 0.
 
-        The block holds the already encoded elements at `head`, then `element` unless it is None, then those
-        at `tail`.
+        The block is the concatenation of three parts: the encoded elements at `head`, the new `element` (if
+        not None), and the encoded elements at `tail`.
         """
         cdef Py_ssize_t size = -1 if element is None else PyBytes_GET_SIZE(element)
         cdef Py_ssize_t added = 0 if element is None else encoded_size(size)

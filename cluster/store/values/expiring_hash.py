@@ -14,7 +14,7 @@ from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
 
 SLACK = 16
-"""The heap of field expiry times is rebuilt once it has more than two items per TTL, plus this many.
+"""The heap of field expiry times is rebuilt once it has more than 2 * (fields with a TTL) + SLACK items.
 
 The surplus items are left by fields that were deleted or whose TTL changed.
 """

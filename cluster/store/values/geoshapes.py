@@ -105,9 +105,10 @@ def _around(shape: Shape) -> list[Cell | None]:
 
 
 def _unreached_directions(bounds: Area, centre: Area) -> set[tuple[str, int]]:
-    """Returns the directions in which a search area's bounding box stays inside the geohash cell `centre`.
+    """Returns the sides on which the search area `bounds` does not extend beyond the geohash cell `centre`.
 
-    They are given as ("north" or "east", 1 or -1), where -1 means south or west.
+    The sides are ("north", 1) for north, ("north", -1) for south, ("east", 1) for east and ("east", -1) for
+    west.
     """
     found = set()
     if centre.south < bounds.south:
@@ -134,7 +135,11 @@ def _is_covered(bounds: Area, centre: Cell) -> bool:
 
 
 def _bounds(shape: Shape) -> Area:
-    """Returns the shape's bounding box, using the side nearer to a pole, which spans more longitude."""
+    """Returns the shape's bounding box in degrees.
+
+    The width is measured at the edge nearer to a pole, where the same distance spans more degrees of
+    longitude.
+    """
     east_m, north_m, _ = shape.reach()
     north = degrees_of(north_m)
     polewards = shape.latitude - north if shape.latitude < 0 else shape.latitude + north

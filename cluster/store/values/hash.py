@@ -24,8 +24,8 @@ class Hash(Packed):
     ) -> Hash:
         """Builds a hash from (field, value) pairs and chooses its OBJECT ENCODING from the content.
 
-        `packed` means that it was loaded from a listpack. As in Redis, it then stays one unless it has too
-        many fields, however long they are.
+        `packed` means that the pairs were loaded from a listpack. As in Redis, only the limit on the number
+        of fields then applies, and the limit on their length is ignored.
         """
         result = cls()
         fields = dict(items)

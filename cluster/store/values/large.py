@@ -19,9 +19,9 @@ Python rehashes a full dict all at once, which blocks the node for 40 ms at 700,
 PARTS = 64
 
 _CURSOR_PART_STEP = 1 << 40
-"""The multiplier in the scan cursor of a collection that is split over several dicts.
+"""Combines two numbers into the scan cursor of a collection that is split over several dicts.
 
-The cursor is (the dict's number, from 1) * this constant + the cursor within that dict.
+cursor = (number of the current dict, from 1) * _CURSOR_PART_STEP + (cursor within that dict)
 """
 
 

@@ -13,7 +13,10 @@ from random import Random
 
 SLACK = 64
 REMOVED_DIVISOR = 4
-"""A Sampler's member list is compacted once more than SLACK + 1/REMOVED_DIVISOR of its items were removed."""
+"""A Sampler's member list is compacted once it holds too many members that were removed from the collection.
+
+The limit is SLACK + (the list's length / REMOVED_DIVISOR).
+"""
 
 SMALL_MAX = 64
 """Collections up to this size keep no member list (Sampler) for random picks and scans.
@@ -29,11 +32,12 @@ BULK_SAMPLE_DIVISOR = 3
 class Sampler:
     """A list of a collection's members, for O(1) random picks and cursor-based scans.
 
-    A collection creates its Sampler on the first random pick or scan, at the cost of copying the pointers,
-    and reports every change to it afterwards. Most collections never need one and pay nothing.
+    A collection creates its Sampler on the first random pick or scan, which copies one pointer per member.
+    From then on the collection reports every change to the Sampler. Most collections never need one.
 
-    A removed member stays in the list and is recorded in `_removed`, until a random pick hits it or the list
-    is compacted. No member-to-index map is needed, and a member that is added again is not listed twice.
+    Deleting a member from the list at once would require a map from member to index. Instead the member is
+    recorded in `_removed`, and stays listed until a random pick hits it or the list is compacted. If it is
+    added again before then, it is not listed twice.
     """
 
     __slots__ = ("_members", "_removed", "_source")
@@ -92,7 +96,8 @@ class Sampler:
     def _random_index(self, random: Random) -> int:
         """Returns the list index of a random member that is still in the collection.
 
-        Members that it picks but that were already removed from the collection are dropped from the list.
+        If a pick hits a member that has been removed from the collection, this drops the member from the list
+        and picks again.
         """
         while True:
             index = int(random.random() * len(self._members))

@@ -32,8 +32,8 @@ class SortedSet(Packed):
     ) -> SortedSet:
         """Builds a sorted set from (member, score) pairs and chooses its OBJECT ENCODING from the content.
 
-        `packed` means that it was loaded from a listpack. As in Redis, it then stays one unless it has too
-        many members, however long they are.
+        `packed` means that the pairs were loaded from a listpack. As in Redis, only the limit on the number
+        of members then applies, and the limit on their length is ignored.
         """
         result = cls()
         scores = dict(items)
@@ -177,10 +177,12 @@ class SortedSet(Packed):
     def lex_bounds(self, members: LexRange, reverse: bool = False) -> tuple[int, int]:
         """Returns the ranks (start, stop) of the members within a lexicographic range.
 
-        The result is well defined only if all scores are equal. Otherwise this imitates Redis, which finds
-        nothing if the first member is above the range or the last is below it. For a small set Redis then
-        walks from the first member (the last if `reverse`) to the first match, and on to the first member
-        past the range. For a large set its result depends on the random skiplist levels.
+        The result is well defined only if all scores are equal. With mixed scores, this imitates Redis:
+
+        - Nothing matches if the first member is above the range or the last member is below it.
+        - In a small set, Redis walks from the first member (the last if `reverse`). The result starts at the
+          first member that is not before the range, and stops at the next one that is past the range.
+        - In a large set, Redis's result depends on its random skiplist levels and cannot be reproduced.
         """
         if members.is_empty() or not len(self):
             return 0, 0

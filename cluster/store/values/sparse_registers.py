@@ -41,7 +41,7 @@ opcode.
 _LONG_RUN: Final = re.compile(rb"([\x40-\x7f].?)", re.DOTALL)
 """Matches the two-byte opcodes (XZERO, a long run of zero registers) of a sparse HyperLogLog.
 
-The search must begin at the first opcode, so that a second byte is never mistaken for the start of one.
+An opcode's second byte can look like a first byte, so the search must start at the string's first opcode.
 """
 
 
@@ -132,9 +132,11 @@ def expand(sketch: bytes | bytearray) -> bytes:
 class EditableSketch(bytearray):
     """A mutable HyperLogLog string, with a skip index for finding a register in the sparse encoding.
 
-    The sparse encoding is a sequence of runs of equal registers. The index holds "marks", each the byte
-    offset and last register of one run. Without it, walking all runs would take 0.1 ms or more per added
-    element. Only raise_register() keeps the index valid, so commands that edit the string in place must first
+    The sparse encoding is a sequence of runs of equal registers. Walking all runs would take 0.1 ms or more
+    per added element. The index therefore holds "marks" from which a search can start. A mark is the byte
+    offset and last register of one run.
+
+    Only raise_register() keeps the index valid. Other commands that edit the string in place must first
     convert it to a plain bytearray.
     """
 
@@ -145,8 +147,8 @@ class EditableSketch(bytearray):
     one.
     """
     _next_registers: array[int]
-    """For each sparse HyperLogLog opcode in the skip index, the number of the first register after those it
-    covers.
+    """For each run of registers in the sparse HyperLogLog's skip index, the number of its last register
+    + 1.
     """
 
     def __init__(self, data: bytes | bytearray = b"") -> None:
@@ -183,11 +185,16 @@ class EditableSketch(bytearray):
         return True
 
     def _find(self, index: int) -> tuple[int, int, int, int, int]:
-        """Locates the run (one sparse HyperLogLog opcode) that holds register `index`, extending the skip
-        index.
+        """Finds the run of equal registers that holds register `index` in a sparse HyperLogLog.
 
-        Returns the number of skip index entries before the run, the byte offset of the previous run (its own
-        for the first run), its own byte offset, its first register and its number of registers.
+        The search starts from the skip index of known run offsets, and adds entries to it on the way.
+        Returns:
+
+        1. the number of skip index entries before the run
+        2. the byte offset of the previous run, or of this run if it is the first
+        3. the run's byte offset
+        4. the run's first register
+        5. the run's length in registers
         """
         steps, next_register = self._steps, self._next_registers
         mark = bisect_right(next_register, index)

@@ -137,10 +137,11 @@ class Stream:
         return range(last, first - 1, -1) if reverse else range(first, last + 1)
 
     def _node_index(self, id_: int) -> int:
-        """Returns the index of the stream node (block of entries) that would hold an id.
+        """Returns the index of the stream node (block of entries) that would hold `id_`.
 
-        That is the last node whose first id is not greater, or else node 0. Node 0 really can hold ids below
-        its first id: it may remain with only deleted entries, and XSETID can then lower the stream's last id.
+        That is the last node that starts at or below `id_`, or node 0 if there is none. Node 0 can in fact
+        hold such a low id. If all its entries are deleted, XSETID can lower the stream's last id, and XADD
+        then appends lower ids to the node.
         """
         nodes, low, high = self._nodes, 0, len(self._nodes)
         while high - low > 1:
@@ -200,11 +201,11 @@ class Stream:
             self.first_id = id_
 
     def _insert(self, node: StreamNode) -> None:
-        """Inserts a stream node (a block of entries) in id order. As in Redis, it replaces one with the same
-        first id.
+        """Inserts a stream node (a block of entries) in order of first id.
 
-        It goes at the end, unless XSETID lowered the stream's last id below a node that has only deleted
-        entries.
+        As in Redis, the new node replaces an existing node with the same first id. It normally goes at the
+        end. It can go earlier only if the last entries were deleted and XSETID then lowered the stream's last
+        id.
         """
         nodes, at = self._nodes, self._node_index(node.first_id)
         if nodes and nodes[at].first_id == node.first_id:
@@ -258,11 +259,11 @@ class Stream:
         self.trim(Trim(max(0, self.length - count)))
 
     def _can_remove_node(self, node: StreamNode, trim: Trim, removed: int) -> bool:
-        """Returns whether the MAXLEN or MINID request `trim` removes every entry of a stream node (a block of
-        entries).
+        """Returns whether the MAXLEN or MINID request `trim` removes all entries of `node`, a block of
+        entries.
 
-        `removed` is the number of earlier entries that are to be trimmed but are still counted in the
-        stream's length.
+        `removed` counts the entries before this node that will be trimmed but are still included in
+        `self.length`.
         """
         if trim.by_length:
             return self.length - removed - node.live_count >= trim.length_max

@@ -1,9 +1,12 @@
 """Deduplication state for idempotent XADD, so that a retried message is not added twice.
 
-Each producer gives its messages its own ids, and the stream remembers for a while which entry each message
-created. In files, DUMP payloads and full syncs this state is an extra stream node of deleted entries. Each
-has the id of the real entry, with the producer and message ids as its only field and value. Any redis-server
-loads such a node and hides it. The node has the id 0-0, which no real entry can have.
+A producer (a client that calls XADD) assigns an id to each of its messages. The stream remembers for a while
+which entry each message created.
+
+In files, DUMP payloads and full syncs, this state is saved as an extra stream node (block of entries). Its
+entries are all marked as deleted, so any redis-server loads the node and hides it. There is one entry per
+message, with the id of the real entry, the producer id as its field and the message id as its value. The
+node's own id is 0-0, which no real entry can have.
 
 Source: https://redis.io/docs/latest/develop/data-types/streams/idempotency/
 """
@@ -27,11 +30,12 @@ it.
 
 
 class Producers:
-    """A stream's deduplication state for idempotent XADD: which entry each producer's recent messages
+    """A stream's deduplication state for idempotent XADD. It maps each recent message to the entry it
     created.
 
-    It keeps each producer's last `size_max` message ids, for `duration_s` seconds after the time in their
-    entry ids. `added` counts all idempotent additions, and `duplicates` all retries that were detected.
+    At most `size_max` message ids are kept per producer. Each is forgotten `duration_s` seconds after the
+    timestamp in its stream entry's id. `added` counts all idempotent additions, and `duplicates` counts the
+    retries that were detected.
     """
 
     __slots__ = ("_entries", "added", "duplicates", "duration_s", "size_max")
