@@ -147,9 +147,7 @@ class EditableSketch(bytearray):
     one.
     """
     _next_registers: array[int]
-    """For each run of registers in the sparse HyperLogLog's skip index, the number of its last register
-    + 1.
-    """
+    """For each run in the sparse HyperLogLog's skip index, the number of the first register after it."""
 
     def __init__(self, data: bytes | bytearray = b"") -> None:
         super().__init__(data)
