@@ -76,7 +76,9 @@ def keys_of(
 
 def _flags(server: Server, entry: CommandEntry, argv: list[bytes]) -> frozenset[str]:
     """Returns the command flags ("write", "denyoom", ...) that the pre-execution checks apply to a request.
-    For a script or function that declares flags such as "no-writes", they are derived from those.
+
+    If the request runs a script or function with flags of its own, such as "no-writes", the command flags are
+    adjusted to match.
     """
     declared = server.scripting.declared_flags(entry.name, argv[1]) if entry.runs_scripts else None
     if declared is None:
@@ -175,11 +177,12 @@ def check_slot(server: Server, request: Request) -> Reply:
 
 
 def check_restart_verified(server: Server, request: Request) -> Reply:
-    """Returns CLUSTERDOWN for reads, writes and scripts on a restarted primary, until it has confirmed that
-    none of its replicas has newer data than it loaded from disk.
+    """Returns CLUSTERDOWN for reads, writes and scripts while a restarted primary's data may be outdated.
 
-    check_slot() already stops most such requests, but not those without keys, nor reads that
-    `cluster-allow-reads-when-down` lets through. DBSIZE stays available to show what was loaded.
+    A replica may have newer data than the primary loaded from disk, so the primary first compares with its
+    replicas. During that time, check_slot() already rejects most requests. This check covers the rest:
+    requests without keys, and reads allowed by `cluster-allow-reads-when-down`. DBSIZE stays available to
+    show what was loaded.
     """
     if server.core is None or not server.core.is_comparing_data or request.entry.name == "dbsize":
         return PASS

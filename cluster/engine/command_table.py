@@ -150,9 +150,9 @@ class CommandTable:
         """
         self._entries: dict[bytes, CommandEntry] = {}
         self.hot: dict[bytes, CommandEntry] = {}
-        """A lookup cache for the fast path, on which requests skip the pre-execution checks. It holds the
-        commands used so far, except protected ones and those with subcommands, each under two names such as
-        "GET" and "get".
+        """A lookup cache for the fast path, on which requests skip the pre-execution checks. A command is
+        added on first use, under its uppercase and lowercase names. Protected commands (such as DEBUG) and
+        commands with subcommands are never added.
         """
 
     def get(self, name: bytes) -> CommandEntry | None:

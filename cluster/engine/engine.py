@@ -150,9 +150,11 @@ class Engine:
     def _serves_keys(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> bool:
         """Returns whether the request can run here without the full check for a cluster redirect.
 
-        That holds if it has no keys, or if they are all in one slot and either this node serves the slot, a
-        READONLY client reads it on a replica, or the request is a RESTORE-ASKING into an importing slot (a
-        migration sends thousands).
+        A request without keys always can. Otherwise its keys must be in one slot, and one of these must hold:
+
+        - This node serves the slot.
+        - This node is a replica for the slot, and a READONLY client is reading.
+        - The slot is being imported and the request is RESTORE-ASKING, of which a migration sends thousands.
         """
         slot = entry.slot(argv)
         if slot < 0:
@@ -363,11 +365,11 @@ class Engine:
         self._replayer.restart()
 
     def _exit_unpropagated(self) -> None:
-        """Exits the process because memory ran out while an executed write was being sent to the replicas and
-        the AOF.
+        """Exits the process because memory ran out while an executed write was being propagated.
 
-        The data in memory now differs from both, and they may hold a MULTI without its EXEC. If the node kept
-        running, it would acknowledge later writes on top of that inconsistent state.
+        The write is in this node's data, but may be missing from the replication stream and the AOF. Those
+        may also end in a MULTI without its EXEC. If the node kept running, it would acknowledge later writes
+        on top of that inconsistent state.
         """
         try:
             self._server.host.log("warning", "Out of memory propagating a write. Exiting.")

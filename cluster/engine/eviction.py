@@ -29,8 +29,10 @@ request may evict by this factor.
 
 WRITTEN_BYTES_PER_KEY = 256
 WRITTEN_KEYS_MAX = 2000
-"""After large writes, the number of keys that one request may evict grows with the bytes written, up to this
-cap. With a fixed limit, large values could arrive faster than small ones are evicted.
+"""The cap on the extra eviction work that follows large writes, in keys per request.
+
+The more bytes were written, the more keys a request may evict. With a fixed number of keys, large values
+could arrive faster than small ones are evicted.
 """
 
 AHEAD_BYTES, AHEAD_SHARE = 4096, 1024
@@ -58,8 +60,9 @@ class Eviction:
         until which that figure may be used, and the `maxmemory` setting at the time.
         """
         self._full_at_dirty = -1
-        """The value of the write counter `server.dirty` when eviction last found nothing to free and had
-        memory remeasured. Measuring again is pointless until another write, which may have deleted data.
+        """The value of the write counter `server.dirty` when eviction last ran out of keys and forced a
+        memory measurement. No further measurement is forced until the counter changes, because only a write
+        can have deleted data since.
         """
         self.has_more = False
         """True if run() stopped at its work limit with memory still over `maxmemory`."""

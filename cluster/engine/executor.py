@@ -21,8 +21,9 @@ from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply, Reply
 
 HIDDEN_FROM_MONITOR = frozenset(("admin", "skip_monitor"))
-"""Commands with these flags are not sent to MONITOR after they run. Admin commands are never shown, and EVAL
-and the like are shown before they run, so that they precede the commands that they call.
+"""Commands with these flags skip the usual MONITOR output, which follows execution. Admin commands are never
+shown. Commands such as EVAL are shown before they run instead, so that a script appears ahead of the commands
+that it calls.
 """
 
 _SavedRequest = tuple[int, Session | None, list[tuple[int, list[bytes], int]], int]

@@ -25,9 +25,9 @@ class AckRequirement:
     """The condition under which a reply delayed by `cluster-write-acks` may be sent.
 
     The in-sync replicas (those eligible for promotion) must have acknowledged the replication stream up to
-    `offset`. A read also requires that no other node can have taken over from this primary by `request_ms`.
-    If the condition is not met by `deadline_ms`, the client gets an error instead. Times are on the monotonic
-    clock.
+    `offset`. For a read, it must also be certain that this node was still the primary at `request_ms`, the
+    time of the request. If the condition is not met by `deadline_ms`, the client gets an error instead. Times
+    are on the monotonic clock.
     """
 
     offset: int
@@ -62,10 +62,15 @@ class HeldReplies:
         """Removes and returns the queued replies that may be sent now. A reply past its deadline is replaced
         with an error.
 
-        Writes and ASK redirects wait for `acknowledged`, the replication offset that all promotable replicas
-        had reached while there were as many as `cluster-write-acks` requires. Reads wait for `confirmed`, the
-        offset that they have all reached, however few they are. A read or redirect must also have arrived by
-        `leased_ms`, the time until which no other node can have replaced this primary.
+        Each reply waits until the in-sync replicas (those eligible for promotion) reach its replication
+        offset:
+
+        - A read's offset is compared with `confirmed`, the offset that every in-sync replica has reached.
+        - The offset of a write or an ASK redirect is compared with `acknowledged`. That is like `confirmed`,
+          but advances only while there are as many in-sync replicas as `cluster-write-acks` requires.
+
+        A read or redirect could be stale if another node had replaced this primary. That cannot happen before
+        `leased_ms`, so the request must also have arrived by then.
         """
         out = bytearray()
         queue = self._queue

@@ -71,10 +71,11 @@ def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list
 
 
 def _check_write(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError | None:
-    """Returns the error that forbids a custom command to write `key` now, or None if it may.
+    """Returns the error that forbids a custom command to write `key` now, or None if the write is allowed.
 
-    The command may not have declared the key or the WRITE flag, so the checks for writes (key being migrated,
-    read-only replica, pause, ...) may not have run before it started.
+    Writes are normally checked before a command starts (key being migrated, read-only replica, pause, ...).
+    Those checks rely on the command's declared keys and WRITE flag. A custom command can write without
+    declaring either, so its writes are checked here as they happen.
     """
     server = ctx.server
     if ctx.session.kind is Kind.PRIMARY:

@@ -47,8 +47,11 @@ class Propagation:
         self.targets = ALL
 
     def wanted(self, targets: int) -> int:
-        """Takes a bit mask of destinations (AOF, replicas), and returns those that are enabled on this node
-        and that the running script has not excluded with redis.set_repl().
+        """Returns the destinations in the bit mask `targets` (AOF, replicas) that a write must actually go
+        to.
+
+        A destination is dropped if this node does not use it, or if the running script has excluded it with
+        redis.set_repl().
         """
         has_aof, has_replicas = self._aof_buffer.is_open, self._replication.feeds_anyone()
         if not has_aof and not has_replicas:

@@ -281,10 +281,12 @@ class ScriptCalls:
         return None if server.core is None else self._check_slot(entry, argv, running)
 
     def _check_server_state(self, request: Request, running: RunningScript) -> bytes | None:
-        """Returns an error message if a script may not run this command now (stale or read-only replica, disk
-        error, too few replicas, out of memory), and None otherwise.
+        """Returns an error message if the node's state forbids a script to run this command, and None
+        otherwise.
 
-        To keep scripts atomic, only the stale replica check applies to a script that has already written.
+        The possible reasons are a stale replica, a read-only replica, a disk error, too few replicas and lack
+        of memory. Once a script has written, a rejection would leave its work half done, so only the stale
+        replica check still applies.
         """
         if checks.check_stale_replica(self._server, request) is not None:
             return b"ERR Can not execute the command on a stale replica"
@@ -302,8 +304,10 @@ class ScriptCalls:
         return checks.OOM if running.is_oom and "denyoom" in request.entry.flags else None
 
     def _check_slot(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
-        """Returns an error message if a script's command uses keys that this node does not serve, or keys in
-        another slot than the script's earlier keys although it may not cross slots. Returns None otherwise.
+        """Checks the hash slot of a command that a script calls. Returns an error message or None.
+
+        This node must serve the command's keys. Unless the script may cross slots, the keys must also be in
+        the same slot as those that it accessed earlier.
         """
         if not entry.is_keyed:
             return None

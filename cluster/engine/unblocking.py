@@ -35,9 +35,9 @@ class Unblocker:
         """Retries the clients that are blocked on "ready" keys, which are the keys that have changed since
         the last call.
 
-        Serving a client may make other keys ready (the destination of BLMOVE). Those keys are processed after
-        the ones that are already ready. Popping from a key marks it ready again, but the loop terminates
-        because every round either unblocks a client or shortens the ready list.
+        Serving a client can make more keys ready: the key that it popped from, or the destination of BLMOVE.
+        Those keys join the end of the queue. The loop still ends, because each round removes one ready key,
+        and adds keys only if it unblocks a client.
         """
         waiters = self._waiters
         while waiters.ready:

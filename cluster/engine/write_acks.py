@@ -66,9 +66,10 @@ class WriteAcks:
     """Tracks replica acknowledgements on a primary, and decides when the replies delayed by
     `cluster-write-acks` may be sent.
 
-    `is_on` is true if that option is in effect. `confirmed` is the replication offset that all in-sync
-    replicas (those eligible for promotion) have reached. `acknowledged` is the offset that they had reached
-    while there were as many as the option requires. Times are on the monotonic clock.
+    `is_on` is true if that option is in effect. Reads wait for `confirmed`, the replication offset that all
+    in-sync replicas (those eligible for promotion) have reached. Writes wait for `acknowledged`, which is
+    like `confirmed` but advances only while there are as many in-sync replicas as the option requires. Times
+    are on the monotonic clock.
     """
 
     def __init__(self, server: Server) -> None:
@@ -137,8 +138,10 @@ class WriteAcks:
         return not DATA_FLAGS.isdisjoint(spec.flags) or spec.name == "exec"
 
     def leased_ms(self) -> int:
-        """Returns the monotonic time until which no other node can have replaced this primary and
-        acknowledged writes, so that reads here are not stale. The other primaries grant this lease.
+        """Returns the monotonic time at which this primary's read lease ends.
+
+        The lease is the other primaries' promise that no replacement for this node can acknowledge writes
+        before that time. Until then, reads on this node cannot be stale.
         """
         if self._has_no_successor():
             return self._now_ms + self._server.options.cluster_write_acks_timeout_ms
@@ -231,9 +234,10 @@ class WriteAcks:
         self._term_since_ms = now_ms
 
     def update(self, now_ms: int) -> None:
-        """Recomputes how far the in-sync replicas (those that must acknowledge each write) have acknowledged
-        the stream, and sends the replies that waited for that. If replicas should join or leave that set,
-        proposes the change to the other primaries.
+        """Sends the delayed replies that the in-sync replicas have now acknowledged.
+
+        The in-sync replicas are those that must acknowledge each write. If a replica should join or leave
+        that set, this method also proposes the change to the other primaries.
         """
         core = self._core
         if core is None or core.me.is_replica or self._replication.primary is not None:
@@ -259,8 +263,9 @@ class WriteAcks:
             self._owned_ms = now_ms
 
     def _was_without_slots(self) -> bool:
-        """Returns whether this node has owned no slots for longer than a reply may wait for replica
-        acknowledgements. If so, no reply that is still waiting can be about a slot's keys.
+        """Returns whether this node has been without slots for longer than `cluster-write-acks-timeout-ms`.
+
+        If so, any delayed reply from the time when it owned slots has already been sent or has timed out.
         """
         timeout_ms = self._server.options.cluster_write_acks_timeout_ms
         return self._owned_ms is None or self._now_ms - self._owned_ms > timeout_ms
@@ -270,8 +275,11 @@ class WriteAcks:
         return self._core is not None and not self._core.can_be_failed_over() and self._was_without_slots()
 
     def _agreed(self) -> tuple[str, ...] | None:
-        """Returns the node IDs of the replicas that must acknowledge each write, as agreed by the primaries
-        that vote in failovers, or None if no such set exists yet.
+        """Returns the node IDs of the replicas that must acknowledge each write, or None if there is no such
+        set yet.
+
+        The primaries that vote in failovers agree on this set. A node without slots is never failed over, so
+        it uses its connected replicas instead.
         """
         if self._has_no_successor():
             return tuple(sorted(self._online() & self._acked.keys())) or None
@@ -303,9 +311,11 @@ class WriteAcks:
         return {replica.node_id for replica in self._replication.replicas if replica.node_id}
 
     def _should_stop_waiting(self, now_ms: int) -> bool:
-        """Returns whether a new primary should stop waiting for as many synced replicas as
-        `cluster-write-acks` requires, and propose a smaller set of in-sync replicas. It does so once the node
-        timeout has passed or all its replicas have failed.
+        """Returns whether a new primary should stop waiting for its replicas to sync.
+
+        A new primary first waits for as many synced replicas as `cluster-write-acks` requires. It gives up
+        once the node timeout has passed or all its replicas have failed. It then proposes to the other
+        primaries that a smaller set of replicas must acknowledge each write.
         """
         core = self._core
         assert core is not None

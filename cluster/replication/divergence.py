@@ -1,11 +1,12 @@
 """Tracks a replica's state after it has failed to apply a command from its primary.
 
-The replica's data no longer matches its offset, and only a full sync repairs that. Until then it keeps
-applying the stream, but it sends no acknowledgements, feeds no replicas, and is promoted only by force.
+The replica's data no longer matches its offset, and only a full sync repairs that. Until then the replica
+keeps applying the stream, but it sends no acknowledgements, feeds no replicas, and is promoted only by force.
 
-A command that this release does not know would fail again, and the snapshot that holds its result may not
-even load. In that case the replica keeps its data until it is restarted or gets another primary. After any
-other error it requests a full sync itself, with a delay that doubles each time.
+Normally the replica requests the full sync itself, after a delay that doubles each time. The exception is a
+command that this release does not know. A full sync would not help then: the command would fail again on its
+next use, and the primary's snapshot may not even load. So the replica keeps its data until it is restarted or
+gets another primary.
 """
 
 from __future__ import annotations

@@ -95,8 +95,8 @@ class Replicas:
     waiters: list[AckWaiter] = field(default_factory=list)
 
     def needed_offset(self, end: int) -> int:
-        """Returns the lowest replication offset that has not yet been sent to every replica, from which on
-        the backlog must be kept. Returns `end` if no replica is being sent the stream.
+        """Returns the offset of the oldest stream byte that some replica has yet to be sent. The backlog must
+        keep everything from that offset on. Returns `end` if no replica is being sent the stream.
         """
         return min((each.next_offset for each in self.attached if each.next_offset is not None), default=end)
 

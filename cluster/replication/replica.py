@@ -200,11 +200,10 @@ class PrimaryLink:
         self._update_data_age(now_ms)
 
     def _update_data_age(self, now_ms: int) -> None:
-        """Records when this replica's data was last known to be current, which is when the last stream byte
-        arrived.
+        """Records that bytes have arrived from the primary, which shows that this replica's data is current.
 
-        Bytes read right after this process has stalled may be as old as the stall, so they are dated to its
-        start.
+        If this process has just resumed from a stall, the bytes may have waited in the socket buffer
+        throughout. The recorded time is then the start of the stall instead of now.
         """
         self._detect_stall(now_ms)
         if self._phase == _STREAM:
@@ -369,9 +368,10 @@ class PrimaryLink:
             self._write(b"PSYNC", replication_id.encode(), b"%d" % offset, *failover)
 
     def _on_node_id(self, request: str, line: bytes) -> None:
-        """Checks, in one line of the primary's reply to CLUSTER MYID, that it is the node that we meant to
-        replicate, and raises PsyncError if not. Syncing from another node at that address would replace the
-        shard's data.
+        """Handles one line of the reply to CLUSTER MYID. Raises PsyncError if the server is not our primary.
+
+        A different node may now have the primary's address. Syncing from that node would replace this shard's
+        data.
         """
         expected, text = self._replication.primary_id, line.decode("latin-1")
         if request == _MYID and text.startswith("$"):

@@ -293,8 +293,10 @@ class Replication:
         )
 
     def _divergence_offset(self, replica: Replica, requested_id: str, requested_offset: int) -> int:
-        """If the node that sent PSYNC is a former primary with writes that we never received, returns the
-        last offset that we have in common. Returns -1 otherwise, or if that node is not a cluster node.
+        """Returns the replication offset after which a former primary's data differs from ours, or -1.
+
+        The node that sent PSYNC may be our former primary, and hold writes that never reached us. The result
+        is -1 if it holds no such writes or is not a cluster node.
         """
         has_tail = requested_id.lower() == self.id2 and requested_offset > self.offset2
         return self.offset2 - 1 if has_tail and replica.node_id else -1
@@ -341,9 +343,10 @@ class Replication:
         self.replicas.append(replica)
 
     def _create_backlog(self) -> None:
-        """Creates the backlog if there is none, and changes the replication ID.
+        """Creates the backlog if there is none. Doing so also changes the replication ID.
 
-        Writes made without a backlog did not advance the offset, so no replica may resume under the old ID.
+        Without a backlog, writes do not advance the replication offset. A replica that resumed under the old
+        ID would therefore miss those writes without noticing.
         """
         if self.backlog is not None:
             return
@@ -444,8 +447,8 @@ class Replication:
     def resume_as_replica(self, replication_id: str, offset: int) -> None:
         """Restores the replication ID and offset on a replica that has loaded its data from a file.
 
-        The file may lack recent writes, so `is_behind` stays true until the replica reaches the offset that
-        its primary has when they reconnect.
+        The file may lack recent writes, so the replica is marked `is_behind`. On reconnecting, it learns its
+        primary's current offset, and the mark is cleared once it reaches that offset.
         """
         self.id, self.offset = replication_id, offset
         self._catches_up_at = UNKNOWN_OFFSET
@@ -494,8 +497,8 @@ class Replication:
         """Takes a new replication ID and forgets all earlier ones. Called when the data was discarded by
         something other than a replicated command.
 
-        If the old IDs were kept, this empty node would seem to have newer data than a restarted primary,
-        which would then let it take over.
+        A restarted primary compares replication IDs and offsets to find out whether a replica has newer data.
+        With its old IDs, this empty node could seem newer, and would be allowed to replace the primary.
         """
         self.change_replication_id()
         self.ancestors = ()

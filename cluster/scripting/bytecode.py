@@ -1,9 +1,10 @@
 """Rewrites Lua 5.1 bytecode (the output of string.dump) to turn tail calls into ordinary calls.
 
-`return redis.call(...)` is a tail call. If the callee is written in Lua, as much of our sandbox is, it
-replaces the caller's stack frame, and errors can no longer report the caller's line. In Redis these functions
-are written in C, which keeps the frame. The cost of the rewrite is that a script with more than roughly ten
-thousand nested tail calls overflows the stack.
+`return redis.call(...)` is a tail call. A tail call to a Lua function discards the caller's stack frame, so
+an error can no longer report the caller's line. Redis is not affected, because its script API is written in
+C, but much of Starling's is written in Lua.
+
+The rewrite has a cost: a script with more than roughly ten thousand nested tail calls overflows the stack.
 
 Source: https://www.lua.org/source/5.1/lopcodes.h.html and lundump.c
 """

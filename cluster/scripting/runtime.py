@@ -119,11 +119,11 @@ class Runtime:
         self._cycles_due = 0
 
     def _load_builtin(self, name: str, mark: bytes = b"") -> Any:
-        """Compiles one of Starling's own Lua files under the chunk name "=[C]", so that error messages skip
-        its stack frames, as they skip C functions, and report the user's line.
+        """Compiles one of Starling's own Lua files under the chunk name "=[C]".
 
-        `mark` is a suffix for the chunk name, which distinguishes the file's functions from those of other
-        files.
+        The name makes the file's functions look like C functions. Error messages therefore skip their stack
+        frames and report the line in the user's script. `mark` is appended to the chunk name, to distinguish
+        this file's functions from those of other files.
         """
         code = get_data(__package__, f"lua/{name}.lua") or b""
         return self._compiled(code, b"=[C]" + mark)
@@ -245,8 +245,8 @@ class Runtime:
     def collect(self) -> bool:
         """Runs one step of Lua garbage collection, and returns whether more are needed.
 
-        Lua collects garbage by itself only while code is running, so an idle runtime needs this. Nothing is
-        done if a script has run since the previous call.
+        Lua collects garbage by itself only while code is running, so an idle runtime needs this call. If a
+        script has run since the previous call, the runtime is not idle yet, and the step is skipped.
         """
         if self.has_garbage:
             self.has_garbage, self._cycles_due = False, _CYCLES

@@ -1,11 +1,11 @@
 """Runs scripts in time slices of a few milliseconds, so that a long script does not block the event loop.
 
 Scripts run in a separate greenlet on the loop's thread. When a slice is used up, the greenlet switches back
-to the loop, and it resumes in the next loop iteration. The node thus keeps answering the cluster bus and can
-receive SCRIPT KILL.
+to the loop. The script resumes in the next loop iteration. The node thus keeps answering the cluster bus and
+can receive SCRIPT KILL.
 
-The greenlet is started deep in the C stack, below the frames that the loop uses. If their stack regions
-overlapped, every switch would have to copy them.
+Greenlets share one C stack, and every switch must copy any region that both sides use. To avoid that copy,
+the script's greenlet is started deep in the stack, beyond the frames that the loop uses.
 """
 
 from __future__ import annotations

@@ -46,10 +46,10 @@ class ClusterEvents:
         self._last_read_id = 0
 
     def add(self, now_ms: int, epoch: int, event: ClusterEvent) -> None:
-        """Appends an event.
+        """Appends an event to the log.
 
-        Consecutive slot moves between the same two nodes are merged into one record until a client reads it.
-        Otherwise a reshard would push out all other events.
+        Consecutive slot moves between the same two nodes are merged into one record, so that a reshard does
+        not push all other events out of the log. A record that a client has already read is not extended.
         """
         last = self._entries[-1] if self._entries else None
         if last is not None and last.id != self._last_read_id and _can_merge(last, event, now_ms):

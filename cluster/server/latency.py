@@ -27,8 +27,7 @@ previous one.
 
 
 def slow_threshold_usec(options: ServerOptions) -> int:
-    """Returns the command duration below which recording it only means incrementing a latency histogram
-    counter.
+    """Returns the duration in microseconds below which a command needs only a latency histogram increment.
 
     A slower command may also need its duration rounded, a SLOWLOG entry or a latency monitor sample. Returns
     0 if `latency-tracking` is off.

@@ -65,8 +65,8 @@ ESTIMATED_SHARE = 16
 """Between memory measurements, growth is estimated from the size of writes. A new measurement is forced once
 that estimate exceeds ESTIMATED_BYTES_MIN + used_memory / ESTIMATED_SHARE.
 
-The estimate assumes that every write adds all its bytes, although many overwrite data. Without this bound,
-keys would be evicted needlessly.
+The estimate is too high when writes overwrite data, because it counts all their bytes as new. If it could
+grow without limit, keys would be evicted needlessly.
 """
 
 UNCOUNTED_TABLES_BYTES_MAX = 5 << 20
@@ -76,8 +76,9 @@ would far exceed `maxmemory`.
 """
 
 RECOUNTS_AHEAD_NS = 1_000_000_000
-"""Memory measurements are expensive, so recount() is rate-limited to the same average rate as periodic
-measurements. This is its burst allowance: one second's worth of measurements may run back to back.
+"""The burst allowance of the rate limit on forced memory measurements, which are expensive. On average,
+recount() may measure only as often as the periodic measurements do. It may, however, use one second's quota
+at once.
 """
 
 WRITE_BYTES = 160
@@ -199,11 +200,11 @@ class MemoryAccounting:
         return self._counted.cached_until_ns
 
     def limited_bytes(self) -> int:
-        """Returns the part of used memory that counts toward `maxmemory`, which excludes replica and AOF
-        buffers and pending TLS handshakes.
+        """Returns the part of used memory that counts toward `maxmemory`.
 
-        Their sizes are taken from the time of the last memory measurement, because that figure still includes
-        them even if they have since drained.
+        Replica buffers, AOF buffers and pending TLS handshakes are subtracted. Used memory is based on the
+        last measurement, so the sizes subtracted are those at that measurement, even if the buffers have
+        drained since.
         """
         return self.used_bytes() - self._excluded_bytes
 

@@ -11,9 +11,10 @@ from starling.cluster.scripting.shebang import ShebangError, script_flags
 class RunningScript:
     """The state of the script or function that is currently running.
 
-    - `name` identifies it in error messages, and `argv` is the client's request.
-    - If `is_read_only` is set, its writes are rejected. If `is_oom` is set, so are its commands that need
-      memory, but only until its first write, because a script is never stopped halfway.
+    - `name` identifies the script in error messages, and `argv` is the client's request.
+    - If `is_read_only` is set, the script's writes are rejected.
+    - If `is_oom` is set, commands that need memory are rejected. This ends with the script's first write, so
+      that its work is not left half done.
     - `is_busy` is set after `busy-reply-threshold`, when other clients start to get BUSY errors.
     - `killed` is the error message with which the script must stop, if any.
     - `slot` is the hash slot of all keys accessed so far in cluster mode, or -1.

@@ -43,8 +43,8 @@ if TYPE_CHECKING:
     from starling.cluster.server.context import Context
 
 MEMORY_MARGIN_BYTES = 32 << 20
-"""Requests skip the `maxmemory` check while memory use is at least this far below the limit. The margin is
-more than writes can add in the 100 ms until it is next evaluated.
+"""Requests skip the `maxmemory` check while memory use is at least this far below the limit. That condition
+is evaluated every 100 ms, and writes cannot add this much memory in between.
 """
 
 
@@ -400,10 +400,12 @@ class Server:
         """Drops client pauses that have ended, then recomputes whether requests may skip the pre-execution
         checks and whether expired keys may be deleted.
 
-        While writes are paused the replication offset must not advance, because a manual failover waits for
-        the replica to reach it. Expired keys are therefore hidden but not deleted, as on a replica. They are
-        also kept while a file is loading: a later command in the file ran while the key was still alive, and
-        may extend its TTL.
+        Expired keys must not be deleted in two cases:
+
+        - While writes are paused. A deletion would advance the replication offset, and a manual failover
+          waits for the replica to reach that offset. The keys are only hidden, as on a replica.
+        - While a file is loading. A later command in the file ran while the key was still alive, and may
+          extend its TTL.
         """
         now_ms = self.clock.now_ms
         self._pauses = {why: pause for why, pause in self._pauses.items() if pause[1] > now_ms}

@@ -55,8 +55,9 @@ class SlotState:
         self.marks: dict[int, SlotMark] = core.replicated_marks if core is not None else {}
         self.in_doubt: dict[int, dict[bytes, None]] = {}
         self.failed_here: set[bytes] = set()
-        """The keys that may have a stale copy on the importing node only because a MIGRATE run by this node,
-        since it became primary, was interrupted. Our value of such a key is known to be the newer one.
+        """The keys that this node, since it became primary, has tried to MIGRATE without a clear answer. The
+        importing node may hold a stale copy of such a key, but our value is known to be the newer one. Keys
+        that might already have had a copy there are left out.
         """
         self._fences: dict[int, str] = {}
         self.write_offset = 0
@@ -96,11 +97,13 @@ class SlotState:
             self._write(SlotRecord(resolved={slot: old[start : start + KEYS_PER_RECORD]}))
 
     def may_replace(self, key: bytes) -> bool:
-        """Returns whether our value of a key is certainly newer than the copy that an interrupted MIGRATE may
-        have left on the importing node, so that it may overwrite that copy.
+        """Returns whether our value of a key may overwrite the copy that an interrupted MIGRATE may have left
+        on the importing node.
 
-        Without `cluster-write-acks` (synchronous replication), a promoted replica may have missed that the
-        key moved, and clients may have changed it on the importing node since.
+        Our value must be known to be the newer one. That holds if this node ran the MIGRATE itself, or if
+        `cluster-write-acks` (synchronous replication) is on. Otherwise this node may be a promoted replica
+        that never learned that the key had moved. Clients may then have changed the key on the importing
+        node.
         """
         return key in self.failed_here or (self._core is not None and self._core.settings.write_acks > 0)
 
@@ -113,10 +116,11 @@ class SlotState:
         return self.in_doubt.get(slot, ()) if is_open else ()
 
     def pass_fence(self, slot: int, token: str) -> bool:
-        """Returns whether to accept a RESTORE into an importing slot. `token` identifies the source's MIGRATE
-        attempt; one older than the newest seen belongs to an abandoned attempt and is rejected.
+        """Returns whether to accept a RESTORE into an importing slot.
 
-        A newer token is stored. Raises ValueError if the token is malformed.
+        `token` identifies the source node's MIGRATE attempt. The newest token seen for each slot is stored. A
+        RESTORE with an older token belongs to an abandoned attempt and is rejected. Raises ValueError if the
+        token is malformed.
         """
         known = self._fences.get(slot)
         if token == known:

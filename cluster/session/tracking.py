@@ -29,9 +29,9 @@ CHANNEL = b"__redis__:invalidate"
 class TrackingTable:
     """The keys and BCAST prefixes that clients track for client-side caching (CLIENT TRACKING).
 
-    `clients` are the clients with tracking on, and `sessions` are all clients, by ID. `is_used` stays true
-    once any client has enabled tracking, since changed keys must leave the table even while no client is
-    tracking. The `served` callback returns the client whose request is running.
+    `clients` are the clients with tracking on, and `sessions` are all clients, by ID. The `served` callback
+    returns the client whose request is running. `is_used` stays true once any client has enabled tracking.
+    Keys stay in the table after their readers stop tracking, and must still be removed when they change.
     """
 
     def __init__(self, sessions: dict[int, Session]) -> None:

@@ -48,8 +48,10 @@ def every_command() -> Iterator[CommandSpec]:
 
 @lru_cache(maxsize=1)
 def _members(_commands: int) -> dict[str, frozenset[str]]:
-    """Returns the command names in each ACL category. The argument, the number of registered commands, only
-    invalidates the cached result when an extension (`load-library`) adds commands.
+    """Returns the command names in each ACL category.
+
+    The result is cached. The argument is the number of registered commands, and serves only as the cache key:
+    it changes when an extension (`load-library`) adds commands.
     """
     specs = list(every_command())
     return {name: frozenset(spec.name for spec in specs if name in spec.categories) for name in CATEGORIES}
@@ -156,8 +158,8 @@ def channels_text(selector: Selector) -> bytes:
 def commands_text(selector: Selector) -> bytes:
     """Formats the selector's command permissions as ACL rules, such as "-@all +@read -keys".
 
-    Category rules are added greedily, as long as one sets the right permission for more commands than it sets
-    the wrong one. Rules for single commands correct the rest.
+    Category rules are added greedily. A category is used only if its rule is right for most of its commands.
+    Rules for single commands then correct the rest.
     """
     base = selector.by_default
     parts = ["+@all" if base else "-@all"]
@@ -181,10 +183,10 @@ def commands_text(selector: Selector) -> bytes:
 
 
 def _best_category(exceptions: set[str], untried: dict[str, frozenset[str]]) -> str | None:
-    """Returns the ACL category that best matches `exceptions`, the commands that still need a rule, or None
-    if no category has most of its commands in that set.
+    """Returns the ACL category that best covers `exceptions`, the commands that still need a rule.
 
-    The best category has the fewest commands outside `exceptions`. Ties go to the one with the most inside.
+    A category qualifies if most of its commands are in `exceptions`. The best one has the fewest commands
+    outside that set, and a tie goes to the larger category. Returns None if no category qualifies.
     """
     best, rank = None, (0, 0)
     for name, members in untried.items():

@@ -61,10 +61,11 @@ def access_of(flags: Sequence[str]) -> int:
 class Selector:
     """One set of command, key and channel permissions, which results from a sequence of ACL rules.
 
-    `by_default` says whether commands are allowed, and `exceptions` lists those for which the opposite holds.
-    Custom commands that are loaded later therefore follow the last +@all or -@all. `first_arguments` holds
-    rules such as "+select|0", which allow an otherwise denied command with one first argument. `keys` maps
-    each key pattern to READ and WRITE bits.
+    - `by_default` is true after +@all and false after -@all. It applies to every command that is not listed
+      in `exceptions`, including custom commands that are loaded later.
+    - `first_arguments` holds rules such as "+select|0", which allow an otherwise denied command with one
+      specific first argument.
+    - `keys` maps each key pattern to READ and WRITE bits.
     """
 
     __slots__ = (
@@ -177,8 +178,8 @@ class Selector:
         return self.all_keys or self.keys.get(b"*", 0) & READ != 0
 
     def denial(self, spec: CommandSpec, argv: list[bytes]) -> Denial | None:
-        """Returns a Denial for the request's command, or for its first key or channel, that this selector
-        does not allow. Returns None if it allows the whole request.
+        """Returns None if this selector allows the whole request. Otherwise returns a Denial for the first
+        thing that is not allowed: the command, a key or a channel.
         """
         if not self.permits_request(spec, argv):
             return Denial(Reason.COMMAND, 0)
