@@ -83,11 +83,11 @@ def wait_for(
     grows: bool = False,
 ) -> Reply:
     """Blocks the client until one of `keys` can serve it, and returns LATER, the marker for "no reply yet".
-    Inside EXEC or a script it cannot block, and returns `in_exec` instead.
+    Inside EXEC or a script, blocking is impossible, so `in_exec` is returned instead.
 
-    When a key changes and holds the type `kind` (None: any), `attempt(key)` is called and returns the reply,
-    or LATER to stay blocked. On timeout the client gets a null array. Set `grows` if pushes to an existing
-    list can satisfy the client, and not only the creation of the key.
+    `attempt(key)` is called when a key changes and holds the type `kind` (None: any). It returns the reply,
+    or LATER to stay blocked. For lists and sorted sets, only the creation of the key counts as a change,
+    unless `grows` is set. On timeout the client gets a null array.
     """
     server = ctx.server
     if server.runner.is_nested():
@@ -107,10 +107,10 @@ def _null_array() -> Reply:
 def pop_or_block(
     ctx: Context, keys: Sequence[bytes], kind: type[_V], pop: Callable[[bytes, _V], Reply], deadline_ms: int
 ) -> Reply:
-    """Calls `pop` on the first of `keys` that holds a collection of type `kind`, and returns its reply. If
-    there is none, blocks the client until there is.
+    """Calls `pop` on the first of `keys` that holds a collection of type `kind`, and returns its reply.
 
-    Raises a WRONGTYPE error if an earlier key holds another type.
+    If none of the keys exists, blocks the client until one holds such a collection. Raises a WRONGTYPE error
+    if the first existing key holds another type.
     """
     for key in keys:
         value = ctx.db.typed_for_write(key, kind)

@@ -43,10 +43,10 @@ def wrong_arity(name: str) -> CommandError:
 
 
 def store_result(ctx: Context, key: bytes, event: bytes, result: Set | SortedSet, changes: int = 1) -> int:
-    """Stores the result of a command such as SINTERSTORE, and returns its size.
+    """Stores the result of a command such as SINTERSTORE at `key`, and returns its size.
 
-    An empty result deletes the destination, even one that has already expired, as in Redis. `changes` is
-    added to the dirty counter.
+    An empty result deletes the key. As in Redis, that counts as a deletion even if the key had already
+    expired. `changes` is added to the number of changes since the last save.
     """
     if len(result):
         ctx.db.put(key, result)
@@ -132,8 +132,8 @@ def scan(
 def difference(members: Collection[bytes], others: Iterable[Collection[bytes]]) -> Iterator[bytes]:
     """Yields, in order, the members that are in none of `others`.
 
-    Each of `others` costs the smaller of its own size and the size of `members`. Looking up every member in
-    every collection would be quadratic when there are many small collections.
+    Looking up every member in every collection would be quadratic when there are many small collections. So
+    the collections that are smaller than `members` are first merged into one set.
     """
     small: set[bytes] = set()
     excluded: list[Collection[bytes]] = [small]

@@ -19,8 +19,8 @@ _PART_DIGITS = 4000
 _PART = 10**_PART_DIGITS
 _EXPONENT_DIGITS_MAX = 6
 _TEXT_EXPONENT_MAX = {10: 20_000, 16: 100_000}
-"""The largest exponent accepted in a decimal (10) or hexadecimal (16) float argument. With a larger one, no
-number within the length limit is in the range of a long double.
+"""The largest exponent accepted in a float argument, by base (10 or 16). The text's length is limited, so its
+digits cannot bring a larger exponent back into the range of a long double.
 """
 
 

@@ -58,8 +58,8 @@ RUN_COMMANDS_MIN = 60
 RUN_COMMANDS_MAX = 140
 ATTEMPTS = 8
 """The number of times a failing test case is played. A mismatch with redis-server counts only if it shows
-every time, because some depend on timing: `EXPIRE k 100` followed by `EXPIRE k 100 GT` differs when a
-millisecond passes between them.
+every time, because some mismatches are due to timing. For example, after `EXPIRE k 100`, the reply to `EXPIRE
+k 100 GT` depends on whether a millisecond has passed.
 """
 
 LONGER_MAX = 4
@@ -80,7 +80,9 @@ markers have passed. Active expiry is off, so those keys are then expired but no
 QUESTIONS = ("TYPE KEY", "PEXPIRETIME KEY", "OBJECT ENCODING KEY", "DEBUG DIGEST-VALUE KEY", "DUMP KEY")
 
 LOOKS_IN_ANY_ORDER = frozenset([b"SORT", b"SORT_RO", b"SCAN"])
-"""Commands that look up keys in hash table order, so their miss counts and expiry order differ by server."""
+"""Commands that look up keys in hash table order. Starling and redis-server order keys differently, so they
+may count different misses and delete expired keys in a different order.
+"""
 
 HITS, MISSES, EXPIRED = b"keyspace_hits", b"keyspace_misses", b"expired_keys"
 CHANGES = b"rdb_changes_since_last_save"
@@ -123,11 +125,12 @@ class Driven(Protocol):
 class Family:
     """A group of related commands to fuzz together, such as the string commands.
 
-    `covers` names the commands (a subcommand as "xgroup|create"). Each must succeed with every option and
-    fail at least once, except for the (command, option) pairs in `untaken`. `options` generates the setup
-    commands of a test case. `mixes` and `careful` hold random command generators. The fuzzer adds malformed
-    commands to the output of `mixes`, but not of `careful`, where their effects could make Redis's replies
-    nondeterministic.
+    - `covers` names the commands (a subcommand as "xgroup|create"). Each must fail at least once, and succeed
+      with every option. `untaken` lists the (command, option) pairs that are exempt.
+    - `options` generates the setup commands of a test case.
+    - `mixes` holds random command generators. The fuzzer adds malformed commands to their output.
+    - `careful` holds generators to which it adds none, because that could make Redis's replies
+      nondeterministic.
     """
 
     covers: str
@@ -290,8 +293,10 @@ Drive = Callable[[Driven], None]
 
 
 def config(**values: Sequence[str]) -> st.Draws[list[Command]]:
-    """Returns a generator of CONFIG SET commands that set each keyword's directive to one of its values at
-    random. Every directive is set each time, so that no test case inherits another's settings.
+    """Returns a random generator of CONFIG SET commands. Each keyword argument names a directive and lists
+    the values to choose from.
+
+    Every directive is set each time, so that no test case inherits another's settings.
     """
     names = [name.replace("_", "-").encode() for name in values]
     chosen = st.tuples(*(st.sampled_from(each) for each in values.values()))

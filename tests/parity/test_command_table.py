@@ -139,8 +139,10 @@ def tree(argument: dict[str, Any]) -> dict[str, Any]:
 
 
 def is_known(argument: dict[str, Any], newer: frozenset[str]) -> bool:
-    """Returns whether a COMMAND DOCS argument exists in Redis 7.0: its token is not in `newer`, and if it has
-    nested arguments, at least one of them exists too.
+    """Returns whether a COMMAND DOCS argument exists in Redis 7.0.
+
+    `newer` holds the option keywords that were added later. An argument with nested arguments exists only if
+    at least one of those does.
     """
     parts = argument.get("arguments", [])
     return argument.get("token") not in newer and (not parts or any(is_known(part, newer) for part in parts))

@@ -408,8 +408,10 @@ GENERATORS = (
 
 @cache
 def our_node() -> Local:
-    """Returns the Starling node that all tests share. cjson's settings persist between scripts, so the node
-    must see the same scripts as the shared redis-server.
+    """Returns the Starling node that all tests share.
+
+    cjson's settings persist between scripts. The tests share one redis-server, so they must also share one
+    Starling node, or the two servers' settings would differ.
     """
     return Local()
 

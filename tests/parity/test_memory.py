@@ -63,8 +63,9 @@ USES = {
     "SADD k 1 2": "SADD k 3, SMOVE k set 1",
     "ZADD k 1 a 2 b": "ZADD k 1 c, ZINCRBY k 1 a, ZPOPMIN k",
 }
-"""Maps a command that creates a key to the commands whose effect on its LFU counter is tested. SET stores
-10001 because Redis shares the objects, and so the LFU counters, of integers below 10,000.
+"""Maps a command that creates a key to the commands whose effect on that key's LFU counter is tested. SET
+stores 10001 because Redis shares one object, and thus one LFU counter, among all keys that hold the same
+integer below 10,000.
 """
 
 

@@ -108,9 +108,11 @@ def compare(both: tuple[Shards, Shards], script: str) -> list[str]:
 
 
 def test_migrate_works_on_an_open_slot_whatever_keys_are_there(both: tuple[Shards, Shards]) -> None:
-    """MIGRATE must work on a migrating or importing slot even if some keys are missing, as a key may expire
-    after GETKEYSINSLOT. After an interrupted migration, keys may also have to move back from the importing
-    node when the owner has already set the slot to STABLE.
+    """MIGRATE must work on a migrating or importing slot even if some keys are missing, because a key may
+    expire after GETKEYSINSLOT.
+
+    It must also move keys back from the importing node after the owner has set the slot to STABLE. That is
+    needed to undo an interrupted migration.
     """
     replies = compare(
         both,
@@ -162,8 +164,8 @@ def test_asking_within_a_transaction_ends_with_it(both: tuple[Shards, Shards]) -
 
 
 def test_a_slot_is_deleted_at_its_owner_only(both: tuple[Shards, Shards]) -> None:
-    """CLUSTER DELSLOTS on a slot's owner must not change the redirects that other nodes give, because
-    `redis-cli --cluster fix` deletes a slot and adds it again.
+    """`redis-cli --cluster fix` deletes a slot with CLUSTER DELSLOTS and then adds it again. In between, the
+    other nodes must keep redirecting clients to the slot's owner.
     """
     replies = compare(
         both,

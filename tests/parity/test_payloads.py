@@ -220,8 +220,9 @@ def _samples(rng: random.Random) -> list[bytes]:
 def test_damaged_payloads(tmp_path: Path) -> None:
     """RESTORE of corrupt payloads must not crash, hang, leak memory or affect other keys.
 
-    A payload that Redis rejects gets the same error, and one that both accept gives the same value. Redis
-    runs with sanitize-dump-payload, without which it accepts more and may crash.
+    If Redis rejects a payload, Starling must give the same error. If both accept it, they must store the same
+    value. Redis runs with sanitize-dump-payload, because it otherwise accepts more corrupt payloads and may
+    crash.
     """
     number = FIRST_SEED
     sent = both = 0
@@ -269,11 +270,11 @@ def _their_verdicts(oracle: Oracle, payloads: list[bytes]) -> list[tuple[bytes, 
 
 
 def _is_judged_alike(local: Local, payload: bytes, theirs: tuple[bytes, bytes] | None) -> bool:
-    """Asserts that Starling handles the payload consistently with Redis, and returns whether both accepted
-    it.
+    """RESTOREs a payload on Starling and checks the outcome against redis-server's, `theirs`. Returns whether
+    both accepted the payload.
 
-    Starling may reject what Redis accepts. It may accept what Redis rejects only for types newer than Redis
-    7.0.
+    Starling may be stricter than Redis. It must reject any payload that Redis rejects, unless the value's
+    type is newer than Redis 7.0.
     """
     theirs = None if payload[:1] >= bytes([codes.SET_LISTPACK]) else theirs
     reply = local.call("RESTORE", "k", 0, payload)

@@ -185,7 +185,7 @@ def carry(source: Side, target: Side, seed: int) -> None:
     """Saves a random dataset on the `source` server, loads that RDB file on the `target` server, and asserts
     that their data match.
 
-    Encodings are compared after the source has reloaded too, because they depend on a value's history.
+    Loading can change a value's encoding, so the source reloads the file too before encodings are compared.
     """
     rng = random.Random(seed)
     for name, values in SETTINGS.items():

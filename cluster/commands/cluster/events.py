@@ -1,7 +1,7 @@
 """CLUSTER EVENTS: this node's log of cluster events, such as failures, elections and slot moves.
 
-Redis has no such command, so the `since` field in its COMMAND DOCS is a Starling version, just as a Redis
-module's commands use the module's version.
+Redis has no such command, so the `since` field in its COMMAND DOCS is a Starling version. Redis modules
+report their own versions in the same way.
 """
 
 from __future__ import annotations

@@ -45,8 +45,8 @@ def cluster_rumors(ctx: Context, since: bytes) -> Reply:
 def _rumor_reply(rumor: TracedRumor) -> Reply:
     """Builds the CLUSTER RUMORS entry for one rumor (a gossip update about one node).
 
-    The `from` field is omitted if the rumor started on this node. A rumor about a node's role and slots
-    includes `primary` if that node is a replica, and otherwise `slots`, its number of slots.
+    The `from` field is omitted if the rumor started locally. A rumor about a node's role and slots has one
+    more field. For a replica, `primary` is its primary's ID. For a primary, `slots` is its number of slots.
     """
     fact = rumor.fact
     reply: dict[bytes, Reply] = {

@@ -142,9 +142,11 @@ def _keys_left(ctx: Context, slot: int) -> int:
 
 
 def _deleted_in_doubt(ctx: Context, slot: int) -> Iterator[bytes]:
-    """Yields the keys of a migrating or importing slot that are deleted on this node, but that an interrupted
-    MIGRATE may have copied to the other node. They count as still in the slot until another MIGRATE deletes
-    that stale copy.
+    """Yields the keys of a migrating or importing slot that are deleted here but may survive on the other
+    node.
+
+    An interrupted MIGRATE may have left a stale copy there. Such a key counts as still in the slot until
+    another MIGRATE deletes the copy, so that the migration cannot finish and bring the key back.
     """
     stored = ctx.server.databases[0].stored
     return (key for key in ctx.server.slot_state.keys_in_doubt(slot) if stored(key) is None)

@@ -293,9 +293,10 @@ def _search(ctx: Context, key: bytes, args: Sequence[bytes], store: bytes | None
 
 
 def _radius_keys(argv: list[bytes], pos: int) -> list[int]:
-    """Returns the indexes of GEORADIUS's source key and of its last STORE and STOREDIST keys.
+    """Returns the argv indexes of GEORADIUS's source key and of its STORE and STOREDIST keys.
 
-    The options begin at index `pos`. A key spec would find the first STORE, but only the last one is written.
+    The options begin at index `pos`. If STORE or STOREDIST is repeated, only the last occurrence counts. A
+    declarative key spec cannot express that, because it would find the first.
     """
     stores: dict[bytes, int] = {}
     while pos < len(argv) - 1:

@@ -23,8 +23,9 @@ from starling.protocol.resp.types import OK, MapReply, Reply
 
 
 def expiry_commands(key: bytes, value: Hash, field: bytes) -> list[list[bytes]]:
-    """Returns the commands that restore a field's expiry on a replica after a propagated HSET has cleared it:
-    one HPEXPIREAT, or none if the field has no expiry.
+    """Returns a list with the HPEXPIREAT that sets a field's current expiry, or [] if the field has none.
+
+    An HSET sent to replicas clears the field's expiry there, so this command must follow it.
     """
     at_ms = value.expiries.get(field) if isinstance(value, ExpiringHash) else None
     return [] if at_ms is None else [[b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"1", field]]

@@ -108,10 +108,11 @@ def restore_asking(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *a
 
 
 def _is_stale_copy(ctx: Context, key: bytes) -> bool:
-    """Returns whether to ignore a key that an importing node is sending back to this one.
+    """Returns whether to ignore a key that the importing node is sending back to this node, the slot's
+    source.
 
-    That is the case if an interrupted MIGRATE may have left the copy there, and this node has since deleted
-    the key or certainly holds a newer value.
+    An interrupted MIGRATE may have left a copy of the key on the importing node. That copy is stale if this
+    node has since deleted the key, or certainly holds a newer value.
     """
     state = ctx.server.slot_state
     is_in_doubt = key in state.in_doubt.get(key_slot(key), ())

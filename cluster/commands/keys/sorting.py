@@ -191,10 +191,10 @@ def _sorted(ctx: Context, elements: list[bytes], options: _SortOptions) -> list[
 
 
 def _alpha_key(find: _Lookup | None, options: _SortOptions) -> Callable[[bytes], bytes]:
-    """Returns the sort key function for ALPHA. Missing weights sort first.
+    """Returns the sort key function for SORT with ALPHA. Elements whose BY key is missing sort first.
 
-    A reply is ordered like strcoll in the C locale, which stops at a NUL byte. A stored result is ordered by
-    all bytes, so that replicas compute the same list.
+    Without STORE, strings are compared only up to their first NUL byte, as by strcoll in the C locale. With
+    STORE, all bytes are compared, so that replicas compute the same list.
     """
     order = _collated if options.store is None else bytes
     if find is None:

@@ -222,8 +222,10 @@ def document(spec: CommandSpec) -> Reply:
 
 
 class _Arguments:
-    """Builds the "arguments" list of one command's COMMAND DOCS entry. It gives successive key arguments the
-    next key_spec_index, unless they declare their own.
+    """Builds the "arguments" list of one command's COMMAND DOCS entry.
+
+    Key arguments get the key_spec_index values 0, 1, 2, ... in order, unless an argument declares its index
+    explicitly.
     """
 
     def __init__(self) -> None:

@@ -14,8 +14,9 @@ from starling.cluster.store.values.set import Set
 from starling.protocol.resp.types import Reply, SetReply
 
 SPOP_REBUILD_RATIO = 5
-"""Redis rebuilds a set when SPOP removes at least this many times as many members as remain. Starling
-imitates that, because the rebuilt set may be an intset again, which OBJECT ENCODING shows.
+"""Redis rebuilds a set when the members that SPOP removes outnumber the remaining ones by at least this
+factor. Starling does the same, because a rebuild can turn the set back into an intset, which OBJECT ENCODING
+shows.
 """
 
 

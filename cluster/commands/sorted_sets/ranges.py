@@ -46,8 +46,8 @@ _READERS: Final = {"rank": _rank_range, "score": score_range, "lex": lex_range}
 class _RangeOptions:
     """The parsed options of a sorted set range command such as ZRANGE.
 
-    `by` is "rank", "score" or "lex". `by` and `reverse` are None unless the command implies them, as
-    ZREVRANGEBYSCORE does, or BYSCORE, BYLEX or REV is given.
+    `by` is "rank", "score" or "lex". `by` and `reverse` are set either by the command's name (as in
+    ZREVRANGEBYSCORE) or by the options BYSCORE, BYLEX and REV. Until then they are None.
     """
 
     __slots__ = ("by", "limit", "offset", "reverse", "with_scores")

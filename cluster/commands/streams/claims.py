@@ -31,12 +31,12 @@ _ID_BYTES: Final = 16
 _COUNT_DEFAULT: Final = 100
 _COUNT_MAX: Final = INT64_MAX // _ID_BYTES
 _RELEASED_IDLE_MS: Final = -1
-"""The idle time that XPENDING reports for an entry without an owner, which XNACK has released."""
+"""The idle time that XPENDING reports for a pending entry that XNACK has released from its consumer."""
 _TRIES_FACTOR: Final = 10
 """XAUTOCLAIM scans at most this many times COUNT pending entries."""
 _ADDRESSABLE_BYTES: Final = 1 << 47
-"""XAUTOCLAIM fails if COUNT IDs would need this many bytes. Redis allocates that space up front, and the
-allocation fails beyond the address space.
+"""The size of the address space. XAUTOCLAIM rejects a COUNT whose IDs would need this many bytes. Redis fails
+for such a COUNT too, because it allocates memory for all the IDs up front.
 """
 
 
@@ -106,8 +106,10 @@ def _pending(ctx: Context, ref: GroupRef, query: _Query) -> Reply:
 
 
 def _is_fresh(ctx: Context, pending: PendingEntry, idle_ms: int) -> bool:
-    """Returns whether a pending entry has been idle for less than min-idle-time (`idle_ms`), and so cannot be
-    claimed yet. Always False for 0, even if the clock went back.
+    """Returns whether a pending entry cannot be claimed yet, because it has been idle for less than
+    `idle_ms`.
+
+    If `idle_ms` (min-idle-time) is 0, every entry can be claimed, even if the clock has gone back.
     """
     return idle_ms != 0 and ctx.now_ms - pending.delivered_ms < idle_ms
 

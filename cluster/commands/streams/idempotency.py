@@ -1,9 +1,9 @@
-"""Idempotent XADD, which ignores a producer's repeated message (the IDMP and IDMPAUTO options), and its
-settings (XCFGSET).
+"""Idempotent XADD (the IDMP and IDMPAUTO options), which ignores a producer's repeated message. XCFGSET
+configures it.
 
-Redis 7.0 has no such deduplication state, and an unknown command makes it abort the whole transaction or AOF
-load. So this state is propagated as an XACK for a reserved group name. Redis ignores that XACK, and Starling
-applies it.
+The deduplication state must reach replicas and the AOF, but Redis 7.0 has no command for it. An unknown
+command would make Redis abort the whole transaction or AOF load. So the state is sent as an XACK for a
+reserved group name. Redis ignores that XACK, and Starling applies it.
 
 Source: https://redis.io/docs/latest/develop/data-types/streams/idempotency/
 """
@@ -28,8 +28,10 @@ Redis 7.0 ignores and Starling applies.
 """
 
 _SETTINGS_ARG_COUNT: Final = 2
-"""XCFGSET's settings are replicated as an XACK for a reserved group, with this many arguments after the group
-name. An XACK that replicates an idempotent XADD has more.
+"""The number of arguments after the group name in an XACK that carries XCFGSET's settings.
+
+XADD's deduplication state is replicated as XACKs for a reserved group. The argument count distinguishes the
+two kinds: an XACK that records an idempotent XADD has more.
 """
 _MESSAGE_ID_BYTES: Final = 16
 _DURATION_MAX_S: Final = 86_400
@@ -80,8 +82,10 @@ def remember(ctx: Context, key: bytes, stream: Stream, message: Message) -> list
 
 
 def apply_record(ctx: Context, stream: Stream, args: tuple[bytes, ...]) -> None:
-    """Updates a stream's XADD deduplication state from the special XACK in which a primary or the AOF carries
-    it. `args` holds either XCFGSET's settings or the IDs of one idempotent XADD.
+    """Applies a replicated change to a stream's XADD deduplication state.
+
+    The primary or the AOF delivers the change as an XACK for a reserved group. `args` holds either XCFGSET's
+    settings or the IDs of one idempotent XADD.
     """
     stream.producers = stream.producers or _producers(ctx)
     if len(args) == _SETTINGS_ARG_COUNT:

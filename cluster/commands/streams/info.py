@@ -186,8 +186,8 @@ def radix_tree_nodes(ids: Sequence[int]) -> int:
     """Counts the nodes that Redis's radix tree would have for these sorted 16-byte IDs.
 
     The tree has a leaf per ID, a node per branching point, and a compressed node per run of bytes without a
-    branch. Every branch separates two adjacent IDs, so the depths at which adjacent IDs differ determine the
-    count.
+    branch. The tree need not be built: it branches exactly where two adjacent IDs first differ, so comparing
+    adjacent IDs is enough.
     """
     if not ids:
         return 1

@@ -214,8 +214,8 @@ def _not_negative(text: bytes, name: str) -> int:
 
 
 def _new_id(text: bytes) -> tuple[int, bool]:
-    """Parses XADD's explicit ID into (ID, whether it has a sequence number). Only the form "<ms>-*" has none,
-    and leaves it to the server.
+    """Parses XADD's explicit ID into (ID, whether it has a sequence number). The second item is False only
+    for "<ms>-*", where the server picks the sequence number.
     """
     c_string = text.partition(b"\0")[0]
     try:

@@ -74,8 +74,10 @@ def _add(ctx: Context, key: bytes, amount: int) -> int:
 
 
 def stored_float(text: bytes) -> bytes:
-    """Returns the string to store for an INCRBYFLOAT result. A whole number is tagged so that OBJECT ENCODING
-    does not report it as "int", as in Redis.
+    """Returns the string to store for an INCRBYFLOAT result.
+
+    Redis never reports such a result as "int" in OBJECT ENCODING. To match that, a whole number is wrapped in
+    FloatResult.
     """
     return FloatResult(text) if is_integer(text) else text
 

@@ -100,12 +100,13 @@ def _options(args: tuple[bytes, ...]) -> _Options:
 
 
 def _rows(short: bytes, long: bytes) -> Iterator[tuple[int, int, int]]:
-    """Yields one row of the LCS table for each byte of `short`, as three bit vectors.
+    """Yields one row of the LCS table for each byte of `short`, as the bit vectors (equal, flat, carries).
 
-    Bit k stands for long[k]:
-    - equal: the two bytes are the same.
-    - flat: the LCS of the two prefixes is just as long without long[k].
-    - carries: that LCS is shorter without the current byte of `short`.
+    In row i, bit k describes the LCS of short[:i + 1] and long[:k + 1]. The bit is set in:
+
+    - `equal` if short[i] == long[k].
+    - `flat` if that LCS is just as long without long[k].
+    - `carries` if that LCS is shorter without short[i].
     """
     backwards = long[::-1]
     masks = {byte: int(backwards.translate(b"0" * byte + b"1" + b"0" * (255 - byte)), 2) for byte in {*short}}
@@ -125,11 +126,17 @@ def _length(first: bytes, second: bytes) -> int:
 
 
 def _matches(first: bytes, second: bytes) -> Iterator[tuple[int, int]]:
-    """Yields the index in each string of every byte of the LCS, last byte first.
+    """Yields a pair (index in `first`, index in `second`) for each byte of the LCS, last byte first.
 
-    Several subsequences may be equally long, so this backtracks as Redis does. It takes equal bytes if it
-    can. Otherwise it skips a byte of `second` if that does not shorten the LCS, or else a byte of `first`.
-    Backtracking within one row is a search for the highest set bit of `stops`.
+    Several subsequences may be equally long. To pick the same one as Redis, each backtracking step takes the
+    first of these choices that applies:
+
+    1. Match the two current bytes, if they are equal.
+    2. Skip a byte of `second`, if that does not shorten the LCS.
+    3. Skip a byte of `first`.
+
+    `stops` has a bit for each table cell at which backtracking leaves its row. All steps within one row are
+    thus a single search for the highest set bit.
     """
     is_swapped = len(first) > len(second)
     short, long = (second, first) if is_swapped else (first, second)

@@ -38,8 +38,8 @@ STEPS_RATIO_MAX = 1.5
 STEPS_SLACK = 60
 BYTES_RATIO_MAX = 2.0
 BYTES_SLACK = 4000
-"""The extra peak allocation, in bytes, that a command is allowed on the larger test collection. The two
-collections hold 16,000 and 160,000 bytes of pointers, so this cannot hide a full copy.
+"""Bytes added to the limit on a command's peak allocation on the large test collection. Copying a
+whole collection would take 160,000 instead of 16,000 bytes, so this allowance cannot hide a copy.
 """
 
 
