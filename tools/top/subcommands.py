@@ -19,7 +19,7 @@ app = typer.Typer()
 def top(where: EntryNode, *, access: Access) -> None:
     """Show the nodes and events of a cluster live in the terminal.
 
-    Keyboard shortcuts fail over, pause, wake or kill the selected node.
+    You can select a node and press a key to start a failover, or to pause, resume or kill the node.
     """
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         raise AdminError("`top` needs a terminal; use `info` or `events` instead")
