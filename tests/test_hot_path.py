@@ -18,7 +18,10 @@ RUNS = int(os.environ.get("STARLING_REPLAYED_RUNS", "150"))
 
 @pytest.fixture
 def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A temporary package whose manifest lists one module as compiled."""
+    """A temporary package that looks as if one module had been compiled.
+
+    Only the JSON file in which setup.py records a build is written; nothing is really compiled.
+    """
     monkeypatch.setattr(hot_path, "PACKAGE", tmp_path)
     monkeypatch.setattr(hot_path, "COMPILED", tmp_path)
     monkeypatch.setattr(sys, "meta_path", [])

@@ -580,10 +580,12 @@ class EpochRequest(Message):
 
     A primary needs a greater config epoch to claim an imported slot or to resolve an epoch collision. But it
     may have been replaced in a failover without knowing, and a greater epoch would then win its old slots
-    back. With cluster-write-acks, a majority must therefore approve the new epoch.
+    back and lose its successor's writes. Redis accepts that risk. With cluster-write-acks, which must lose no
+    acknowledged write, a majority has to approve the new epoch first.
 
-    `claim` has the sender's current slots and config epoch. The receiver must advertise
-    Capability.SLOT_FAILOVER.
+    A receiver refuses if the sender has been replaced, or if it has voted to replace it. `claim` has the
+    sender's current slots and config epoch, and updates the receiver's view before it decides. The receiver
+    must advertise Capability.SLOT_FAILOVER.
     """
 
     kind: ClassVar[str] = "epoch-req"

@@ -241,8 +241,9 @@ class _Joined(Mapping[bytes, Any]):
 
 
 class _Items(ItemsView[bytes, Any]):
-    """The items() view of a collection split over several dicts. It chains the dicts instead of doing
-    lookups.
+    """The items() view of a collection split over several dicts.
+
+    It iterates over the dicts directly. The inherited iterator would look up every key again for its value.
     """
 
     _mapping: _Joined
