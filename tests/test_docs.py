@@ -4,19 +4,17 @@ import re
 from pathlib import Path
 
 import pytest
-import typer.main
 
 from starling.cluster.spec.directives import STARLING_ONLY
 from starling.cluster.spec.options import DIRECTIVES
 from starling.tools import reference
-from starling.tools.sim.subcommands import app as sim_app
-from starling.tools.subcommands import app
 
 pytestmark = pytest.mark.xdist_group("docs")
 
 ROOT = Path(__file__).parents[1]
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 SOURCES = [path for folder in ("protocol", "cluster", "tools") for path in (ROOT / folder).rglob("*.py")]
+SUBCOMMANDS = reference.subcommands()
 CODE_BLOCK = re.compile(r"```[a-z]*\n(.*?)```", re.DOTALL)
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -101,13 +99,13 @@ def test_the_architecture_page_names_every_top_level_package():
 
 @each_page
 def test_example_commands_use_existing_subcommands_options_and_make_targets(page):
-    commands = typer.main.get_command(app).commands | {"sim": typer.main.get_command(sim_app)}
+
     for line in re.findall(r"^\s*(?:\$ )?(?:\S*/)?starling ([a-z].*)$", code(page), re.MULTILINE):
         name, *args = re.split(r"[#|&;]", line)[0].split()
-        assert name in commands, line
+        assert name in SUBCOMMANDS, line
         if name == "node":
             continue
-        command = getattr(commands[name], "commands", {}).get(args[0] if args else "", commands[name])
+        command = getattr(SUBCOMMANDS[name], "commands", {}).get(args[0] if args else "", SUBCOMMANDS[name])
         known = {flag for each in command.params for flag in (*each.opts, *each.secondary_opts)}
         assert {arg.split("=")[0] for arg in args if arg.startswith("--")} <= known | {"--help"}, line
     targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))

@@ -17,8 +17,7 @@ from starling.cluster.spec import option_kinds as kinds
 from starling.cluster.spec.directives import STARLING_ONLY, Directives
 from starling.cluster.spec.no_effect import NO_EFFECT
 from starling.tools import command_table
-from starling.tools.sim.subcommands import app as sim_app
-from starling.tools.subcommands import app
+from starling.tools.subcommands import app, load_simulator
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
 
@@ -120,30 +119,35 @@ def _values(option: kinds.Option[Any]) -> str:
             return "list" if option.several else "text"
 
 
+def subcommands() -> dict[str, Any]:
+    """Returns the subcommands of `starling` by name. Their classes are private to typer, hence `Any`."""
+    load_simulator()
+    root: Any = typer.main.get_command(app)
+    return dict(root.commands)
+
+
 def cli_page() -> str:
     """Returns the text of docs/cli.md, which lists all subcommands with their arguments and options."""
-    # typer's command classes are private, and differ between its versions.
-    root: Any = typer.main.get_command(app)
-    commands = root.commands | {"sim": typer.main.get_command(sim_app)}
+    commands = subcommands()
     rows = [
         _row(f"[{name}](#starling-{name})", inspect.cleandoc(command.help).split("\n\n")[0])
-        for name, command in root.commands.items()
+        for name, command in commands.items()
     ]
     parts = [_CLI, _table(("subcommand", "purpose"), rows)]
     for name, command in commands.items():
-        parts += _subcommand(f"starling {name}", command, root.commands[name].help)
+        parts += _subcommand(f"starling {name}", command)
     return "\n".join(parts)
 
 
-def _subcommand(name: str, command: Any, description: str) -> Iterator[str]:
-    parameters = [each for each in command.params if not each.hidden and "completion" not in each.name]
+def _subcommand(name: str, command: Any) -> Iterator[str]:
+    parameters = [each for each in command.params if not each.hidden]
     arguments = [each for each in parameters if each.param_type_name == "argument"]
     usage = " ".join((name, "[OPTIONS]", *map(_argument_name, arguments)))
-    yield f"## {name}\n\n{inspect.cleandoc(description)}\n\n    {usage}\n"
+    yield f"## {name}\n\n{inspect.cleandoc(command.help)}\n\n    {usage}\n"
     if parameters:
         yield _table(("argument or option", "default", "meaning"), list(map(_parameter_row, parameters)))
     for child_name, child in getattr(command, "commands", {}).items():
-        yield from _subcommand(f"{name} {child_name}", child, child.help)
+        yield from _subcommand(f"{name} {child_name}", child)
 
 
 def _argument_name(argument: Any) -> str:

@@ -45,13 +45,17 @@ def node() -> None:
     """
 
 
+def load_simulator() -> None:
+    """Replaces the placeholder for `starling sim` with the real one, which imports the whole server."""
+    from starling.tools.sim.subcommands import app as sim_app
+
+    app.add_typer(sim_app, name="sim", help=_SIM)
+
+
 def run(args: list[str]) -> int:
     """Runs one subcommand and returns its exit code. A failure is reported as one line on stderr."""
     if args[:1] == ["sim"]:
-        # The simulator imports the whole server, so load it only when it is used.
-        from starling.tools.sim.subcommands import app as sim_app
-
-        app.add_typer(sim_app, name="sim", help=_SIM)
+        load_simulator()  # Only when it is used, so that the other subcommands start quickly.
     # Silence redis-py, which logs every failed attempt, dozens per second, and would bury the output.
     logging.getLogger("redis").addHandler(logging.NullHandler())
     try:
