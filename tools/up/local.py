@@ -167,7 +167,8 @@ class LocalCluster:
         """Raises AdminError if a node has lost its nodes.conf, without which it would never rejoin."""
         for node_dir in node_dirs:
             file = node_dir.folder / (self._setting(node_dir, "cluster-config-file") or "nodes.conf")
-            if not file.exists():
+            # An included config file may give nodes.conf another name, and includes are not read here.
+            if not file.exists() and not node_dir.saved("include"):
                 raise AdminError(
                     f"{file} is missing, so the node at port {node_dir.port} cannot rejoin the cluster; "
                     'see "Replace a dead node" in docs/operations.md'

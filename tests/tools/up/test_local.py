@@ -67,6 +67,15 @@ def test_a_lost_node_directory_is_reported_before_any_node_starts(tmp_path: Path
     assert cluster.processes == {}
 
 
+def test_a_node_whose_config_includes_another_file_is_started_without_nodes_conf(tmp_path: Path) -> None:
+    layout = Layout(free_port(3), 3, 0, {})
+    (tmp_path / "cluster.json").write_text(json.dumps(asdict(layout)))
+    for node_dir in layout.node_dirs(tmp_path):
+        node_dir.configure("include shared.conf\n")
+    with pytest.raises(AdminError, match="did not start"):
+        LocalCluster(tmp_path, layout, FAILURE).up()
+
+
 def test_failed_start_of_one_node_stops_the_others(tmp_path: Path) -> None:
     cluster = LocalCluster(tmp_path, Layout(free_port(3), 3, 0, {}), FAILURE)
     with pytest.raises(AdminError, match="did not start: Bad directive"):
