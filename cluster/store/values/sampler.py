@@ -26,7 +26,7 @@ small, and their serialized form has nowhere to store a list.
 """
 
 BULK_SAMPLE_DIVISOR = 3
-"""When more than 1/BULK_SAMPLE_DIVISOR of the members is requested, they are sampled from a full copy."""
+"""When more than 1/BULK_SAMPLE_DIVISOR of the members is requested, the whole list is copied and sampled."""
 
 
 class Sampler:
