@@ -38,6 +38,11 @@ class Capability(IntFlag):
     voter that confirms the new owner.
     """
 
+    AUTOPILOT = 1 << 4
+    """The node can be a member of a self-managing cluster: it checks the cluster id, elects a coordinator
+    and carries out its steps.
+    """
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = ~NO_CAPABILITIES

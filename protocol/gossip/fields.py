@@ -10,6 +10,7 @@ import string
 import struct
 from collections.abc import Callable
 from dataclasses import fields
+from enum import IntEnum
 from typing import Any
 
 from starling.protocol.gossip import slotset
@@ -163,6 +164,27 @@ def _read_host(reader: Reader) -> str:
 HOST = Field(_write_host, _read_host, lambda value: 1 + len(value))
 
 
+def _text_bytes(value: str) -> bytes:
+    return "".join(each if " " <= each <= "~" else "?" for each in value[:TEXT_BYTES_MAX]).encode("ascii")
+
+
+def _write_text(out: bytearray, value: str) -> None:
+    data = _text_bytes(value)
+    out.append(len(data))
+    out += data
+
+
+def _read_text(reader: Reader) -> str:
+    text = reader.take(reader.take(1)[0]).decode("latin-1")
+    if not (text.isascii() and text.isprintable()):
+        raise MalformedFrame("invalid text")
+    return text
+
+
+TEXT = Field(_write_text, _read_text, lambda value: 1 + min(len(value), TEXT_BYTES_MAX))
+"""One line for people to read. It is cut to 255 characters, and any but printable ASCII become "?"."""
+
+
 def _write_slots(out: bytearray, value: int) -> None:
     if slotset.count_ranges(value) > _RANGES_MAX:
         U16.write(out, 0xFFFF)
@@ -242,6 +264,34 @@ def many(item: Field, maximum: int) -> Field:
         return 4 + sum(map(item.size, values))
 
     return Field(write, read, size)
+
+
+def optional(item: Field) -> Field:
+    """Returns the field type for an item or None."""
+
+    def write(out: bytearray, value: Any) -> None:
+        _write_flag(out, value is not None)
+        if value is not None:
+            item.write(out, value)
+
+    def read(reader: Reader) -> Any:
+        return item.read(reader) if _read_flag(reader) else None
+
+    return Field(write, read, lambda value: 1 if value is None else 1 + item.size_of(value))
+
+
+def enumeration(kind: type[IntEnum]) -> Field:
+    """Returns the field type for a member of an enumeration. A new member needs a new capability, because
+    an unknown number is malformed.
+    """
+
+    def read(reader: Reader) -> IntEnum:
+        try:
+            return kind(U8.read(reader))
+        except ValueError:
+            raise MalformedFrame(f"unknown {kind.__name__}") from None
+
+    return Field(U8.write, read, 1)
 
 
 def record(kind: type[Any], layout: dict[str, Field]) -> Field:

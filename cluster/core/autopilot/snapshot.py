@@ -1,0 +1,109 @@
+"""The input and the output of the planner."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import field
+from enum import Enum, auto
+
+from starling.protocol.gossip.autopilot_state import ClusterConfig, Step
+from starling.protocol.gossip.usage import NO_USAGE, Usage
+from starling.protocol.values import value
+
+
+class Liveness(Enum):
+    UP = auto()
+    """The member has reported since the last step, and our view of its role is current."""
+    UNSURE = auto()
+    """The member is PFAIL, is shutting down, or has not reported yet."""
+    DOWN = auto()
+    """The member is FAIL."""
+
+
+@value
+class Member:
+    """What the coordinator knows about one member. For a member that is not up, the reported values are the
+    last known ones, or the defaults.
+
+    From the cluster view:
+    - `address`: the host and port for clients.
+    - `machine`: the announced hostname or else the IP address, with the port. A node that is started in place
+      of one that has lost its disk has the same value and another id.
+    - `primary_id`: "" for a primary. A primary that was replaced while it was down still counts as a primary,
+      without slots and with its successor's `shard_id`.
+    - `slots`: the number of slots that it owns.
+    - `down_ms`: how long it has been FAIL.
+
+    From its reports:
+    - `ordinal`: its cluster-ordinal, or -1.
+    - `attached_step`: the number of the step that last made it a replica, or 0.
+    - `in_sync`: a primary's replicas that have all its data and could replace it.
+    - `is_migrating`: it takes part in a slot migration of either kind, or is deleting the keys of one.
+    """
+
+    node_id: str
+    address: str = ""
+    machine: str = ""
+    shard_id: str = ""
+    primary_id: str = ""
+    slots: int = 0
+    no_failover: bool = False
+    liveness: Liveness = Liveness.UP
+    down_ms: int = 0
+    zone: str = ""
+    ordinal: int = -1
+    attached_step: int = 0
+    in_sync: tuple[str, ...] = ()
+    is_migrating: bool = False
+    usage: Usage = NO_USAGE
+
+
+@value
+class Policy:
+    """The coordinator's own cluster-balance, cluster-replace-after-ms and cluster-write-acks."""
+
+    balance: str = "slots"
+    replace_after_ms: int = 300_000
+    write_acks: int = 0
+
+
+@value
+class Failure:
+    """A step that did not succeed, and the reason."""
+
+    step: Step
+    error: str
+
+
+@value
+class Snapshot:
+    """Everything that the planner decides from.
+
+    - `members`: all members, sorted by id.
+    - `is_settled`: no member has joined, failed or come back for cluster-settle-ms.
+    - `is_balancing`: the value that the planner returned with the last step. A new shape sets it too.
+    - `failures`: the recently failed steps, by their `node_id`. No other step is planned for such a node.
+    """
+
+    members: tuple[Member, ...]
+    config: ClusterConfig
+    policy: Policy = field(default_factory=Policy)
+    is_settled: bool = True
+    is_balancing: bool = False
+    failures: Mapping[str, Failure] = field(default_factory=dict)
+
+
+@value
+class Plan:
+    """The next step, or else the `reason` to wait. With neither, the cluster is stable.
+
+    An urgent step cancels a slot migration that is running. The other fields are as in Progress and Record.
+    """
+
+    step: Step | None = None
+    is_urgent: bool = False
+    reason: str = ""
+    warnings: tuple[str, ...] = ()
+    is_balancing: bool = False
+    spares: int = 0
+    draining: int = 0
