@@ -136,6 +136,8 @@ EventKind: TypeAlias = Literal[
     "election", "vote", "election-won", "election-lost", "promoted", "follows", "slots",
     "cluster-ok", "cluster-fail", "views-differ", "views-agree",
     "migration", "migration-done", "migration-failed",
+    "founded", "other-cluster", "removed",
+    "coordinator", "config", "step", "step-done", "step-failed", "waiting", "stable",
 ]  # fmt: skip
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
+
 ELECTION_MIN_MS = 2000
 
 
@@ -56,6 +58,18 @@ class Settings:
     has_external_port: bool = False
     replicates_by_tls: bool = False
     preferred_endpoint: str = "ip"
+    shards: int = 0
+    replicas: int = 1
+    zone: str = ""
+    ordinal: int = -1
+    settle_ms: int = 10_000
+    replace_after_ms: int = 300_000
+    balance: str = "slots"
+
+    @property
+    def shape(self) -> Shape:
+        """The shape that this node's directives ask for."""
+        return Shape(self.shards, self.replicas) if self.shards else NO_SHAPE
 
     @property
     def election_ms(self) -> int:

@@ -24,6 +24,7 @@ from starling.cluster.core.migrations.records import HELD, SlotMigration, slots_
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import Settings
 from starling.cluster.core.slots.states import MarkKind, SlotMark
+from starling.protocol.gossip.autopilot_state import NO_CONFIG
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Message, SyncRecord
 from starling.protocol.gossip.slotset import ALL_SLOTS, SLOTS
@@ -74,6 +75,12 @@ class State:
     - `is_comparing_data`: this primary has restarted, and a replica may have newer data
       (failover/restart.py).
     - `primary_is_comparing`: this replica's primary is in that state and knows our replication position.
+
+    Self-managing clusters:
+    - `cluster_id`: keeps clusters apart that reuse addresses. It is "" in a cluster formed by CLUSTER MEET.
+    - `is_founding`: the cluster's first layout is not final, so no client is served (discovery/).
+    - `config`: the latest agreed settings of the whole cluster (autopilot/).
+    - `removed`: the ids in `config.removed`, which never become members again.
     """
 
     def __init__(
@@ -124,6 +131,10 @@ class State:
         self.is_comparing_data = False
         self.primary_is_comparing = False
         self.status_number = 0
+        self.cluster_id = ""
+        self.is_founding = False
+        self.config = NO_CONFIG
+        self.removed: frozenset[str] = frozenset()
         self.effects: list[Effect] = []
         self._effects_seen = 0
         self.save_now = self.save_durable = False
@@ -140,6 +151,11 @@ class State:
         of the cluster differ.
         """
         return self.view.whole
+
+    @property
+    def is_managed(self) -> bool:
+        """Whether the autopilot runs this cluster, or this node's directives ask for that."""
+        return bool(self.config.shape.shards or self.settings.shards)
 
     def member(self, node_id: str) -> Peer | None:
         """Returns the member with this id, or None for an unknown id, a handshake or this node itself."""

@@ -34,7 +34,7 @@ _CLIENT_LIMITS = frozenset(
     )
 )
 _CORE_DIRECTIVES = frozenset(
-    ("port", "tls-port", "tls-cluster", "tls-replication", "appendonly", "appendfsync")
+    ("port", "tls-port", "tls-cluster", "tls-replication", "appendonly", "appendfsync", "availability-zone")
 )
 
 

@@ -428,3 +428,10 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     )
     settings.has_external_port = bool(options.cluster_external_port or options.cluster_external_tls_port)
     settings.preferred_endpoint = options.cluster_preferred_endpoint_type
+    settings.shards = options.cluster_shards
+    settings.replicas = options.cluster_replicas
+    settings.zone = options.availability_zone
+    settings.ordinal = options.cluster_ordinal
+    settings.settle_ms = options.cluster_settle_ms
+    settings.replace_after_ms = options.cluster_replace_after_ms
+    settings.balance = options.cluster_balance

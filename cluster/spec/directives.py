@@ -37,6 +37,12 @@ from starling.cluster.spec.option_kinds import (
 
 STARLING_ONLY = frozenset(
     (
+        "cluster-balance",
+        "cluster-ordinal",
+        "cluster-replace-after-ms",
+        "cluster-replicas",
+        "cluster-settle-ms",
+        "cluster-shards",
         "cluster-external-port",
         "cluster-external-tls-port",
         "cluster-gossip-fanout",
@@ -54,6 +60,12 @@ STARLING_ONLY = frozenset(
     )
 )
 """The directives that Redis does not have."""
+
+
+def _shard_count(shards: int) -> str | None:
+    if 0 < shards < 3:
+        return "argument must be 0 or at least 3, because a failover needs a majority of the primaries"
+    return None
 
 
 def _file_name(directive: str, kind: str, *, may_be_empty: bool = False) -> Callable[[str], str | None]:
@@ -552,6 +564,24 @@ class Directives:
     cluster_external_tls_port = Integer(0, 0, 65535)
     """Like `cluster-external-port`, for TLS clients."""
 
+    # Self-managing cluster
+    cluster_shards = Integer(0, 0, 16384, check=_shard_count)
+    """The number of shards that the cluster keeps by itself, at least 3. 0 means that an administrator
+    manages it. A new value applies once all live nodes have it. See docs/operations.md.
+    """
+    cluster_replicas = Integer(1, 0, 64)
+    """The number of replicas that each of those shards keeps."""
+    cluster_ordinal = Integer(-1, -1, INT_MAX)
+    """This node's number in a numbered group, such as a StatefulSet, or -1. `starling scale --nodes N` drains
+    the nodes from number N up."""
+    cluster_settle_ms = Integer(10000, 0, LONG_MAX)
+    """Milliseconds without a node joining, failing or returning before the cluster is founded or reshaped.
+    A shard without a working replica does not wait."""
+    cluster_replace_after_ms = Integer(300000, 0, LONG_MAX)
+    """Milliseconds that a node may be FAIL before a spare replaces it and it is removed for good."""
+    cluster_balance = Choice("slots", "off slots memory load")
+    """What the cluster keeps even among its shards. With off, slots move only when the shape changes."""
+
     # Monitoring
     slowlog_log_slower_than = Integer(10000, -1, LONG_MAX, alias="commandlog-execution-slower-than")
     """Microseconds above which a command enters SLOWLOG. -1 disables the log."""
@@ -562,7 +592,8 @@ class Directives:
     slowlog_entry_max_string_len = Integer(128, 1, LONG_MAX)
     """Maximum bytes of one argument in a SLOWLOG entry."""
     availability_zone = Text(check=_one_line)
-    """The zone that INFO reports, as in Valkey. Clients use it to read from a nearby replica."""
+    """The zone that INFO reports, as in Valkey. Clients use it to read from a nearby replica, and a
+    self-managing cluster spreads each shard and the primaries over the zones."""
     latency_monitor_threshold = Integer(0, 0, LONG_MAX)
     """Milliseconds above which LATENCY records an event. 0 disables it."""
     latency_tracking = Boolean(True)

@@ -143,7 +143,8 @@ class Boolean(Option[bool]):
 
 class Integer(Option[int]):
     """An integer directive. Values outside `low` to `high` are rejected, and accepted ones are then clamped
-    to the range `least` to `most`.
+    to the range `least` to `most`. The `check` callback returns an error message for an invalid value, or
+    None.
     """
 
     def __init__(
@@ -154,9 +155,11 @@ class Integer(Option[int]):
         *,
         least: int | None = None,
         most: int | None = None,
+        check: Callable[[int], str | None] = lambda _value: None,
         **rest: Any,
     ) -> None:
         super().__init__(default, **rest)
+        self._check = check
         self.low = low
         self.high = high
         self.least = low if least is None else least
@@ -171,6 +174,8 @@ class Integer(Option[int]):
     def bounded(self, value: int) -> int:
         if not self.low <= value <= self.high:
             raise OptionError(f"argument must be between {self.low} and {self.high} inclusive")
+        if error := self._check(value):
+            raise OptionError(error)
         return min(max(value, self.least), self.most)
 
 
