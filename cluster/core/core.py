@@ -255,6 +255,7 @@ class Core(Queries):
         self.me.incarnation = self.saved_incarnation = loaded.incarnation
         self.sync_records.update(loaded.sync_records)
         self.last_in_sync = loaded.last_in_sync
+        self.cluster_id = loaded.cluster_id
         for peer in loaded.peers:
             if peer is not self.me:
                 # nodes.conf does not store the voters behind a FAIL, and other nodes ignore a FAIL without

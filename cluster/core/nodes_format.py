@@ -3,7 +3,7 @@
     id ip:port@bus-port[,hostname[,field=value...]] flags primary ping-sent pong-received
         config-epoch link-state slots...
     vars currentEpoch N format 2 lastVoteEpoch M incarnation I [inSync R] [inSyncKept K]
-        [migrations S] [departed D] end 1
+        [migrations S] [departed D] [clusterId C] end 1
 
 The fields after the hostname are `tls-port`, `shard-id` and Valkey's four `client-*` fields.
 
@@ -164,6 +164,8 @@ def saved_text(state: State) -> str:
         lines[-1] += f" migrations {migration_records.to_text(handed_over)}"
     if state.departed:
         lines[-1] += f" departed {migration_records.slots_text(state.departed)}"
+    if state.cluster_id:
+        lines[-1] += f" clusterId {state.cluster_id}"
     return "\n".join(lines) + " end 1\n"
 
 
@@ -191,6 +193,7 @@ class SavedView:
     last_in_sync: tuple[str, ...] = ()
     migrations: dict[str, SlotMigration] = field(default_factory=dict)
     departed: int = field(default=0, repr=False)
+    cluster_id: str = ""
 
 
 def parse(text: str) -> SavedView:
@@ -210,6 +213,7 @@ class _Parser:
         self._last_in_sync: tuple[str, ...] = ()
         self._migrations: dict[str, SlotMigration] = {}
         self._departed = 0
+        self._cluster_id = ""
 
     def _fail(self, reason: str) -> CorruptNodesConf:
         return CorruptNodesConf(f"line {self._number}: {reason}")
@@ -261,6 +265,7 @@ class _Parser:
             self._last_in_sync,
             self._migrations,
             self._departed,
+            self._cluster_id,
         )
 
     def _number_in(self, text: str, maximum: int) -> int:
@@ -287,6 +292,7 @@ class _Parser:
             self._departed = migration_records.parse_slots(pairs["departed"]) if "departed" in pairs else 0
         except ValueError as error:
             raise self._fail(f"bad migrations: {error}") from error
+        self._cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         known = ("currentEpoch", "lastVoteEpoch", "incarnation")
         variables = {
             name: self._number_in(value, VERSION_MAX - 1) for name, value in pairs.items() if name in known

@@ -338,6 +338,8 @@ class Membership:
             self._roles.emit_role()
 
     def _is_banned(self, node_id: str) -> bool:
+        if node_id in self._state.removed:
+            return True
         until_ms = self._banned.get(node_id)
         if until_ms is not None and until_ms <= self._state.now_ms:
             del self._banned[node_id]
@@ -365,6 +367,20 @@ class Membership:
         self._applicants.pop(node_id, None)
         self._remove(peer)
         state.save(now=True)
+
+    def drop_removed(self) -> None:
+        """Forgets the members that the cluster has removed for good. Call it after changing `State.removed`.
+
+        A replica keeps its own primary, because nodes.conf must name it. It is dropped by a later call.
+        """
+        state = self._state
+        for node_id in sorted(state.removed):
+            self._unconfirmed.pop(node_id, None)
+            self._applicants.pop(node_id, None)
+            peer = state.member(node_id)
+            if peer is not None and node_id != state.me.primary_id:
+                self._remove(peer)
+                state.save(now=True)
 
     def _remove(self, peer: Peer) -> None:
         self._redirect_open_slots(peer)
@@ -413,6 +429,7 @@ class Membership:
         self._roles.abandon_failover()
         self._slots.clear()
         self._gossip.clear()
+        state.cluster_id = ""
         for table in (self._expired, self._unconfirmed, self._applicants):
             table.clear()
         for peer in [peer for peer in state.peers.values() if peer is not me]:
