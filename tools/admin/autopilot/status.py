@@ -1,0 +1,152 @@
+"""Reads and parses CLUSTER AUTOPILOT STATUS, for the subcommands, the dashboard and the simulator."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass, fields
+from typing import Any, TypeVar
+
+from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
+from starling.tools.admin.client import Address, AdminError, Client, ServerError, show
+
+_T = TypeVar("_T", "Shape", "StepStatus", "MemberStatus", "AutopilotStatus")
+
+
+class UnsupportedError(AdminError):
+    """The server has no autopilot: it is Redis, Valkey, an earlier Starling, or not in cluster mode."""
+
+
+@dataclass(frozen=True)
+class StepStatus:
+    """The open step. `kind` is attach, release, remove, failover or move, and `text` describes the step."""
+
+    number: int = 0
+    kind: str = ""
+    node: str = ""
+    peer: str = ""
+    reason: str = ""
+    text: str = ""
+
+
+@dataclass(frozen=True)
+class MemberStatus:
+    """One member. `role` is primary, replica or spare, and `health` is ok, loading, pfail or fail.
+
+    `leaving` says that the member is drained, by its id or its ordinal. Only the coordinator knows the fields
+    from `zone` on for all members; elsewhere they are None.
+    """
+
+    id: str = ""
+    ip: str = ""
+    port: int = 0
+    hostname: str = ""
+    role: str = "spare"
+    primary: str = ""
+    slots: int = 0
+    health: str = "ok"
+    leaving: bool = False
+    zone: str | None = None
+    ordinal: int | None = None
+    in_sync: bool | None = None
+    keys: int | None = None
+    data_bytes: int | None = None
+    load: int | None = None
+
+    @property
+    def address(self) -> Address:
+        return self.ip, self.port
+
+    @property
+    def name(self) -> str:
+        """The announced hostname or else the IP address, with the port."""
+        host = self.hostname or self.ip
+        return show((host, self.port)) if host else self.id[:8]
+
+
+@dataclass(frozen=True)
+class AutopilotStatus:
+    """One node's reply. docs/monitoring.md describes the fields."""
+
+    state: str = "off"
+    reason: str = ""
+    warnings: tuple[str, ...] = ()
+    myself: str = ""
+    cluster_id: str = ""
+    coordinator: str = ""
+    term: int = 0
+    revision: int = 0
+    planned_revision: int = 0
+    paused: bool = False
+    shape: Shape = NO_SHAPE
+    shards: int = 0
+    spares: int = 0
+    draining: int = 0
+    drained: tuple[str, ...] = ()
+    step: StepStatus | None = None
+    members: tuple[MemberStatus, ...] = ()
+
+    @property
+    def is_managed(self) -> bool:
+        return self.state != "off"
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the coordinator's summary takes the latest change of the settings into account."""
+        return self.state in ("stable", "working", "waiting", "paused") and (
+            self.planned_revision >= self.revision
+        )
+
+    @property
+    def is_stable(self) -> bool:
+        return self.state == "stable" and self.is_current
+
+    @property
+    def summary(self) -> str:
+        """The state with the current step or the reason, such as "waiting: needs 2 more nodes"."""
+        detail = self.step.text if self.step else self.reason
+        return f"{self.state}: {detail}" if detail else self.state
+
+    def member(self, node_id: str) -> MemberStatus | None:
+        return next((each for each in self.members if each.id == node_id), None)
+
+    def as_json(self) -> dict[str, Any]:
+        return asdict(self)
+
+
+def read_status(client: Client, *, with_members: bool = False) -> AutopilotStatus:
+    """Asks one node. Raises UnsupportedError, and the errors of Client.call()."""
+    try:
+        return parse_status(client.call("CLUSTER", "AUTOPILOT", "STATUS", *["MEMBERS"] * with_members))
+    except ServerError as error:
+        if "cluster support disabled" in error.reply:
+            raise UnsupportedError(f"{show(client.address)} is not configured as a cluster node") from error
+        if "unknown subcommand" in error.reply.lower():
+            raise UnsupportedError(
+                f"{show(client.address)} has no autopilot, which needs a current release of Starling; "
+                "`starling check` works with any cluster"
+            ) from error
+        raise
+
+
+def parse_status(reply: Any) -> AutopilotStatus:
+    """Parses a RESP2 or RESP3 reply. Fields that a later release adds are ignored."""
+    found = _mapping(reply)
+    found["warnings"] = tuple(map(_decoded, found["warnings"]))
+    found["drained"] = tuple(map(_decoded, found["drained"]))
+    found["shape"] = _build(Shape, _mapping(found["shape"]))
+    found["step"] = _build(StepStatus, _mapping(found["step"])) if found["step"] else None
+    found["members"] = tuple(_build(MemberStatus, _mapping(each)) for each in found.get("members", ()))
+    return _build(AutopilotStatus, found)
+
+
+def _mapping(reply: Any) -> dict[str, Any]:
+    pairs = reply.items() if isinstance(reply, dict) else zip(reply[::2], reply[1::2], strict=True)
+    found = {_decoded(name).replace("-", "_"): _decoded(value) for name, value in pairs}
+    return found | {name: bool(found[name]) for name in ("paused", "leaving", "in_sync") if name in found}
+
+
+def _decoded(value: Any) -> Any:
+    return value.decode(errors="replace") if isinstance(value, bytes) else value
+
+
+def _build(kind: type[_T], found: dict[str, Any]) -> _T:
+    return kind(**{each.name: found[each.name] for each in fields(kind) if each.name in found})
