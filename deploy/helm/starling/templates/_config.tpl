@@ -1,0 +1,56 @@
+{{/* The nodes' config file, without the shape. Any change to it restarts the pods. */}}
+{{- define "starling.config" -}}
+{{- $name := include "starling.name" . -}}
+{{- $domain := include "starling.domain" . -}}
+{{- if gt (get .Values.config "cluster-write-acks" | int) (int .Values.replicas) -}}
+{{- fail "config.cluster-write-acks is higher than replicas, so the cluster would refuse all writes" -}}
+{{- end -}}
+dir /data
+metrics-port 9121
+shutdown-on-sigterm failover
+cluster-enabled yes
+cluster-port 16379
+cluster-name {{ $name }}.{{ .Release.Namespace }}
+{{- /* Every shape has these three pods, so the list never changes. */}}
+cluster-seeds "{{ $name }}-0.{{ $domain }}:6379 {{ $name }}-1.{{ $domain }}:6379 {{ $name }}-2.{{ $domain }}:6379"
+{{- if .Values.tls.enabled }}
+port 0
+tls-port 6379
+tls-cert-file /tls/tls.crt
+tls-key-file /tls/tls.key
+tls-ca-cert-file /tls/ca.crt
+tls-auth-clients {{ ternary "yes" "no" .Values.tls.authClients }}
+tls-replication yes
+tls-cluster yes
+tls-auto-reload-interval 60
+{{- /* A certificate can name the pods' host names, but not their changing addresses. */}}
+cluster-preferred-endpoint-type hostname
+{{- else }}
+port 6379
+{{- end }}
+{{- $reserved := list "port" "tls-port" "dir" "daemonize" "metrics-port" "cluster-enabled" "cluster-port"
+  "cluster-name" "cluster-seeds" "cluster-shards" "cluster-replicas" "cluster-ordinal" "cluster-announce-hostname"
+  "availability-zone" "requirepass" "masterauth" "primaryauth" "cluster-secret" }}
+{{- range $directive, $setting := .Values.config }}
+{{- if has $directive $reserved }}
+{{- fail (printf "config.%s cannot be set, because the chart manages it; see values.yaml" $directive) }}
+{{- end }}
+{{- range $value := kindIs "slice" $setting | ternary $setting (list $setting) }}
+{{- if not (kindIs "invalid" $value) }}
+{{ $directive }} {{ include "starling.configValue" (list $value) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* YAML reads an unquoted yes as true, and Helm would print 1000000 as 1e+06. */}}
+{{- define "starling.configValue" -}}
+{{- $value := first . -}}
+{{- if kindIs "bool" $value -}}
+{{- ternary "yes" "no" $value -}}
+{{- else if kindIs "string" $value -}}
+{{- $value | default `""` -}}
+{{- else -}}
+{{- int64 $value -}}
+{{- end -}}
+{{- end -}}

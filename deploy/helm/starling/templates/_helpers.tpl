@@ -1,0 +1,69 @@
+{{/* Kubernetes cannot create the pods of a StatefulSet whose name is longer than 52 characters. */}}
+{{- define "starling.name" -}}
+{{- $default := contains "starling" .Release.Name | ternary .Release.Name (printf "%s-starling" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $default | trunc 52 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "starling.labels" -}}
+app.kubernetes.io/name: starling
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end -}}
+
+{{/* Selects the nodes' pods, and not the scale Job's. */}}
+{{- define "starling.selector" -}}
+app.kubernetes.io/name: starling
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/component: node
+{{- end -}}
+
+{{- define "starling.pods" -}}
+{{- add (mul .Values.shards (add1 .Values.replicas)) .Values.spares -}}
+{{- end -}}
+
+{{/* The domain of the pods' host names. */}}
+{{- define "starling.domain" -}}
+{{- printf "%s-nodes.%s.svc.%s" (include "starling.name" .) .Release.Namespace .Values.clusterDomain -}}
+{{- end -}}
+
+{{/* The host name for clients. */}}
+{{- define "starling.host" -}}
+{{- printf "%s.%s.svc.%s" (include "starling.name" .) .Release.Namespace .Values.clusterDomain -}}
+{{- end -}}
+
+{{- define "starling.secretName" -}}
+{{- .Values.auth.existingSecret | default (include "starling.name" .) -}}
+{{- end -}}
+
+{{/* Identifies the chart and values that a manifest was rendered from. */}}
+{{- define "starling.checksum" -}}
+{{- list .Chart.Version .Values | toJson | sha256sum -}}
+{{- end -}}
+
+{{/* The TLS options of the admin subcommands, with a leading space. */}}
+{{- define "starling.tlsOptions" -}}
+{{- if .Values.tls.enabled }} --tls --cacert /tls/ca.crt --cert /tls/tls.crt --key /tls/tls.key{{ end -}}
+{{- end -}}
+
+{{/* The pod fields that the nodes and the scale Job share. */}}
+{{- define "starling.podFields" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $field }}
+{{ $field }}: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* The container fields that the nodes and the scale Job share. */}}
+{{- define "starling.containerFields" -}}
+{{- $repository := required "Set image.repository to an image built from Starling's Dockerfile" .Values.image.repository -}}
+image: {{ printf "%s:%v" $repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end -}}

@@ -1,0 +1,29 @@
+# Clients connect here first, and the cluster then gives them the pods' own addresses.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "starling.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "starling.labels" . | nindent 4 }}
+spec:
+  selector: {{- include "starling.selector" . | nindent 4 }}
+  ports:
+    - {name: redis, port: 6379, targetPort: redis}
+---
+# Gives each pod a host name. A pod needs its name to join the cluster, and so before it is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "starling.name" . }}-nodes
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "starling.labels" . | nindent 4 }}
+    app.kubernetes.io/component: node
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "starling.selector" . | nindent 4 }}
+  ports:
+    - {name: redis, port: 6379, targetPort: redis}
+    - {name: bus, port: 16379, targetPort: bus}
+    - {name: metrics, port: 9121, targetPort: metrics}

@@ -1,0 +1,126 @@
+{{- $name := include "starling.name" . }}
+{{- $selector := include "starling.selector" . | fromYaml }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "starling.labels" . | nindent 4 }}
+spec:
+  replicas: {{ include "starling.pods" . }}
+  serviceName: {{ $name }}-nodes
+  # No pod is ready before the cluster is founded, so all must start at once. Updates still go one by one.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- toYaml $selector | nindent 6 }}
+  # The template must not depend on the shape, or scaling would restart every pod.
+  template:
+    metadata:
+      labels: {{- merge (dict) $selector .Values.podLabels | toYaml | nindent 8 }}
+      annotations:
+        checksum/config: {{ include "starling.config" . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      {{- include "starling.podFields" . | nindent 6 }}
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{ merge (dict) . (dict "labelSelector" (dict "matchLabels" $selector)) | toJson }}
+        {{- end }}
+      {{- end }}
+      {{- if or .Values.nodeAffinity (ne .Values.podAntiAffinity "none") }}
+      affinity:
+        {{- with .Values.nodeAffinity }}
+        nodeAffinity: {{- toYaml . | nindent 10 }}
+        {{- end }}
+        {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) }}
+        {{- if eq .Values.podAntiAffinity "required" }}
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]
+        {{- else if eq .Values.podAntiAffinity "preferred" }}
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $term }}}]
+        {{- end }}
+      {{- end }}
+      containers:
+        - name: node
+          {{- include "starling.containerFields" . | nindent 10 }}
+          command:
+            - sh
+            - -ec
+            - |
+              case $NODE_NAME in
+                {{- range $node, $zone := .Values.availabilityZone.nodes }}
+                {{ squote $node }}) zone={{ squote $zone }} ;;
+                {{- end }}
+                *) zone=${POD_ZONE:-$NODE_NAME} ;;
+              esac
+              exec starling node /etc/starling/starling.conf --availability-zone "$zone" \
+                --cluster-ordinal "${POD_NAME##*-}" \
+                --cluster-announce-hostname "$POD_NAME.{{ include "starling.domain" . }}"
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            {{- with .Values.availabilityZone.podLabel }}
+            - {name: POD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}}}
+            {{- end }}
+            {{- /* REDISCLI_AUTH is for the admin subcommands in `kubectl exec`. */}}
+            {{- range list "STARLING_REQUIREPASS" "STARLING_MASTERAUTH" "REDISCLI_AUTH" }}
+            - name: {{ . }}
+              valueFrom:
+                secretKeyRef: {name: {{ include "starling.secretName" $ }}, key: {{ $.Values.auth.passwordKey }}}
+            {{- end }}
+            - name: STARLING_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef: {name: {{ include "starling.secretName" . }}, key: {{ .Values.auth.clusterSecretKey }}}
+          ports:
+            - {name: redis, containerPort: 6379}
+            - {name: bus, containerPort: 16379}
+            - {name: bus-udp, containerPort: 16379, protocol: UDP}
+            - {name: metrics, containerPort: 9121}
+          livenessProbe:
+            httpGet: {path: /live, port: metrics}
+            {{- toYaml .Values.livenessProbe | nindent 12 }}
+          readinessProbe:
+            httpGet: {path: /ready, port: metrics}
+            {{- toYaml .Values.readinessProbe | nindent 12 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: config, mountPath: /etc/starling, readOnly: true}
+            {{- if .Values.tls.enabled }}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: config
+          configMap: {name: {{ $name }}, items: [{key: starling.conf, path: starling.conf}]}
+        {{- if not .Values.persistence.enabled }}
+        - {name: data, emptyDir: {}}
+        {{- end }}
+        {{- if .Values.tls.enabled }}
+        - {name: tls, secret: {secretName: {{ .Values.tls.existingSecret }}}}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  {{- if .Values.persistence.enabled }}
+  persistentVolumeClaimRetentionPolicy:
+    whenScaled: {{ .Values.persistence.whenScaled }}
+    whenDeleted: {{ .Values.persistence.whenDeleted }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ .Values.persistence.size }}}}
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ . }}
+        {{- end }}
+  {{- end }}

@@ -1,0 +1,118 @@
+# docs/kubernetes.md in Starling's repository is the manual.
+
+# The cluster's shape. The StatefulSet has shards * (1 + replicas) + spares pods. Change these with
+# `helm upgrade`, which moves the data first; `kubectl scale` does not.
+shards: 3
+# Replicas for each shard.
+replicas: 1
+# Pods without data that wait to replace a failed one.
+spares: 0
+
+image:
+  # Build Starling's Dockerfile and push it to your registry. There is no public image.
+  repository: ""
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Directives for all nodes, as in redis.conf. A list repeats its directive. A change restarts the pods one by one.
+config:
+  appendonly: "yes"
+  cluster-node-timeout: 5000
+
+auth:
+  # A Secret with the clients' password and the cluster bus secret. If empty, the chart generates one at
+  # install and keeps it across upgrades. Tools that use `helm template`, such as Argo CD, need this value.
+  existingSecret: ""
+  passwordKey: password
+  clusterSecretKey: cluster-secret
+
+tls:
+  # Use only TLS for clients, replication and the cluster bus.
+  enabled: false
+  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it.
+  existingSecret: ""
+  # Whether clients must present a certificate.
+  authClients: false
+
+# Where a node's availability-zone comes from. Starling keeps a shard's copies in different zones.
+availabilityZone:
+  # Kubernetes node names and their zones. These come first.
+  nodes: {}
+  # The pod label with the zone, which Kubernetes 1.35 and newer copy from the node. If the label is missing or
+  # this is empty, each Kubernetes node counts as a zone.
+  podLabel: topology.kubernetes.io/zone
+
+persistence:
+  # Without volumes, a pod that is deleted returns empty and syncs from the other copies of its shard.
+  enabled: true
+  size: 8Gi
+  # Empty selects the default storage class.
+  storageClass: ""
+  # Retain or Delete the volumes of pods that a scale-down removes, and of all pods at uninstall.
+  whenScaled: Retain
+  whenDeleted: Retain
+
+# A node uses one core. If you set a memory limit, set config.maxmemory to about half of it.
+resources:
+  requests: {cpu: 100m, memory: 256Mi}
+
+# Timing of the HTTP probes. A node answers both while it loads its data, but not during a long command.
+livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+readinessProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
+# Time for a primary to hand over to its replica and to save its data.
+terminationGracePeriodSeconds: 60
+
+podDisruptionBudget:
+  enabled: true
+  # More than 1 lets a node drain evict a primary together with its replica.
+  maxUnavailable: 1
+
+# The chart adds the labelSelector to each constraint.
+topologySpreadConstraints:
+  - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
+# Whether pods avoid each other's Kubernetes nodes: preferred, required or none.
+podAntiAffinity: preferred
+nodeAffinity: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+# These defaults meet the "restricted" Pod Security Standard.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 999
+  runAsGroup: 999
+  fsGroup: 999
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# A ServiceMonitor for the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+
+# The Job that runs `starling scale` during an install, upgrade or rollback.
+scaleJob:
+  # How long the Job waits for the cluster. Helm's own --timeout applies too.
+  timeoutSeconds: 86400
+  resources:
+    requests: {cpu: 50m, memory: 96Mi}
+  podAnnotations: {}
+  podLabels: {}
+
+podAnnotations: {}
+podLabels: {}
+# For files that directives name, such as an aclfile from a Secret.
+extraVolumes: []
+extraVolumeMounts: []
+
+clusterDomain: cluster.local
+# Replaces the name of all resources, which is RELEASE-starling, or RELEASE if that contains "starling".
+fullnameOverride: ""
