@@ -12,7 +12,7 @@ import shutil
 import tomllib
 from pathlib import Path
 
-from tests.containers.cache import cached, debian, fetch
+from tests.containers.cache import cached, conda, debian, fetch
 
 ROOT = Path(__file__).parents[2]
 PYTHON = "3.12"
@@ -43,11 +43,7 @@ def ingredients() -> tuple[Path, Path]:
 def _python_system(folder: Path, version: str) -> None:
     debian(folder, ("libstdc++6", "passwd"))  # The official image has both.
     prefix = folder / "usr/local"
-    shutil.rmtree(prefix)
-    fetch(
-        *("micromamba", "create", "--yes", "--quiet", "--always-copy", "--prefix", prefix),
-        *("--override-channels", "--channel", "conda-forge", f"python={version}", "pip"),
-    )
+    conda(prefix, (f"python={version}", "pip"))
     # The installed script names the interpreter by its path on this machine.
     (prefix / "bin/pip").write_text('#!/bin/sh\nexec python -m pip "$@"\n')
     for unused in ("share/man", "share/terminfo"):

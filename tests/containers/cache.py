@@ -50,3 +50,12 @@ def debian(folder: Path, packages: tuple[str, ...] = ()) -> None:
         *("--dpkgopt=path-exclude=/usr/share/locale/*", "--dpkgopt=path-exclude=/usr/share/doc/*"),
         *(*include, "trixie", folder),
     )
+
+
+def conda(folder: Path, packages: tuple[str, ...]) -> None:
+    """Installs these conda-forge packages in the folder, which it replaces."""
+    shutil.rmtree(folder)
+    fetch(
+        *("micromamba", "create", "--yes", "--quiet", "--always-copy", "--prefix", folder),
+        *("--override-channels", "--channel", "conda-forge", *packages),
+    )

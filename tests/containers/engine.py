@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from tests.containers import base_images, sandbox
 _PACKAGES = (
     *("docker.io", "docker-cli", "docker-buildx", "docker-compose"),
     *("iptables", "nftables", "procps", "redis-tools"),
+    *("containernetworking-plugins", "etcd-server"),  # For Kubernetes, which uses Docker's containerd too.
 )
 _CONFINED_GID = 4242
 _CONFINE = f"""
@@ -99,15 +101,17 @@ def why_no_sandbox_engine() -> str:
 
 
 def sandbox_root() -> Path:
-    """Returns the root file system of a sandbox that has Docker."""
+    """Returns the root file system of a sandbox that can run Docker or Kubernetes."""
     return sandbox.root_with("docker", _PACKAGES)
 
 
 @contextmanager
 def sandbox_engine(shared: Sequence[Path], log: Path) -> Iterator[SandboxEngine]:
     """Starts an engine in a new sandbox that can read the `shared` folders, and gives it the base images."""
-    ingredients = base_images.ingredients()
-    with closing(sandbox.Sandbox(sandbox_root(), [*shared, *ingredients])) as box, log.open("w") as output:
+    with ThreadPoolExecutor(1) as pool:
+        root = pool.submit(sandbox_root)
+        ingredients = base_images.ingredients()
+    with closing(sandbox.Sandbox(root.result(), [*shared, *ingredients])) as box, log.open("w") as output:
         engine = SandboxEngine(box)
         start = "setsid --fork dockerd --data-root /state/docker --exec-opt native.cgroupdriver=cgroupfs"
         subprocess.run(

@@ -1,0 +1,132 @@
+"""A release of the Helm chart, in a new namespace that enforces the restricted pod security profile."""
+
+from __future__ import annotations
+
+import base64
+import json
+import select
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from tests.containers import writer
+from tests.containers.base_images import ROOT
+from tests.containers.engine import run
+from tests.containers.kubernetes import REPOSITORY, TAG, Kubernetes
+
+CHART = ROOT / "deploy/helm/starling"
+NAME = "starling"
+TIMEOUT_S = 420
+WAIT = ("--wait", f"--timeout={TIMEOUT_S}s")
+
+VALUES = {
+    "image": {"repository": REPOSITORY, "tag": TAG, "pullPolicy": "Never"},
+    "config": {"cluster-write-acks": 1, "cluster-settle-ms": 1000},
+    "resources": {"requests": {"cpu": "50m"}},
+    "readinessProbe": {"periodSeconds": 1},
+}
+
+
+class Release:
+    """Runs helm and kubectl for one release."""
+
+    def __init__(self, kubernetes: Kubernetes, namespace: str) -> None:
+        self.kubernetes = kubernetes
+        self._scope = f"--namespace={namespace}"
+        self._domain = f"{NAME}-nodes.{namespace}.svc.cluster.local"
+        kubernetes.kubectl("create", "namespace", namespace)
+        kubernetes.kubectl("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
+
+    def kubectl(self, *args: str, **options: Any) -> str:
+        return self.kubernetes.kubectl(self._scope, *args, **options)
+
+    def helm(self, *args: str | Path, **options: Any) -> str:
+        return self.kubernetes.helm(self._scope, *args, **options)
+
+    def get(self, *args: str) -> Any:
+        return self.kubernetes.get(self._scope, *args)
+
+    def install(self, *args: str) -> str:
+        """Installs the chart and returns Helm's output."""
+        return self.helm("install", NAME, CHART, "--values=-", *WAIT, *args, stdin=json.dumps(VALUES))
+
+    def upgrade(self, *settings: str) -> None:
+        self.helm("upgrade", NAME, CHART, "--reuse-values", f"--set={','.join(settings)}", *WAIT)
+
+    def create_secret(self, name: str, content: dict[str, str]) -> None:
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": content}
+        self.kubectl("create", "--filename=-", stdin=json.dumps(secret))
+
+    def pods(self) -> dict[str, str]:
+        """Returns the uid of each node's pod by name, without pods that are being deleted."""
+        pods = self.get("pods", "--selector=app.kubernetes.io/component=node")["items"]
+        metadata = [pod["metadata"] for pod in pods]
+        return {each["name"]: each["uid"] for each in metadata if "deletionTimestamp" not in each}
+
+    def exec(self, *command: str, pod: str = f"{NAME}-0", **options: Any) -> str:
+        return self.kubectl("exec", pod, "--", *command, **options)
+
+    @cached_property
+    def password(self) -> str:
+        return base64.b64decode(self.get("secret", NAME)["data"]["password"]).decode()
+
+    def cli(self, pod: str, *args: str | Path) -> str:
+        """Runs redis-cli against a pod, and returns the reply or the connection error."""
+        command = ("timeout", "10", "redis-cli", "-h", f"{pod}.{self._domain}", *args)
+        return run(self.kubernetes.inside(f"REDISCLI_AUTH={self.password}", *command), check=False)
+
+    def shards(self) -> list[list[str]]:
+        """Returns the pods of each shard that owns slots, with the primary first and without failed nodes."""
+        rows = [line.split() for line in self.cli(f"{NAME}-0", "CLUSTER", "NODES").splitlines()]
+        live = [row for row in rows if len(row) >= 8 and "fail" not in row[2]]
+        pods = {row[0]: row[1].partition(",")[2].partition(".")[0] for row in live}
+        owners = [row[0] for row in live if len(row) > 8]
+        return [[pods[owner], *(pods[row[0]] for row in live if row[3] == owner)] for owner in owners]
+
+    @contextmanager
+    def writing(self) -> Iterator[Callable[[], dict[str, Any]]]:
+        """Runs writer.py in a pod. Yields a function that returns the writer's next report."""
+        defaults = yaml.safe_load((CHART / "values.yaml").read_text())
+        container = {
+            "name": "writer",
+            "image": f"{REPOSITORY}:{TAG}",
+            "command": ["sleep", "infinity"],
+            "env": [
+                {"name": "REDISCLI_AUTH", "valueFrom": {"secretKeyRef": {"name": NAME, "key": "password"}}}
+            ],
+            "securityContext": defaults["securityContext"],
+        }
+        spec = {"containers": [container], "securityContext": defaults["podSecurityContext"]}
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "writer"}, "spec": spec}
+        self.kubectl("create", "--filename=-", stdin=json.dumps(pod))
+        self.kubectl("wait", "--for=condition=Ready", "pod/writer", f"--timeout={TIMEOUT_S}s")
+        python = ("python", "-c", Path(writer.__file__).read_text(), NAME, "6379")
+        command = self.kubernetes.inside("kubectl", self._scope, "exec", "--stdin", "writer", "--", *python)
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+
+            def report() -> dict[str, Any]:
+                print(file=process.stdin, flush=True)
+                assert select.select([process.stdout], [], [], TIMEOUT_S)[0], "writes keep failing"
+                return json.loads(process.stdout.readline())
+
+            try:
+                yield report
+            finally:
+                self.kubectl("delete", "pod", "writer", "--grace-period=1", "--wait=false")
+
+    def diagnosis(self) -> str:
+        """Returns the state of the pods and the end of their logs."""
+        logs = (
+            "logs",
+            "--selector=app.kubernetes.io/name=starling",
+            "--prefix",
+            "--tail=40",
+            "--ignore-errors",
+        )
+        commands = (("get", "pods,pvc,jobs", "--output=wide"), ("events", "--types=Warning"), logs)
+        return "\n".join(self.kubectl(*command, check=False) for command in commands)

@@ -1,0 +1,190 @@
+"""Renders the Helm chart with different values. test_kubernetes.py installs it."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+
+import pytest
+import yaml
+
+from tests.containers.conftest import unavailable
+from tests.containers.engine import run
+from tests.containers.kubernetes import programs
+from tests.containers.release import CHART
+
+pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("kubernetes")]
+
+IMAGE = "--set=image.repository=example/starling"
+TLS = {"enabled": True, "existingSecret": "certificate"}
+
+
+@pytest.fixture(scope="module")
+def helm():
+    if not (shutil.which("helm") or shutil.which("micromamba")):
+        unavailable("neither helm nor micromamba is installed")
+    return shutil.which("helm") or programs() / "bin/helm"
+
+
+@pytest.fixture
+def render(helm):
+    """Returns a function that gives the manifests by kind. Of the two Services it keeps the headless one."""
+
+    def manifests(release="cache", **values):
+        command = [helm, "template", release, CHART, "--namespace=shop", IMAGE, "--values=-"]
+        return {each["kind"]: each for each in yaml.safe_load_all(run(command, stdin=json.dumps(values)))}
+
+    return manifests
+
+
+def pod_of(manifest):
+    return manifest["spec"]["template"]["spec"]
+
+
+def config_of(manifests):
+    return manifests["ConfigMap"]["data"]["starling.conf"].splitlines()
+
+
+def run_script(manifest, folder, **variables):
+    """Runs a container's shell script with a `starling` that prints its arguments."""
+    (folder / "starling").write_text('#!/bin/sh\necho starling "$@"\n')
+    (folder / "starling").chmod(0o755)
+    _, *args = pod_of(manifest)["containers"][0]["command"]
+    return subprocess.check_output(["/bin/sh", *args], env={"PATH": str(folder), **variables}, text=True)
+
+
+def test_the_chart_passes_the_linter_and_has_starlings_version(helm):
+    assert "0 chart(s) failed" in run([helm, "lint", "--strict", CHART, IMAGE])
+    version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
+    assert f'\nversion = "{version}"\n' in (CHART.parents[2] / "pyproject.toml").read_text()
+
+
+def test_no_pod_has_api_permissions(render):
+    manifests = render()
+    assert set(manifests) == {"StatefulSet", "Service", "ConfigMap", "Secret", "PodDisruptionBudget", "Job"}
+    for kind in ("StatefulSet", "Job"):
+        assert pod_of(manifests[kind])["automountServiceAccountToken"] is False
+
+
+def test_the_shape_sets_the_pod_count_and_only_a_directive_changes_the_pods(render):
+    default = render()["StatefulSet"]["spec"]
+    larger = render(shards=5, replicas=2, spares=1)["StatefulSet"]["spec"]
+    assert (default["replicas"], larger["replicas"]) == (6, 16)
+    assert larger["template"] == default["template"]
+    assert render(config={"hz": 20})["StatefulSet"]["spec"]["template"] != default["template"]
+
+
+def test_directives_of_every_yaml_type_are_written_as_in_redis_conf(render):
+    config = {"appendonly": False, "maxmemory": 4_000_000_000, "save": "", "user": ["a on", "b off"]}
+    lines = config_of(render(config=config | {"cluster-node-timeout": None}))
+    assert lines[-5:] == ["appendonly no", "maxmemory 4000000000", 'save ""', "user a on", "user b off"]
+
+
+@pytest.mark.parametrize(
+    ("settings", "error"),
+    [
+        ("shards=2", "shards"),
+        ("shards=many", "shards"),
+        ("shard=5", "shard"),
+        ("replicas=-1", "replicas"),
+        ("image.repository=", "Set image.repository"),
+        ("tls.enabled=true", "existingSecret"),
+        ("podAntiAffinity=hard", "podAntiAffinity"),
+        ("config.requirepass=secret", "config.requirepass cannot be set"),
+        ("config.cluster-write-acks=2", "higher than replicas"),
+    ],
+)
+def test_bad_values_are_refused(helm, settings, error):
+    with pytest.raises(AssertionError, match=f"(?s)\nError: .*{error}"):
+        run([helm, "template", CHART, IMAGE, f"--set={settings}"])
+
+
+@pytest.mark.parametrize(
+    ("applied", "wait"),
+    [
+        (None, ""),
+        ({"shards": 3}, ""),
+        ({"config": {"hz": 20}}, ""),
+        ({"spares": 1}, "--wait-drained"),
+        ({}, "--wait"),
+    ],
+)
+def test_the_job_scales_before_pods_are_removed_and_after_its_release_is_applied(
+    render, tmp_path, applied, wait
+):
+    data = {} if applied is None else render(**{"shards": 4} | applied)["ConfigMap"]["data"]
+    variables = {f"APPLIED_{key.upper()}": data[key] for key in ("pods", "checksum") if key in data}
+    output = run_script(render(shards=4)["Job"], tmp_path, **variables)
+    command = "starling scale cache-starling.shop.svc.cluster.local:6379 --shards 4 --replicas 1 --nodes 8"
+    assert output.startswith(f"{command} {wait} " if wait else "This release removes no pods")
+
+
+@pytest.mark.parametrize(
+    ("node", "label", "zone"),
+    [("listed", "eu-1a", "rack-1"), ("other", "eu-1a", "eu-1a"), ("other", "", "other")],
+)
+def test_the_zone_comes_from_the_values_or_the_label_or_the_node_name(render, tmp_path, node, label, zone):
+    manifest = render(availabilityZone={"nodes": {"listed": "rack-1"}})["StatefulSet"]
+    assert f" --availability-zone {zone} " in run_script(manifest, tmp_path, NODE_NAME=node, POD_ZONE=label)
+
+
+def test_an_existing_secret_replaces_the_generated_one(render):
+    manifests = render(auth={"existingSecret": "mine", "passwordKey": "pw"})
+    sources = [
+        variable["valueFrom"].get("secretKeyRef")
+        for kind in ("StatefulSet", "Job")
+        for variable in pod_of(manifests[kind])["containers"][0]["env"]
+    ]
+    assert "Secret" not in manifests
+    assert {(each["name"], each["key"]) for each in sources if each} == {
+        ("mine", "pw"),
+        ("mine", "cluster-secret"),
+    }
+
+
+def test_selectors_match_the_nodes_and_not_the_job(render):
+    manifests = render(serviceMonitor={"enabled": True, "labels": {"team": "a"}}, podLabels={"team": "b"})
+    nodes, job = (
+        manifests[kind]["spec"]["template"]["metadata"]["labels"] for kind in ("StatefulSet", "Job")
+    )
+    pod = pod_of(manifests["StatefulSet"])
+    avoided = pod["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
+    for selector in (
+        manifests["Service"]["spec"]["selector"],
+        manifests["PodDisruptionBudget"]["spec"]["selector"]["matchLabels"],
+        pod["topologySpreadConstraints"][0]["labelSelector"]["matchLabels"],
+        avoided[0]["podAffinityTerm"]["labelSelector"]["matchLabels"],
+    ):
+        assert selector.items() < nodes.items()
+        assert not selector.items() <= job.items()
+    monitor, service = manifests["ServiceMonitor"], manifests["Service"]
+    assert monitor["metadata"]["labels"]["team"] == "a"
+    assert monitor["spec"]["selector"]["matchLabels"].items() <= service["metadata"]["labels"].items()
+    assert monitor["spec"]["endpoints"][0]["port"] in [port["name"] for port in service["spec"]["ports"]]
+
+
+def test_optional_pod_settings_reach_the_pods(render):
+    both = {"nodeSelector": {"disk": "ssd"}, "tolerations": [{"key": "db"}], "priorityClassName": "high"}
+    manifests = render(
+        **both,
+        tls=TLS,
+        persistence={"enabled": False},
+        podAntiAffinity="required",
+        extraVolumes=[{"name": "acl", "secret": {"secretName": "acl"}}],
+        extraVolumeMounts=[{"name": "acl", "mountPath": "/acl"}],
+    )
+    for kind, volumes in (("StatefulSet", {"data", "config", "tls", "acl"}), ("Job", {"tls"})):
+        pod = pod_of(manifests[kind])
+        assert {field: pod[field] for field in both} == both
+        assert {volume["name"] for volume in pod["volumes"]} == volumes
+        assert {mount["name"] for mount in pod["containers"][0]["volumeMounts"]} == volumes
+    assert "volumeClaimTemplates" not in manifests["StatefulSet"]["spec"]
+    avoided = pod_of(manifests["StatefulSet"])["affinity"]["podAntiAffinity"]
+    assert list(avoided) == ["requiredDuringSchedulingIgnoredDuringExecution"]
+
+
+def test_the_longest_release_name_gives_valid_names(render):
+    names = {kind: each["metadata"]["name"] for kind, each in render("a" * 53).items()}
+    assert len(names["StatefulSet"]) <= 52
+    assert max(map(len, names.values())) <= 63
