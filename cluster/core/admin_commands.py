@@ -182,6 +182,7 @@ class ReplicationStatus:
     primary_is_comparing: bool = False
     ping_period_ms: int = 10_000
     diverged: bool = False
+    has_keys: bool = False
 
 
 @value
@@ -225,6 +226,21 @@ class HostnameResolved:
 
     node_id: str
     hosts: tuple[str, ...]
+
+
+@value
+class SeedResolved:
+    """Reports the IP addresses of a seed's host name, possibly none, in answer to a ResolveSeed request."""
+
+    name: str
+    hosts: tuple[str, ...]
+
+
+@value
+class DataSetAside:
+    """Answers a SetDataAside request. `error` is "" if the node has no keys any more."""
+
+    error: str = ""
 
 
 @value
@@ -326,6 +342,8 @@ AdminCommand: TypeAlias = (
     | ReplicationStatus
     | ProposeInSync
     | HostnameResolved
+    | SeedResolved
+    | DataSetAside
     | Publish
     | DataLoaded
     | ReplicaReported

@@ -21,6 +21,7 @@ from starling.cluster.core.admin_commands import (
     BumpEpoch,
     CommandRefused,
     DataLoaded,
+    DataSetAside,
     DelSlots,
     FailoverCommand,
     FlushSlots,
@@ -40,12 +41,14 @@ from starling.cluster.core.admin_commands import (
     ReplicationStatus,
     Reset,
     SaveConfig,
+    SeedResolved,
     SetConfigEpoch,
     SetSlotImporting,
     SetSlotMigrating,
     SetSlotNode,
     SetSlotStable,
 )
+from starling.cluster.core.discovery.discovery import Discovery
 from starling.cluster.core.effects import Address, ClusterEvent, Effect, Persist
 from starling.cluster.core.failover.election import Election, ManualFailoverStatus
 from starling.cluster.core.failover.epoch_grants import EpochGrants
@@ -198,6 +201,10 @@ class Core(Queries):
             self._anti_entropy,
             MembershipListener(self._member_changed, self._merge_claim, self._forgotten),
         )
+        start_over = partial(self._reset, Reset(hard=True, keys=0))
+        self.discovery = Discovery(
+            self, self._membership, self._addresses, self._announcer, self._roles, start_over
+        )
 
         self._manual_status = ManualFailoverStatus()
         self._records = SyncRecords(self)
@@ -231,6 +238,7 @@ class Core(Queries):
         """
         timed_components = (
             self._gossip,
+            self.discovery,
             self._membership,
             self._prober,
             self._suspicion,
@@ -255,7 +263,9 @@ class Core(Queries):
         self.me.incarnation = self.saved_incarnation = loaded.incarnation
         self.sync_records.update(loaded.sync_records)
         self.last_in_sync = loaded.last_in_sync
-        self.cluster_id = loaded.cluster_id
+        self.cluster_id, self.retired_id = loaded.cluster_id, loaded.retired_id
+        self.founding_seeds, self.is_committed = loaded.founding_seeds, loaded.is_committed
+        self.is_founding = bool(loaded.founding_seeds)
         for peer in loaded.peers:
             if peer is not self.me:
                 # nodes.conf does not store the voters behind a FAIL, and other nodes ignore a FAIL without
@@ -280,12 +290,14 @@ class Core(Queries):
     # Inputs
 
     def receive(self, now_ms: int, source: Address, message: bus.Message) -> None:
-        """Handles a cluster bus message. From a node that is not a member, only the messages of the CLUSTER
-        MEET handshake are accepted.
+        """Handles a cluster bus message. From a node that is not a member, only the messages of discovery
+        and of the CLUSTER MEET handshake are accepted.
         """
         self._begin(now_ms)
         self.messages_received[message.kind] = self.messages_received.get(message.kind, 0) + 1
-        if isinstance(message, bus.Meet):
+        if self.discovery.receive(source, message):
+            pass
+        elif isinstance(message, bus.Meet):
             self._membership.receive_meet(source, message)
         elif isinstance(message, bus.Welcome):
             self._membership.receive_welcome(source, message)
@@ -426,6 +438,8 @@ class Core(Queries):
                 self._in_sync.propose(command.members)
             case HostnameResolved():
                 self._addresses.hostname_resolved(command.node_id, command.hosts)
+            case SeedResolved() | DataSetAside():
+                self.discovery.execute(command)
             case Publish():
                 self._publishing.publish(command)
             case _:
@@ -448,7 +462,7 @@ class Core(Queries):
                 self._migration.stable(command)
             case SetSlotNode():
                 self._migration.node(command)
-            case KeysLoaded():
+            case KeysLoaded() if not self.retired_id:
                 self._atomic.trim_outdated(command.slots)
                 self._migration.keys_loaded(command)
             case MarksLoaded():
@@ -474,6 +488,7 @@ class Core(Queries):
         was_replica = self.me.is_replica
         self._membership.reset(command)
         self._atomic.reset(was_replica=was_replica)
+        self.discovery.reset()
 
     def tick(self, now_ms: int) -> None:
         """Runs all timers that are due, such as those for probes, gossip retransmissions and elections."""
@@ -527,6 +542,7 @@ class Core(Queries):
         elif before != me.member_fact():
             self._announcer.member()
         self._roles.emit_role()
+        self.discovery.settings_changed()
         self._settle()
 
     # Before and after each input
@@ -728,8 +744,9 @@ class Core(Queries):
         self.synced = (self.synced or command.link_up) and not command.void
         self.primary_is_comparing = command.primary_is_comparing
         self.status_number += 1
-        self.diverged = command.diverged
-        if command.link_up or command.void or command.diverged:
+        self.diverged, self.has_keys = command.diverged, command.has_keys
+        # A founding cluster has no data to lack, and is spared a rumor from each of its replicas.
+        if (command.link_up or command.void or command.diverged) and not self.is_founding:
             self._roles.set_loading(command.void or command.diverged)
 
     def slot_marks(self) -> dict[int, SlotMark]:

@@ -123,6 +123,22 @@ class Resolve:
 
 
 @value
+class ResolveSeed:
+    """Resolve a seed's host name, and pass the addresses back in a SeedResolved command."""
+
+    name: str
+
+
+@value
+class SetDataAside:
+    """The cluster has removed this node, whose id was `node_id`. Move its data files out of the way, delete
+    its keys, and report back with a DataSetAside command.
+    """
+
+    node_id: str
+
+
+@value
 class Trace:
     """Write a log line. `level` is debug, verbose, notice or warning."""
 
@@ -182,6 +198,8 @@ Effect: TypeAlias = (
     | PauseWrites
     | InSyncChanged
     | Resolve
+    | ResolveSeed
+    | SetDataAside
     | Trace
     | ClusterEvent
     | Deliver

@@ -87,7 +87,7 @@ class Health:
         reaches, leased = self._reaches_majority(), self._has_lease() or state.me.is_replica
         if not reaches or not (leased or self._restarting):
             self._minority_ms = state.now_ms
-        ok = ok and reaches and leased and not state.is_comparing_data
+        ok = ok and reaches and leased and not (state.is_comparing_data or state.is_founding)
         if ok and not state.is_ok and not state.me.is_replica and self._must_wait():
             ok = False
         if ok != state.is_ok:

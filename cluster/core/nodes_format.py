@@ -3,7 +3,7 @@
     id ip:port@bus-port[,hostname[,field=value...]] flags primary ping-sent pong-received
         config-epoch link-state slots...
     vars currentEpoch N format 2 lastVoteEpoch M incarnation I [inSync R] [inSyncKept K]
-        [migrations S] [departed D] [clusterId C] end 1
+        [migrations S] [departed D] [clusterId C] [founding F [committed 1]] [setAside A] end 1
 
 The fields after the hostname are `tls-port`, `shard-id` and Valkey's four `client-*` fields.
 
@@ -11,7 +11,7 @@ The vars line is written last, so a truncated file is recognized by its absence.
 lines and any line order, because Redis overwrites the file in place and people edit it. `incarnation` (an
 upper bound on the incarnations used), the in-sync variables (failover/sync_records.py), and `migrations` and
 `departed` (the slots that this node is handing over or has moved away, migrations/) are Starling's own. Redis
-ignores variables that it does not know.
+ignores variables that it does not know. The last four variables belong to discovery/.
 
 An editor may drop the final newline, so its absence does not prove that the vars line was truncated. `format`
 therefore announces that `end` closes the line. It comes before lastVoteEpoch, where Redis's line ends.
@@ -166,6 +166,10 @@ def saved_text(state: State) -> str:
         lines[-1] += f" departed {migration_records.slots_text(state.departed)}"
     if state.cluster_id:
         lines[-1] += f" clusterId {state.cluster_id}"
+    if state.is_founding:
+        lines[-1] += f" founding {','.join(state.founding_seeds)}{' committed 1' * state.is_committed}"
+    if state.retired_id:
+        lines[-1] += f" setAside {state.retired_id}"
     return "\n".join(lines) + " end 1\n"
 
 
@@ -194,6 +198,9 @@ class SavedView:
     migrations: dict[str, SlotMigration] = field(default_factory=dict)
     departed: int = field(default=0, repr=False)
     cluster_id: str = ""
+    founding_seeds: tuple[str, ...] = ()
+    is_committed: bool = False
+    retired_id: str = ""
 
 
 def parse(text: str) -> SavedView:
@@ -213,7 +220,9 @@ class _Parser:
         self._last_in_sync: tuple[str, ...] = ()
         self._migrations: dict[str, SlotMigration] = {}
         self._departed = 0
-        self._cluster_id = ""
+        self._cluster_id = self._retired_id = ""
+        self._founding_seeds: tuple[str, ...] = ()
+        self._is_committed = False
 
     def _fail(self, reason: str) -> CorruptNodesConf:
         return CorruptNodesConf(f"line {self._number}: {reason}")
@@ -266,6 +275,9 @@ class _Parser:
             self._migrations,
             self._departed,
             self._cluster_id,
+            self._founding_seeds,
+            self._is_committed,
+            self._retired_id,
         )
 
     def _number_in(self, text: str, maximum: int) -> int:
@@ -293,6 +305,12 @@ class _Parser:
         except ValueError as error:
             raise self._fail(f"bad migrations: {error}") from error
         self._cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
+        self._retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""
+        if "founding" in pairs:
+            if not self._cluster_id:
+                raise self._fail("founding needs a clusterId")
+            self._founding_seeds = tuple(map(self._id, pairs["founding"].split(",")))
+            self._is_committed = "committed" in pairs
         known = ("currentEpoch", "lastVoteEpoch", "incarnation")
         variables = {
             name: self._number_in(value, VERSION_MAX - 1) for name, value in pairs.items() if name in known

@@ -58,6 +58,9 @@ class Settings:
     has_external_port: bool = False
     replicates_by_tls: bool = False
     preferred_endpoint: str = "ip"
+    seeds: tuple[str, ...] = ()
+    cluster_name: str = ""
+    may_found: bool = True
     shards: int = 0
     replicas: int = 1
     zone: str = ""

@@ -79,6 +79,10 @@ class State:
     Self-managing clusters:
     - `cluster_id`: keeps clusters apart that reuse addresses. It is "" in a cluster formed by CLUSTER MEET.
     - `is_founding`: the cluster's first layout is not final, so no client is served (discovery/).
+    - `founding_seeds`: the node ids of the seeds of that founding attempt, the founder's first.
+    - `is_committed`: this seed never leaves that attempt.
+    - `retired_id`: the id under which this node was removed, until its data has been set aside.
+    - `has_keys`: the server holds keys, as of its last ReplicationStatus.
     - `config`: the latest agreed settings of the whole cluster (autopilot/).
     - `removed`: the ids in `config.removed`, which never become members again.
     """
@@ -131,8 +135,9 @@ class State:
         self.is_comparing_data = False
         self.primary_is_comparing = False
         self.status_number = 0
-        self.cluster_id = ""
-        self.is_founding = False
+        self.cluster_id = self.retired_id = ""
+        self.is_founding = self.is_committed = self.has_keys = False
+        self.founding_seeds: tuple[str, ...] = ()
         self.config = NO_CONFIG
         self.removed: frozenset[str] = frozenset()
         self.effects: list[Effect] = []
@@ -156,6 +161,28 @@ class State:
     def is_managed(self) -> bool:
         """Whether the autopilot runs this cluster, or this node's directives ask for that."""
         return bool(self.config.shape.shards or self.settings.shards)
+
+    @property
+    def is_blank(self) -> bool:
+        """Whether this node has no members, slots, keys or cluster id, so that any cluster may take it in."""
+        return not (self.members or self.me.claims or self.has_keys or self.cluster_id or self.retired_id)
+
+    def adopt_view(self, base: SharedView) -> None:
+        """Replaces the view of a node that has no members. `me` must have the role that `base` gives it."""
+        me = self.me
+        self.peers = PeerTable(base)
+        self.peers[me.node_id] = me
+        self.replica_index = ReplicaIndex(base)
+        self.owners = Owners(self.peers, base)
+        self.uncovered = 0
+        self.view = ViewHash(base.view)
+        me.record_hash = base.peers[me.node_id].record_hash
+        me.wants_replicas = base.peers[me.node_id].wants_replicas
+        self.rehash(me)
+        self.changes += 1
+        self.sees_epoch(base.current_epoch)
+        self._members_changed(base.ids)
+        self._primaries_changed(base.primary_ids)
 
     def member(self, node_id: str) -> Peer | None:
         """Returns the member with this id, or None for an unknown id, a handshake or this node itself."""

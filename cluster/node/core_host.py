@@ -6,8 +6,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from starling.cluster.core.admin_commands import ReplicationStatus
+from starling.cluster.core.admin_commands import DataSetAside, ReplicationStatus
 from starling.cluster.core.effects import Address, ClusterEvent
+from starling.cluster.node.discovery.set_aside import set_data_aside
 from starling.cluster.node.packet_filter import is_dropped
 from starling.cluster.node.stray_keys import StrayKeys
 from starling.protocol.gossip import slotset
@@ -56,6 +57,7 @@ class NodeCoreHost:
             syncing=replication.syncing,
             void=replication.data_discarded,
             primary_is_comparing=replication.link.is_comparing,
+            has_keys=bool(node.server.databases[0].stored_count()),
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:
@@ -76,6 +78,17 @@ class NodeCoreHost:
         node = self._node
         node.engine.when_idle(node.replication.forget_history)
         node.engine.when_idle(node.data_set.discard_files)
+
+    def set_data_aside(self, old_id: str) -> None:
+        """Moves the data files of this removed node out of the way, and reports the outcome to the core."""
+        node = self._node
+
+        def run() -> None:
+            if node.core is not None and node.driver is not None and node.core.retired_id == old_id:
+                node.core.execute(node.world.now_ms(), DataSetAside(set_data_aside(node, old_id)))
+                node.driver.settle()
+
+        node.engine.when_idle(run)
 
     def serving_changed(self) -> None:
         """Called when slot ownership or the cluster state (ok or fail) has changed. Re-checks delayed

@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
-from starling.cluster.core.admin_commands import HostnameResolved, ReplicationStatus, SaveConfig
+from starling.cluster.core.admin_commands import HostnameResolved, ReplicationStatus, SaveConfig, SeedResolved
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import (
     Address,
@@ -24,9 +24,11 @@ from starling.cluster.core.effects import (
     PauseWrites,
     Persist,
     Resolve,
+    ResolveSeed,
     RoleChanged,
     Send,
     ServingChanged,
+    SetDataAside,
     SlotsChanged,
     Trace,
 )
@@ -77,6 +79,8 @@ class CoreHost(Protocol):
     def slots_dropped(self, slots: tuple[int, ...]) -> None: ...
 
     def data_discarded(self) -> None: ...
+
+    def set_data_aside(self, old_id: str) -> None: ...
 
     def serving_changed(self) -> None: ...
 
@@ -137,6 +141,8 @@ class CoreDriver:
             MigrationsChanged: self._migrations_changed,
             MigrationEnded: self._migration_ended,
             Resolve: self._resolve,
+            ResolveSeed: self._resolve_seed,
+            SetDataAside: self._set_data_aside,
             Trace: self._trace,
             ClusterEvent: self._event,
             Deliver: self._deliver,
@@ -365,6 +371,9 @@ class CoreDriver:
     def _data_discarded(self, _effect: DataDiscarded) -> None:
         self._host.data_discarded()
 
+    def _set_data_aside(self, effect: SetDataAside) -> None:
+        self._host.set_data_aside(effect.node_id)
+
     def _serving_changed(self, _effect: ServingChanged) -> None:
         self._host.serving_changed()
 
@@ -384,11 +393,16 @@ class CoreDriver:
         self._host.published(effect.channel, effect.message, sharded=effect.sharded)
 
     def _resolve(self, effect: Resolve) -> None:
-        self._world.resolve(effect.name, partial(self._resolved, effect.node_id))
+        self._world.resolve(
+            effect.name, lambda hosts: self._resolved(HostnameResolved(effect.node_id, hosts))
+        )
 
-    def _resolved(self, node_id: str, hosts: tuple[str, ...]) -> None:
+    def _resolve_seed(self, effect: ResolveSeed) -> None:
+        self._world.resolve(effect.name, lambda hosts: self._resolved(SeedResolved(effect.name, hosts)))
+
+    def _resolved(self, answer: HostnameResolved | SeedResolved) -> None:
         if not self._stopped:
-            self._core.execute(self._world.now_ms(), HostnameResolved(node_id, hosts))
+            self._core.execute(self._world.now_ms(), answer)
             self.settle()
 
     def _trace(self, effect: Trace) -> None:
@@ -428,6 +442,9 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     )
     settings.has_external_port = bool(options.cluster_external_port or options.cluster_external_tls_port)
     settings.preferred_endpoint = options.cluster_preferred_endpoint_type
+    settings.seeds = options.cluster_seeds
+    settings.cluster_name = options.cluster_name
+    settings.may_found = options.cluster_found
     settings.shards = options.cluster_shards
     settings.replicas = options.cluster_replicas
     settings.zone = options.availability_zone

@@ -34,13 +34,17 @@ from starling.cluster.spec.option_kinds import (
     Text,
     TextList,
 )
+from starling.cluster.spec.seeds import parse_seeds
 
 STARLING_ONLY = frozenset(
     (
         "cluster-balance",
+        "cluster-found",
+        "cluster-name",
         "cluster-ordinal",
         "cluster-replace-after-ms",
         "cluster-replicas",
+        "cluster-seeds",
         "cluster-settle-ms",
         "cluster-shards",
         "cluster-external-port",
@@ -65,6 +69,20 @@ STARLING_ONLY = frozenset(
 def _shard_count(shards: int) -> str | None:
     if 0 < shards < 3:
         return "argument must be 0 or at least 3, because a failover needs a majority of the primaries"
+    return None
+
+
+def _seeds(args: tuple[str, ...]) -> str | None:
+    try:
+        parse_seeds(args)
+    except ValueError as error:
+        return str(error)
+    return None
+
+
+def _cluster_name(arg: str) -> str | None:
+    if not re.fullmatch(r"[A-Za-z0-9._\-]{0,64}", arg):
+        return "A cluster name is at most 64 alphanumeric characters, dots, hyphens or underscores"
     return None
 
 
@@ -565,6 +583,13 @@ class Directives:
     """Like `cluster-external-port`, for TLS clients."""
 
     # Self-managing cluster
+    cluster_seeds = TextList(check=_seeds)
+    """The nodes through which this one finds its cluster, as `host:port` or `host:port@bus-port`. Give all
+    nodes the same list. Founding a new cluster needs every seed. See docs/operations.md."""
+    cluster_name = Text(check=_cluster_name)
+    """A node founds or joins a cluster only with seeds that have the same name."""
+    cluster_found = Boolean(True)
+    """Whether blank nodes may found a new cluster. With no on a seed, they only join an existing one."""
     cluster_shards = Integer(0, 0, 16384, check=_shard_count)
     """The number of shards that the cluster keeps by itself, at least 3. 0 means that an administrator
     manages it. A new value applies once all live nodes have it. See docs/operations.md.

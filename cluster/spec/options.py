@@ -24,6 +24,7 @@ from starling.cluster.spec.option_kinds import (
     SecretFile,
     quote,
 )
+from starling.cluster.spec.seeds import BUS_PORT_OFFSET as BUS_PORT_OFFSET
 
 __all__ = ["ChangeRefused", "OptionError", "ServerOptions", "UnknownOption"]
 
@@ -61,8 +62,6 @@ SECRET_FILES: dict[str, Option[Any]] = {
 """The directives whose values can be read from a file, each with the directive that names the file."""
 
 _DEFAULTS = {option.attribute: option.default for option in DIRECTIVES.values()}
-
-BUS_PORT_OFFSET = 10000
 
 
 def _supported(option: Option[Any], value: Any) -> Any:

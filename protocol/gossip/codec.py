@@ -26,6 +26,7 @@ import struct
 import zlib
 from typing import Final
 
+from starling.protocol.gossip import discovery
 from starling.protocol.gossip.fields import (
     BITMAP,
     BYTES,
@@ -199,8 +200,17 @@ _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
 # The wire number of each message kind. Append only: a number keeps its meaning while LAYOUT_VERSION is
 # unchanged. The numbers 1, 2 and 16 belonged to retired messages and must not be reused.
 _LAYOUTS: dict[int, Layout] = {
-    29: Layout(Meet, {"member": _MEMBER, "claim": _CLAIM, "target_host": HOST, "handshake": NODE_ID}),
-    30: Layout(Welcome, {"member": _MEMBER, "claim": _CLAIM, "seen_host": HOST, "handshake": NODE_ID}),
+    **discovery.LAYOUTS,
+    29: Layout(
+        Meet,
+        {"member": _MEMBER, "claim": _CLAIM, "target_host": HOST, "handshake": NODE_ID},
+        added={"cluster_id": OPTIONAL_ID},
+    ),
+    30: Layout(
+        Welcome,
+        {"member": _MEMBER, "claim": _CLAIM, "seen_host": HOST, "handshake": NODE_ID},
+        added={"cluster_id": OPTIONAL_ID},
+    ),
     31: Layout(AddressHint, {"target_id": NODE_ID, "host": HOST}),
     3: Layout(Probe, _PROBE),
     4: Layout(Ack, {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS}),

@@ -298,7 +298,8 @@ class Meet(Message):
     """Asks to join the receiver's cluster, as a result of CLUSTER MEET.
 
     `target_host` is the address at which the sender reached the receiver. `handshake` is an id chosen by the
-    sender to match the reply, which may come from a different address.
+    sender to match the reply, which may come from a different address. `cluster_id` is that of the sender,
+    or the one that a blank sender is willing to take.
     """
 
     kind: ClassVar[str] = "meet"
@@ -306,6 +307,7 @@ class Meet(Message):
     claim: ClaimFact
     target_host: str
     handshake: str
+    cluster_id: str = ""
 
 
 @value
@@ -313,8 +315,8 @@ class Welcome(Message):
     """Accepts a Meet message (sent for CLUSTER MEET) and describes the accepting node's address, role and
     slots.
 
-    `handshake` echoes the id in the Meet. `seen_host` is the address that the Meet came from, which lets a
-    new node learn its own address.
+    `handshake` and `cluster_id` echo the Meet. `seen_host` is the address that the Meet came from, which lets
+    a new node learn its own address.
     """
 
     kind: ClassVar[str] = "welcome"
@@ -322,6 +324,7 @@ class Welcome(Message):
     claim: ClaimFact
     seen_host: str
     handshake: str
+    cluster_id: str = ""
 
 
 @value

@@ -51,9 +51,9 @@ class Addresses:
         state, me = self._state, self._state.me
         if state.settings.announce_ip or host == me.host or not _is_usable_address(host):
             return
-        if me.host and not _is_loopback(me.host):
+        if me.host and not is_loopback(me.host):
             timeout_ms = state.settings.node_timeout_ms
-            if _is_loopback(host) and not all(_is_loopback(peer.host) for peer in state.members):
+            if is_loopback(host) and not all(is_loopback(peer.host) for peer in state.members):
                 return
             if self._moved_ms is not None and state.now_ms - self._moved_ms < timeout_ms:
                 return
@@ -75,7 +75,7 @@ class Addresses:
         if self._observed_hosts.get(peer.node_id) == host or not _is_usable_address(host):
             return
         self._observed_hosts[peer.node_id] = host
-        if peer.failing or (_is_loopback(peer.host) and not _is_loopback(host)):
+        if peer.failing or (is_loopback(peer.host) and not is_loopback(host)):
             self._send_observed_address(peer, host)
         else:
             self._prober.probe(peer, indirect=True)
@@ -129,7 +129,7 @@ def _is_usable_address(host: str) -> bool:
     return not address.is_link_local and not address.is_unspecified
 
 
-def _is_loopback(host: str) -> bool:
+def is_loopback(host: str) -> bool:
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:

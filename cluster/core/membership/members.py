@@ -9,6 +9,9 @@ A handshake has three steps, so that either both nodes become members of each ot
 
 The two nodes then exchange their views, and each gossips the new facts to the members it already knew, so two
 whole clusters can merge. All other nodes learn of a new member by rumor.
+
+A node with a cluster id completes a handshake only with a node that has the same id, or with a blank one,
+which takes the id (docs/internals/discovery.md).
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
+from starling.protocol.gossip.discovery import MeetRefused
 from starling.protocol.gossip.messages import ClaimFact, Meet, MemberFact, Message, Welcome, is_credible
 
 FORGET_BAN_MS = 60_000
@@ -99,6 +103,8 @@ class Membership:
         self._listener = listener
         self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
+        self._offered_id = ""
+        """The id of the cluster that this blank node is trying to join."""
         self._expired: dict[str, _Handshake] = {}
         """CLUSTER MEET handshakes that timed out but may still be answered, by the placeholder id of the
         other node.
@@ -123,6 +129,21 @@ class Membership:
             host = ""
         if not host or not (0 < command.port < 65536 and 0 < command.bus_port < 65536):
             raise CommandRefused(f"ERR Invalid node address specified: {command.host}:{command.port}")
+        if self._state.is_founding or self._state.retired_id:
+            raise CommandRefused("ERR This node is founding a cluster or has just been removed from one")
+        self._offered_id = ""
+        self._start_handshake(host, command)
+
+    def join(self, address: Address, cluster_id: str) -> None:
+        """Starts a handshake with a member that discovery has found, unless one is under way."""
+        state = self._state
+        if len(state.peers) == len(state.member_ids):
+            text = f"Joining cluster {cluster_id or 'without an id'} through {address.host}:{address.port}"
+            state.trace("notice" if state.is_blank else "verbose", f"{text} (cluster bus)")
+            self._offered_id = cluster_id
+            self._start_handshake(address.host, MeetCommand(address.host, 0, address.port))
+
+    def _start_handshake(self, host: str, command: MeetCommand) -> None:
         for peer in self._state.peers.values():
             if peer.handshake and self._is_at(peer, host, command):
                 peer.handshake_since_ms = self._state.now_ms
@@ -171,6 +192,7 @@ class Membership:
             me.claim_fact(),
             placeholder.host,
             placeholder.node_id,
+            self._offered_id if state.is_blank else state.cluster_id,
         )
         state.send(placeholder, meet, reliable=True)
 
@@ -179,6 +201,9 @@ class Membership:
         slots. A sender that is not a member yet becomes one with its next message.
         """
         if message.sender == self._state.me.node_id or not self._is_valid_introduction(message):
+            return
+        if not self._may_join(message):
+            self._refuse(source, message)
             return
         if not self._state.me.host:
             self._addresses.learn(message.target_host)
@@ -199,17 +224,62 @@ class Membership:
             me.claim_fact(),
             source.host,
             message.handshake,
+            message.cluster_id,
         )
+        self._reply(source, announced, answer)
+
+    def _reply(self, source: Address, announced: tuple[str, int], answer: Message) -> None:
         # Reply to both addresses. The announced one may be reachable only from the sender's old network, and
         # the source address may belong to a NAT gateway.
         for address in dict.fromkeys(((source.host, source.port), announced)):
             self._state.send(Address(*address), answer, reliable=True)
+
+    def _may_join(self, message: Meet | Welcome) -> bool:
+        """Returns whether a handshake with the sender keeps clusters with different ids apart."""
+        state, theirs = self._state, message.cluster_id
+        if state.is_founding or state.retired_id:
+            return False
+        if theirs == state.cluster_id or state.is_blank:
+            return True
+        # While a cluster that was formed by hand is getting its id, only some of its members have it.
+        return not (theirs and state.cluster_id) and state.member(message.sender) is not None
+
+    def _refuse(self, source: Address, message: Meet) -> None:
+        state = self._state
+        if not (state.is_founding or state.retired_id):  # Those states pass, and the Meet is repeated.
+            refusal = MeetRefused(state.me.node_id, state.current_epoch, message.handshake, state.cluster_id)
+            self._reply(source, (message.member.host or source.host, message.member.bus_port), refusal)
+
+    def receive_refusal(self, message: MeetRefused) -> None:
+        """Repeats the Meet with the other node's cluster id if this node is blank, and otherwise gives up."""
+        state = self._state
+        placeholder = state.peers.get(message.handshake)
+        if placeholder is None or not placeholder.handshake:
+            return
+        if state.is_blank and not self._offered_id:
+            self._offered_id, self._next_meet_ms = message.cluster_id, state.now_ms
+        elif message.cluster_id != (self._offered_id if state.is_blank else state.cluster_id):
+            self._give_up(placeholder, message.cluster_id)
+
+    def _give_up(self, placeholder: Peer, cluster_id: str) -> None:
+        state = self._state
+        if placeholder.node_id in state.peers:
+            state.remove(placeholder)
+            text = (
+                f"Can't meet the node at {placeholder.host}:{placeholder.bus_port} (cluster bus): its "
+                f"cluster id is {cluster_id or 'not set'}, and ours is {state.cluster_id or 'not set'}. Only "
+                "a blank node of a release with cluster ids can join a cluster that has one."
+            )
+            state.emit(ClusterEvent("warning", text, "other-cluster"))
 
     def receive_welcome(self, source: Address, message: Welcome) -> None:
         """Adds the sender as a member if its Welcome message is the reply to a CLUSTER MEET of this node."""
         state = self._state
         placeholder = self._placeholder_for(message)
         if placeholder is None or not self._is_valid_introduction(message):
+            return
+        if not self._may_join(message):
+            self._give_up(placeholder, message.cluster_id)
             return
         if placeholder.node_id in state.peers:
             state.remove(placeholder)
@@ -262,7 +332,7 @@ class Membership:
         """
         self._unconfirmed.pop(message.sender, None)
         applicant = self._applicants.pop(message.sender, None)
-        if applicant is not None:
+        if applicant is not None and self._may_join(applicant[1]):
             self._add_member(*applicant)
         return self._state.member(message.sender)
 
@@ -278,6 +348,9 @@ class Membership:
     def _add_member(self, source: Address, message: Meet | Welcome) -> None:
         fact = message.member
         self._banned.pop(fact.node_id, None)
+        if message.cluster_id and self._state.is_blank:
+            self._state.cluster_id = message.cluster_id
+            self._state.save(durable=True)
         self._state.sees_epoch(message.epoch)
         if self.merge(fact, source.host):
             # Save before the other node relies on it. A node that restarted without any member would stay
@@ -424,12 +497,16 @@ class Membership:
         if me.is_replica:
             state.set_primary(me, None)
             self._roles.emit_role()
-            state.emit(DataDiscarded())
+            if not state.retired_id:  # A removed node sets its data aside instead.
+                state.emit(DataDiscarded())
         state.save(durable=True)
         self._roles.abandon_failover()
         self._slots.clear()
         self._gossip.clear()
-        state.cluster_id = ""
+        # Former members accept any message with our id, so with that id we could mix two clusters.
+        is_hard = command.hard or bool(state.cluster_id)
+        state.cluster_id = self._offered_id = ""
+        state.is_founding, state.is_committed, state.founding_seeds = False, False, ()
         for table in (self._expired, self._unconfirmed, self._applicants):
             table.clear()
         for peer in [peer for peer in state.peers.values() if peer is not me]:
@@ -437,14 +514,14 @@ class Membership:
             self._listener.forgotten(peer.node_id)
         # Take a new shard id, because the old shard may still use this node's id as its own.
         me.shard_id = make_node_id(state.rng)
-        if command.hard:
+        if is_hard:
             self._take_new_identity()
         # No member is left to receive this announcement, but its version overrides our old claim at the next
         # handshake.
         self._announcer.claim()
         state.save(durable=True)
         # Redis logs only a hard reset.
-        level, how = ("notice", "hard") if command.hard else ("verbose", "soft")
+        level, how = ("notice", "hard") if is_hard else ("verbose", "soft")
         text = f"Node {how} reset, now I'm {me.node_id}"
         state.emit(ClusterEvent(level, text, "reset", me.node_id, address=me.client_address))
 

@@ -59,6 +59,11 @@ def test_wire_numbers_and_kind_names_are_stable() -> None:
         46: "migration",
         47: "owner-req",
         48: "owner-ack",
+        70: "hello",
+        71: "hello-ack",
+        72: "first-layout",
+        73: "meet-refused",
+        74: "removed",
     }
     assert bus.UnknownMessage.kind == "unknown"
 

@@ -1,0 +1,1 @@
+"""Finds a cluster through seed names, and founds one if none exists. See docs/internals/discovery.md."""

@@ -1,0 +1,275 @@
+"""Exchanges Hello messages with the seeds, and decides from them whether to join or found a cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from itertools import islice
+
+from starling.cluster.core.admin_commands import DataSetAside, SeedResolved
+from starling.cluster.core.discovery.candidates import Candidates
+from starling.cluster.core.discovery.founding import Founding
+from starling.cluster.core.discovery.removal import Removal
+from starling.cluster.core.discovery.seeds import Seeds
+from starling.cluster.core.discovery.standing import has_same_seeds, phase_of, profile_of, standing_of
+from starling.cluster.core.effects import Address, ClusterEvent
+from starling.cluster.core.failover.roles import Roles
+from starling.cluster.core.membership.addresses import Addresses
+from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.membership.members import Membership
+from starling.cluster.core.state import State
+from starling.protocol.gossip.autopilot_state import WARNINGS_MAX
+from starling.protocol.gossip.discovery import FirstLayout, Hello, HelloAck, MeetRefused, Phase, Removed
+from starling.protocol.gossip.messages import Message, Probe
+
+ROUND_MS = 500
+MEMBER_ROUND_MS = 2000
+WARNING_MS = 15_000
+"""A warning about another cluster stands for this long after the last contact."""
+
+_MESSAGES = frozenset((Hello, HelloAck, FirstLayout, MeetRefused, Removed))
+
+
+class Discovery:
+    """Gets this node into a cluster. `start_over` drops the members and slots and takes a new node id."""
+
+    def __init__(
+        self,
+        state: State,
+        membership: Membership,
+        addresses: Addresses,
+        announcer: Announcer,
+        roles: Roles,
+        start_over: Callable[[], None],
+    ) -> None:
+        self._state = state
+        self._membership = membership
+        self._addresses = addresses
+        self._seeds = Seeds(state, self._greet)
+        self._candidates = Candidates(state, self._seeds)
+        self._founding = Founding(state, self._seeds, announcer, roles, start_over)
+        self._removal = Removal(state, start_over)
+        self._round_ms = state.now_ms
+        self._reported: tuple[bool, ...] = ()
+        self._reason = self._logged = ""
+        self._warnings: dict[str, int] = {}
+        self._prober: Address | None = None
+        """The source of a probe that this node received while it had no members."""
+        self._notifier: Address | None = None
+        """The member that reported this node's removal. The node rejoins there even without seeds."""
+
+    @property
+    def reason(self) -> str:
+        """What this node waits for until it is in a founded cluster, or ""."""
+        if not self._is_searching():
+            return ""
+        return self._reason or "is contacting its seeds"
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The recent contacts with other clusters."""
+        return tuple(text for text, until_ms in self._warnings.items() if until_ms > self._state.now_ms)
+
+    def _is_active(self) -> bool:
+        state = self._state
+        return bool(state.settings.seeds or state.is_founding or state.retired_id or self._notifier)
+
+    def _is_searching(self) -> bool:
+        return self._is_active() and phase_of(self._state) is not Phase.MEMBER
+
+    def reset(self) -> None:
+        """Forgets what this node has heard under its former identity."""
+        self._seeds.forget_answers()
+        self._candidates.clear()
+        self._founding.clear()
+        self._round_ms, self._reason, self._notifier = self._state.now_ms, "", None
+
+    def settings_changed(self) -> None:
+        self._seeds.read_directive()
+
+    def execute(self, command: SeedResolved | DataSetAside) -> None:
+        if isinstance(command, SeedResolved):
+            self._seeds.resolved(command.name, command.hosts)
+        else:
+            self._removal.data_set_aside(command)
+
+    # Rounds
+
+    def _progress(self) -> tuple[bool, ...]:
+        """Returns the parts of this node's state whose change starts a round at once."""
+        state, founding = self._state, self._founding
+        if not state.is_founding:
+            return (bool(state.retired_id),)
+        return founding.is_ready, state.is_committed, founding.has_news()
+
+    def deadline_ms(self) -> int | None:
+        if not self._is_active():
+            return None
+        return self._round_ms if self._progress() == self._reported else self._state.now_ms
+
+    def tick(self) -> None:
+        state = self._state
+        if state.me.node_id in state.removed:
+            member = next((peer for peer in state.members if not peer.failing), None)
+            self._removal.retire(state.cluster_id)
+            self._notifier = member and Address(member.host, member.bus_port)
+        due_ms = self.deadline_ms()
+        if due_ms is None or state.now_ms < due_ms:
+            return
+        if self._is_searching():
+            self._set_reason(self._advance())
+        self._seeds.next_round()
+        self._reported = self._progress()
+        if self._is_searching():
+            self._round_ms = state.now_ms + ROUND_MS
+            self._search()
+        else:
+            self._round_ms = state.now_ms + MEMBER_ROUND_MS
+            self._reason, self._logged, self._notifier = "", "", None
+            self._candidates.clear()
+            if self._watches_seeds():
+                self._seeds.contact()
+
+    def _advance(self) -> str:
+        """Acts on the answers of the last rounds, and returns what this node is waiting for."""
+        state = self._state
+        if state.retired_id:
+            self._removal.request_set_aside()
+            return f"was removed, and must set its old data aside: {self._removal.error or 'in progress'}"
+        if state.is_founding:
+            reason = self._founding.advance()
+            return reason if state.is_founding else ""
+        if state.is_blank:
+            reason = self._candidates.reason_to_wait()
+            if not reason:
+                self._founding.start(self._candidates.layout())
+            return reason or "is founding the cluster"
+        if state.cluster_id:
+            return next(iter(self.warnings), f"waits for a member of its cluster {state.cluster_id}")
+        return "has keys, slots or members of its own, so it neither founds nor joins a cluster"
+
+    def _set_reason(self, reason: str) -> None:
+        # Most reasons pass within a round, and are not worth a log line.
+        if reason == self._reason and reason != self._logged:
+            self._logged = reason
+            self._state.trace("notice", f"Not in a cluster yet: {reason}")
+        self._reason = reason
+
+    def _search(self) -> None:
+        self._seeds.contact()
+        targets = self._founding.direct_targets() if self._state.is_founding else []
+        for address in filter(None, (*targets, self._prober, self._notifier)):
+            self._greet(address, "")
+        self._prober = None
+
+    def _watches_seeds(self) -> bool:
+        """Returns whether this member contacts the seeds. Only a few do, so that a seed's traffic does not
+        grow with the cluster, but more than there are seeds, so that one survives if all seeds are wiped.
+        """
+        state = self._state
+        if not state.cluster_id:
+            return False  # Its members may run a release that rejects Hello.
+        live = (node_id for node_id in state.member_ids if node_id not in state.failing)
+        return not state.is_ok or state.me.node_id in islice(live, len(self._seeds) + 1)
+
+    def _greet(self, address: Address, seed: str) -> None:
+        state, me, settings = self._state, self._state.me, self._state.settings
+        hello = Hello(
+            me.node_id, state.current_epoch, self._seeds.round, seed, address.host,
+            standing_of(state, self._seeds.hash), profile_of(state), settings.zone,
+            settings.ordinal if settings.ordinal >= 0 else None, self._founding.is_ready,
+        )  # fmt: skip
+        if address[:2] == (settings.announce_ip, me.bus_port):
+            # Behind NAT, a node may be unable to reach its own public address.
+            self._note_hello(address, hello)
+            self._receive_answer(address, self._answer(hello))
+        else:
+            state.send(address, hello, reliable=address.by_link)
+
+    # Messages
+
+    def receive(self, source: Address, message: Message) -> bool:
+        """Handles the messages of discovery and those from removed nodes. Returns False for all others."""
+        state = self._state
+        if message.sender in state.removed:
+            self._removal.notify(source, message)
+            return True
+        if type(message) not in _MESSAGES:
+            if len(state.member_ids) == 1 and isinstance(message, Probe):
+                # This node may have been wiped, and the sender may be probing its former self.
+                self._prober = source
+            return False
+        match message:
+            case Hello() if message.profile.node_id == message.sender:
+                self._receive_hello(source, message)
+            case HelloAck():
+                self._receive_answer(source, message)
+            case FirstLayout() if state.settings.seeds:
+                self._founding.install(message)
+            case MeetRefused():
+                self._membership.receive_refusal(message)
+            case Removed() if self._removal.receive(message):
+                self._notifier = source
+        return True
+
+    def _receive_hello(self, source: Address, hello: Hello) -> None:
+        self._note_hello(source, hello)
+        answer = self._answer(hello)
+        self._state.send(source, answer, reliable=source.by_link)
+        announced = Address(hello.profile.host or source.host, hello.profile.bus_port)
+        if source.by_link and announced[:2] != source[:2]:
+            # A reply needs its own connection, which a NAT gateway accepts only at the announced address.
+            self._state.send(announced, answer, reliable=True)
+
+    def _note_hello(self, source: Address, hello: Hello) -> None:
+        state = self._state
+        if state.is_founding:
+            self._founding.receive_hello(hello)
+        elif state.is_blank and state.settings.seeds:
+            self._candidates.record(source, hello)
+        self._meet_if_due(source, hello, is_seed=False)
+
+    def _answer(self, hello: Hello) -> HelloAck:
+        state, me = self._state, self._state.me
+        return HelloAck(
+            me.node_id, state.current_epoch, hello.number, hello.seed, hello.target_host,
+            standing_of(state, self._seeds.hash), me.hostname, hello.sender in state.peers,
+            self._founding.gone, self.reason,
+        )  # fmt: skip
+
+    def _receive_answer(self, source: Address, answer: HelloAck) -> None:
+        is_seed = self._seeds.record(answer, by_link=source.by_link)
+        if self._state.is_founding:
+            self._founding.receive_answer(answer)
+        self._meet_if_due(source, answer, is_seed=is_seed)
+
+    def _meet_if_due(self, source: Address, message: Hello | HelloAck, *, is_seed: bool) -> None:
+        """Joins the sender's cluster if this node belongs there, or warns if it is in a different one."""
+        state, theirs = self._state, message.standing
+        peer = state.member(message.sender)
+        if peer is not None and theirs.cluster_id == state.cluster_id and source.host != peer.host:
+            self._addresses.observed_at(peer, source.host)
+        if theirs.phase is not Phase.MEMBER or state.is_founding or state.retired_id:
+            return
+        ours = standing_of(state, self._seeds.hash)
+        # A foreign cluster may contact us at a reused address, so the name alone suffices only for a seed.
+        is_ours = bool(ours.seeds_hash) and has_same_seeds(ours, theirs)
+        if ours.phase is Phase.BLANK:
+            if is_ours or (is_seed and ours.cluster_name == theirs.cluster_name):
+                self._candidates.clear()
+                self._membership.join(source, theirs.cluster_id)
+        elif state.cluster_id and theirs.cluster_id == state.cluster_id:
+            # The member through which this node joined may have died before it told the others.
+            if isinstance(message, HelloAck) and (not message.is_member or ours.phase is Phase.OCCUPIED):
+                self._membership.join(source, state.cluster_id)
+        elif state.cluster_id and theirs.cluster_id and (is_seed or is_ours):
+            who = f"seed {message.seed}" if is_seed else f"the node at {source.host}"
+            self._warn(f"{who} belongs to cluster {theirs.cluster_id}, not to {state.cluster_id}")
+
+    def _warn(self, text: str) -> None:
+        state = self._state
+        self._warnings = {each: self._warnings[each] for each in self.warnings}
+        if text not in self._warnings:
+            if len(self._warnings) >= WARNINGS_MAX:
+                return
+            state.emit(ClusterEvent("warning", f"Found another cluster: {text}", "other-cluster"))
+        self._warnings[text] = state.now_ms + WARNING_MS

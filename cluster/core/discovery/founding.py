@@ -1,0 +1,258 @@
+"""Takes a founding attempt from the first layout to a founded cluster, or voids it.
+
+docs/internals/discovery.md has the rules, and the argument that they never found two clusters.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from starling.cluster.core.discovery.layout import view_of
+from starling.cluster.core.discovery.seeds import FRESH_ROUNDS, Seeds
+from starling.cluster.core.discovery.standing import has_same_seeds, standing_of
+from starling.cluster.core.effects import Address, ClusterEvent, ServingChanged, SlotsChanged
+from starling.cluster.core.failover.roles import Roles
+from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.state import State
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.discovery import FirstLayout, Hello, HelloAck, Phase, Standing
+
+SILENCE_MIN_MS = 5000
+"""The founder voids its attempt if a node is silent for the node timeout, but at least this long."""
+RESEND_MS = 1500
+
+
+class Founding:
+    """This node's part in a founding attempt. `void` makes the node blank, with a new node id."""
+
+    def __init__(
+        self, state: State, seeds: Seeds, announcer: Announcer, roles: Roles, void: Callable[[], None]
+    ) -> None:
+        self._state = state
+        self._seeds = seeds
+        self._announcer = announcer
+        self._roles = roles
+        self._void = void
+        self.clear()
+
+    def clear(self) -> None:
+        self.gone: tuple[str, ...] = ()
+        """The sorted ids of the attempt's seeds that have been wiped."""
+        self._gone_round = 0
+        self._rounds = 0
+        self._answers: dict[str, HelloAck] = {}
+        self._committed: set[str] = set()
+        # Only the founder uses the rest. After a restart it cannot send the layout again.
+        self._began_ms = self._state.now_ms
+        self._layout: FirstLayout | None = None
+        self._sent_ms: dict[str, int] = {}
+        self._heard_ms: dict[str, int] = {}
+        self._ready: set[str] = set()
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether this node has its role and, as a replica, could replace its primary."""
+        state = self._state
+        return state.is_founding and (state.synced or not state.me.is_replica)
+
+    @property
+    def _is_founder(self) -> bool:
+        return self._state.founding_seeds[0] == self._state.me.node_id
+
+    def _is_in_attempt(self, standing: Standing) -> bool:
+        return standing.cluster_id == self._state.cluster_id
+
+    # Seating
+
+    def start(self, layout: FirstLayout) -> None:
+        """Starts an attempt as its founder."""
+        if self.install(layout):
+            self._layout = layout
+            for node_id in self._state.member_ids:
+                if node_id != self._state.me.node_id:
+                    self._send_layout(layout, node_id)
+
+    def _send_layout(self, layout: FirstLayout, node_id: str) -> None:
+        self._sent_ms[node_id] = self._state.now_ms
+        self._state.send(self._state.peers.peek(node_id), layout, reliable=True)
+
+    def install(self, layout: FirstLayout) -> bool:
+        """Takes the members and this node's role from a layout. Returns False if it is not meant for us."""
+        state, me = self._state, self._state.me
+        view = view_of(layout) if state.is_blank else None
+        seat = view.peers.get(me.node_id) if view is not None else None
+        if view is None or seat is None:
+            return False
+        self.clear()
+        self._seeds.forget_answers()
+        state.cluster_id, state.founding_seeds, state.is_founding = layout.cluster_id, layout.seed_ids, True
+        me.host = state.settings.announce_ip or seat.host
+        me.is_replica, me.primary_id, me.shard_id = seat.is_replica, seat.primary_id, ""
+        me.claims, me.owned, me.config_epoch = seat.claims, seat.owned, seat.config_epoch
+        me.is_loading = state.synced = False
+        state.adopt_view(view)
+        if me.incarnation + 1 == seat.incarnation:
+            self._announcer.raise_incarnation(claims=True)
+        else:
+            self._announcer.claim(above=seat.incarnation)  # This node has changed since its last Hello.
+        state.save(durable=True)
+        role = f"a replica of {me.primary_id}" if me.is_replica else "a primary" if me.owned else "a spare"
+        state.trace("notice", f"Founding cluster {state.cluster_id} with {len(view.ids)} nodes, as {role}")
+        self._roles.emit_role()
+        state.emit(SlotsChanged(tuple(slotset.to_slots(me.owned)), ()))
+        state.emit(ServingChanged())
+        return True
+
+    # Messages
+
+    def receive_hello(self, hello: Hello) -> None:
+        state, sender = self._state, hello.sender
+        if sender not in state.peers:
+            return
+        if self._is_in_attempt(hello.standing):
+            self._heard_ms[sender] = state.now_ms
+            (self._ready.add if hello.is_ready else self._ready.discard)(sender)
+            self._note_phase(sender, hello.standing.phase)
+        elif self._layout is not None and state.now_ms - self._sent_ms.get(sender, 0) >= RESEND_MS:
+            self._send_layout(self._layout, sender)
+
+    def receive_answer(self, answer: HelloAck) -> None:
+        state, sender, theirs = self._state, answer.sender, answer.standing
+        is_seed = state.me.node_id in state.founding_seeds
+        if self._is_in_attempt(theirs):
+            self._note_phase(sender, theirs.phase)
+        elif theirs.phase is Phase.MEMBER and answer.seed and not is_seed:
+            ours = standing_of(state, self._seeds.hash)
+            if has_same_seeds(ours, theirs):
+                self._abandon(f"seed {answer.seed} belongs to another cluster")
+        if sender not in state.founding_seeds or not self._seeds.is_fresh(answer):
+            return
+        if sender in self.gone:
+            # Other seeds rely on our report that this seed is gone, so its late answers must not commit us.
+            if answer.number <= self._gone_round:
+                return
+            self.gone = tuple(each for each in self.gone if each != sender)
+        if sender not in self._answers or self._answers[sender].number <= answer.number:
+            self._answers[sender] = answer
+        if theirs.phase is Phase.COMMITTED and self._is_in_attempt(theirs) and is_seed:
+            self._commit()
+
+    def _note_phase(self, sender: str, phase: Phase) -> None:
+        """Draws the conclusions from the phase of another node in this attempt."""
+        state = self._state
+        if phase is Phase.COMMITTED:
+            self._committed.add(sender)
+        if phase is Phase.MEMBER or (state.is_committed and not self._undecided_seeds()):
+            self._finish()
+        elif self._is_founder and len(self._ready) == len(state.member_ids):
+            self._commit()
+
+    def _other_seeds(self) -> list[str]:
+        """Returns the ids of the attempt's other seeds that are not gone."""
+        state = self._state
+        return [each for each in state.founding_seeds if each != state.me.node_id and each not in self.gone]
+
+    def _undecided_seeds(self) -> list[str]:
+        return [each for each in self._other_seeds() if each not in self._committed]
+
+    def has_news(self) -> bool:
+        """Returns whether this seed would commit if it asked the other seeds now."""
+        state = self._state
+        return bool(self._committed) and not state.is_committed and state.me.node_id in state.founding_seeds
+
+    def direct_targets(self) -> list[Address]:
+        """Returns where to send Hello besides the seed names: to the seeds that do not answer there, and to
+        one other member, which may know that the cluster is founded although all seeds have been wiped.
+        """
+        state = self._state
+        if self._rounds <= 2:
+            return []
+        named = {answer.sender for answer in self._seeds.answers() if answer.number >= self._seeds.round - 2}
+        ids = [
+            *(each for each in state.founding_seeds if each not in named),
+            state.rng.choice(state.member_ids),
+        ]
+        peers = [state.peers.peek(each) for each in ids if each in state.peers]
+        return [Address(peer.host, peer.bus_port, peer.node_id in state.by_link) for peer in peers]
+
+    # Rounds
+
+    def advance(self) -> str:
+        """Runs once per round. It may finish or void the attempt, and returns what it is waiting for."""
+        state = self._state
+        self._rounds += 1
+        self._find_gone()
+        if state.is_committed:
+            if not self._undecided_seeds():
+                self._finish()
+            return self._seeds.problem() or "waits for all seeds to confirm the founding"
+        if self._is_founder:
+            return self._supervise()
+        founder_id = state.founding_seeds[0]
+        if founder_id in self.gone and all(map(self._cannot_commit, self._other_seeds())):
+            self._abandon("its founder has given it up or lost its disk")
+        founder = self._answers.get(founder_id)
+        reason = founder.reason if founder is not None and self._seeds.is_fresh(founder) else ""
+        return reason or self._seeds.problem() or "waits for the seeds to finish founding the cluster"
+
+    def _find_gone(self) -> None:
+        if self._rounds <= FRESH_ROUNDS or self._seeds.problem():
+            return
+        present = {*self._seeds.founding_seeds()}
+        present.update(each for each, answer in self._answers.items() if self._seeds.is_fresh(answer))
+        if gone := [each for each in self._other_seeds() if each not in present]:
+            self.gone, self._gone_round = tuple(sorted((*self.gone, *gone))), self._seeds.round
+
+    def _cannot_commit(self, seed_id: str) -> bool:
+        """Returns whether a seed has shown that none of the seeds that are gone can make it commit."""
+        answer = self._answers.get(seed_id)
+        if answer is None or answer.number <= self._gone_round:
+            return False
+        if not self._is_in_attempt(answer.standing):
+            return True  # It never got the layout, so the founder cannot have committed.
+        return answer.standing.phase is Phase.SEATED and answer.gone == self.gone
+
+    def _supervise(self) -> str:
+        """Voids the founder's attempt if a node stays silent, and otherwise names a node that it awaits."""
+        state = self._state
+        since_ms = state.now_ms - max(SILENCE_MIN_MS, state.settings.node_timeout_ms)
+        reason = "waits for the seeds to finish founding the cluster"
+        for node_id in state.member_ids:
+            address = state.peers.peek(node_id).client_address
+            if self._heard_ms.get(node_id, self._began_ms) < since_ms:
+                self._abandon(f"node {address} does not answer")
+                break
+            if node_id not in self._ready:
+                task = "sync with its primary" if node_id in self._heard_ms else "take its role"
+                reason = f"waits for node {address} to {task}"
+        return reason
+
+    # Decisions
+
+    def _commit(self) -> None:
+        state = self._state
+        if state.is_founding and not state.is_committed:
+            state.is_committed = True
+            state.save(durable=True)
+
+    def _finish(self) -> None:
+        state = self._state
+        is_founder = self._is_founder
+        state.is_founding, state.is_committed, state.founding_seeds = False, False, ()
+        state.save(durable=True)
+        text = f"Cluster {state.cluster_id} is founded, with {len(state.primary_ids)} shards"
+        state.emit(ClusterEvent("notice", text, "founded"))
+        state.emit(ServingChanged())
+        self.clear()
+        if is_founder:
+            standing = standing_of(state, self._seeds.hash)
+            notice = HelloAck(state.me.node_id, state.current_epoch, 0, "", "", standing, is_member=True)
+            for node_id in state.member_ids:
+                if node_id != state.me.node_id:
+                    state.send(state.peers.peek(node_id), notice)
+
+    def _abandon(self, cause: str) -> None:
+        # Keys prove that the cluster was founded without our hearing of it. They may be the last copy.
+        if not self._state.has_keys:
+            self._state.trace("warning", f"Giving up the founding of {self._state.cluster_id}: {cause}")
+            self._void()

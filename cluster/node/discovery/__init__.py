@@ -1,0 +1,1 @@
+"""The file operations that cluster discovery needs."""
