@@ -142,13 +142,21 @@ class SimFiles:
     def rename(self, old: str, new: str) -> None:
         self._check("files.rename")
         self._disk.count_change()
+        # A directory is renamed in one step, with all its files.
+        names = [name for name in self._disk.contents if name == old or name.startswith(f"{old}/")]
+        if not names:
+            raise FileNotFoundError(errno.ENOENT, "No such file or directory", old)
+        for name in names:
+            self._rename_file(name, new + name.removeprefix(old))
+        self._check("files.sync_folder")
+
+    def _rename_file(self, old: str, new: str) -> None:
         before = self._disk.unsynced.get(old)
         self._disk.synced(old)
         self._disk.synced(new)
         if before is not None:
             self._disk.unsynced[new] = before
         self._disk.contents[new] = self._disk.contents.pop(old)
-        self._check("files.sync_folder")
 
     def make_folder(self, name: str) -> None:
         """Creates nothing, because a directory is only a prefix of file names on the simulated disk."""

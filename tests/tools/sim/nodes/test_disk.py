@@ -87,3 +87,13 @@ def test_writing_to_a_removed_file_does_not_bring_it_back() -> None:
     file.write(b"lost")
     file.sync()
     assert "log" not in disk.contents
+
+
+def test_a_folder_is_renamed_with_its_files() -> None:
+    pair, disk = Pair(), SimDisk()
+    files = SimWorld(pair.simulation, pair.network, "10.0.0.9", disk, 0).files
+    disk.contents.update({"aof/1": b"a", "aof/2": b"b", "aof2": b"c"})
+    files.rename("aof", "old/aof")
+    assert disk.contents == {"old/aof/1": b"a", "old/aof/2": b"b", "aof2": b"c"}
+    with pytest.raises(FileNotFoundError):
+        files.rename("aof", "old/aof")
