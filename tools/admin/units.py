@@ -1,4 +1,4 @@
-"""Formats and parses the sizes and durations that the admin subcommands show and accept."""
+"""Formats and parses the counts, sizes and durations that the admin subcommands show and accept."""
 
 from __future__ import annotations
 
@@ -7,6 +7,11 @@ import re
 from starling.tools.admin.client import AdminError
 
 _FACTORS = {"": 1, "b": 1, "k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30}
+
+
+def counted(number: int, noun: str, plural: str = "") -> str:
+    """Returns a number with its noun, such as "1 key" or "1,000 keys"."""
+    return f"{number:,} {noun if number == 1 else plural or noun + 's'}"
 
 
 def show_bytes(size: float) -> str:

@@ -23,11 +23,12 @@ from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
 from starling.tools.admin.client import Address, AdminError, ServerError, show
 from starling.tools.admin.retry import UnstableClusterError, is_transient
 from starling.tools.admin.slots import ranges, show_ranges
+from starling.tools.admin.units import counted
 from starling.tools.backup.folder import BackupFolder, shard_file_name
 from starling.tools.backup.layout import Layout, Nodes
 from starling.tools.backup.manifest import Manifest, ShardEntry
 from starling.tools.backup.pause import LEASE_S, LEASE_S_MAX, Pause, PauseError
-from starling.tools.backup.progress import Findings, Stage, counted
+from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.rdb_file import RdbFile, UnreadableFileError, checked_sha256
 from starling.tools.backup.shard_copy import ShardCopy
 

@@ -79,7 +79,9 @@ class Nodes:
         self._ids: set[str] = set()
         self._report = report
         self._wait_until_loaded(entry)
-        self.is_cluster = info(self.client(entry), "cluster").get("cluster_enabled") == "1"
+        fields = info(self.client(entry), "cluster")
+        self.is_cluster = fields.get("cluster_enabled") == "1"
+        self.is_managed = "cluster_autopilot_enabled" in fields
 
     def client(self, address: Address) -> Client:
         """Returns the cached connection to a node."""

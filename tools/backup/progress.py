@@ -12,15 +12,11 @@ from rich.filesize import decimal
 from rich.progress import BarColumn, Progress, TextColumn
 
 from starling.protocol.rdb.errors import quote_key
+from starling.tools.admin.units import counted
 
 _LINE_EVERY_S = 2.0
 _BAR_EVERY_S = 0.25
 _EXAMPLES_MAX = 5
-
-
-def counted(number: int, noun: str, plural: str = "") -> str:
-    """Returns a number with its noun, such as "1 key" or "1,000 keys"."""
-    return f"{number:,} {noun if number == 1 else plural or noun + 's'}"
 
 
 @dataclass

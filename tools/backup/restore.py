@@ -19,12 +19,13 @@ from starling.protocol.rdb.errors import quote_key
 from starling.tools.admin import retry
 from starling.tools.admin.client import AdminError, show
 from starling.tools.admin.slots import show_ranges
+from starling.tools.admin.units import counted
 from starling.tools.admin.waiting import wait_until
 from starling.tools.backup import functions
 from starling.tools.backup.inputs import AOF_ADVICE, Inputs
 from starling.tools.backup.layout import ALL_SLOTS, Nodes
 from starling.tools.backup.passes import Passes
-from starling.tools.backup.progress import Stage, counted
+from starling.tools.backup.progress import Stage
 from starling.tools.backup.router import Router
 from starling.tools.backup.survey import Survey
 from starling.tools.backup.target import Target
@@ -185,13 +186,14 @@ class Restore:
             with self._stage("verifying") as stage:
                 found = passes.compare(stage)
             lacking = self._patiently(lambda: functions.missing(target.primaries(), libraries))
-            after = self._patiently(target.histories)
+            # A shard that was added meanwhile, or emptied into a spare, has lost nothing.
+            after = self._patiently(partial(target.histories, with_spares=True))
             kinds = (("missing", found.missing), ("different", found.different))
             wrong = [f"{counted(keys.count, 'key')} {kind} ({keys})" for kind, keys in kinds if keys.count]
             wrong += [f"the function library '{name}' missing or different" for name in lacking]
-            if not wrong and after == before_verifying:
+            if not wrong and before_verifying <= after:
                 return found.equal
-            if after == before_verifying == before_writing:
+            if before_writing | before_verifying <= after:
                 has_evicted = self._patiently(target.count_evictions) > evictions
                 cause = "The target is evicting keys; raise its maxmemory" if has_evicted else _OTHER_WRITERS
                 raise AdminError(f"verification found {' and '.join(wrong)}. {cause}")

@@ -52,15 +52,24 @@ class Target:
         return time.time_ns() // 1_000_000 + self._clock_ahead_ms
 
     def primaries(self, layout: Layout | None = None) -> list[Client]:
-        """Returns the connections to the reachable primaries, including those without slots."""
-        return [self._nodes.client(shard.primary) for shard in (layout or self._nodes.layout()).shards]
+        """Returns the connections to the reachable primaries, including those without slots.
+
+        The spares of a self-managing cluster are left out. They may become replicas at any time, and they
+        receive the function libraries together with their first slots.
+        """
+        layout = layout or self._nodes.layout()
+        shards = layout.serving if self._nodes.is_managed else layout.shards
+        return [self._nodes.client(shard.primary) for shard in shards]
 
     def count_keys(self) -> int:
         return sum(sum(database_sizes(client).values()) for client in self.primaries())
 
-    def histories(self) -> set[str]:
+    def histories(self, *, with_spares: bool = False) -> set[str]:
         """Returns the primaries' replication ids, which change in a failover or a restart."""
-        return {info(client, "replication").get("master_replid", "") for client in self.primaries()}
+        layout = self._nodes.layout()
+        everyone = [self._nodes.client(shard.primary) for shard in layout.shards]
+        clients = everyone if with_spares else self.primaries(layout)
+        return {info(client, "replication").get("master_replid", "") for client in clients}
 
     def count_evictions(self) -> int:
         return sum(int(info(client, "stats").get("evicted_keys", 0)) for client in self.primaries())
