@@ -10,6 +10,7 @@ import typer
 
 from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
 from starling.hot_path import IS_COMPILED
+from starling.tools.admin.autopilot.subcommands import app as autopilot_app
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.subcommands import app as admin_app
 from starling.tools.backup.subcommands import app as backup_app
@@ -34,6 +35,7 @@ app = typer.Typer(
 )
 
 app.add_typer(up_app)
+app.add_typer(autopilot_app)
 app.add_typer(admin_app)
 app.add_typer(backup_app)
 app.add_typer(top_app)

@@ -6,9 +6,10 @@ from dataclasses import asdict, dataclass, fields
 from typing import Any, TypeVar
 
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
-from starling.tools.admin.client import Address, AdminError, Client, ServerError, show
+from starling.tools.admin.client import Address, AdminError, Client, ServerError, numeric, parse_address, show
 
 _T = TypeVar("_T", "Shape", "StepStatus", "MemberStatus", "AutopilotStatus")
+_LISTED_MAX = 4
 
 
 class UnsupportedError(AdminError):
@@ -61,6 +62,9 @@ class MemberStatus:
         host = self.hostname or self.ip
         return show((host, self.port)) if host else self.id[:8]
 
+    def is_called(self, host: str) -> bool:
+        return bool(host) and host in (self.ip, self.hostname, self.hostname.partition(".")[0])
+
 
 @dataclass(frozen=True)
 class AutopilotStatus:
@@ -71,6 +75,7 @@ class AutopilotStatus:
     warnings: tuple[str, ...] = ()
     myself: str = ""
     cluster_id: str = ""
+    cluster_state: str = "ok"
     coordinator: str = ""
     term: int = 0
     revision: int = 0
@@ -107,6 +112,29 @@ class AutopilotStatus:
 
     def member(self, node_id: str) -> MemberStatus | None:
         return next((each for each in self.members if each.id == node_id), None)
+
+    def find(self, name: str) -> MemberStatus:
+        """Returns the member that `name` identifies: an id, a unique id prefix, HOST:PORT with any name of
+        the host, or an announced hostname or its first label. Raises AdminError unless exactly one matches.
+        """
+        members = self.members
+        if ":" in name:
+            host, port = parse_address(name)
+            found = [each for each in members if each.port == port and each.is_called(host)]
+            addresses = [] if found else numeric((host, port))
+            found = found or [each for each in members if each.address in addresses]
+        else:
+            found = [
+                each
+                for each in members
+                if each.is_called(name) or (len(name) >= 4 and each.id.startswith(name))
+            ]
+        if not found:
+            raise AdminError(f"'{name}' matches no node of this cluster")
+        if len(found) > 1:
+            ids = ", ".join(f"{each.id[:8]} ({each.name}, {each.health})" for each in found[:_LISTED_MAX])
+            raise AdminError(f"'{name}' matches more than one node of this cluster; pass an id: {ids}")
+        return found[0]
 
     def as_json(self) -> dict[str, Any]:
         return asdict(self)

@@ -1,0 +1,66 @@
+"""Tests for finding a member in a status, and for the table of `starling status`."""
+
+from __future__ import annotations
+
+import pytest
+
+from starling.protocol.gossip.autopilot_state import Shape
+from starling.tools.admin.autopilot.overview import overview_lines
+from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, UnsupportedError, read_status
+from starling.tools.admin.client import AdminError
+from tests.tools.admin.fake_cluster import HOST, three_primaries
+
+A, B, C, D = (letter * 40 for letter in "abcd")
+STATUS = AutopilotStatus(
+    state="waiting",
+    reason="needs 1 more node",
+    warnings=("one zone holds a whole shard",),
+    coordinator=A,
+    term=2,
+    shape=Shape(3, 1),
+    shards=1,
+    members=(
+        MemberStatus(D, "10.0.0.2", 7000, health="fail"),
+        MemberStatus(C, "10.0.0.3", 7000, leaving=True, zone="z2"),
+        MemberStatus(B, "10.0.0.2", 7000, role="replica", primary=A, zone="z1", in_sync=False),
+        MemberStatus(
+            A, "10.0.0.1", 7000, "s-0.svc", "primary", slots=16384, zone="z1", keys=1200, data_bytes=2048
+        ),
+    ),
+)
+
+
+@pytest.mark.parametrize("name", [A, "aaaa", "s-0", "s-0.svc", "s-0.svc:7000", "10.0.0.1:7000", "10.0.0.1"])
+def test_a_member_has_several_names(name: str) -> None:
+    assert STATUS.find(name).id == A
+
+
+@pytest.mark.parametrize(
+    ("name", "error"),
+    [("aaa", "no node"), ("", "no node"), ("10.0.0.1:1", "no node"), ("10.0.0.2:7000", "dddddddd")],
+)
+def test_a_name_must_match_one_member(name: str, error: str) -> None:
+    with pytest.raises(AdminError, match=error):
+        STATUS.find(name)
+
+
+def test_the_overview_groups_the_members_by_shard() -> None:
+    assert overview_lines(STATUS) == [
+        "Autopilot:   waiting",
+        "Reason:      needs 1 more node",
+        "Wanted:      3 shards with 1 replica each (6 nodes)",
+        "Actual:      1 shard, 1 replica, 0 spares, 1 drained, 1 failed (4 nodes)",
+        "Coordinator: s-0.svc:7000 (aaaaaaaa), term 2",
+        "Warning:     one zone holds a whole shard",
+        "",
+        "shard  node           id        role     zone  slots   keys  memory  state",
+        "1      s-0.svc:7000   aaaaaaaa  primary  z1    16384  1,200  2.0 kB  ok",
+        "       10.0.0.2:7000  bbbbbbbb  replica  z1                          syncing",
+        "-      10.0.0.2:7000  dddddddd  spare                                FAIL",
+        "-      10.0.0.3:7000  cccccccc  spare    z2                          ok, drained",
+    ]
+
+
+def test_a_server_without_the_command_is_recognised() -> None:
+    with pytest.raises(UnsupportedError, match="starling check"):
+        read_status(three_primaries().client((HOST, 1)))

@@ -1,0 +1,207 @@
+"""Changes the settings of a self-managing cluster, and waits for the result.
+
+The nodes do the work, so the tool can be interrupted or run twice at any point. Every request is repeated
+through restarts, failovers and changes of coordinator, on another member if necessary.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from collections.abc import Callable
+
+from starling.tools.admin.autopilot.status import AutopilotStatus, parse_status, read_status
+from starling.tools.admin.client import (
+    NO_AUTH,
+    Access,
+    Address,
+    AdminError,
+    Arg,
+    Client,
+    ServerError,
+    numeric,
+    show,
+)
+from starling.tools.admin.retry import UnstableClusterError, is_transient
+from starling.tools.admin.waiting import WaitTimeoutError, clock_s, sleep_unless
+
+HOW_TO_TURN_ON = "To turn the autopilot on, set cluster-shards and cluster-replicas on every node"
+PATIENCE_S = 60.0
+"""Without a timeout, a change must be agreed within this time, and a wait ends after this long without an
+answer from the cluster.
+"""
+NODE_TIMEOUT_S = 3.0
+_CHANGE_TIMEOUT_S = 8.0
+"""A node answers a change within 5 s, if only with TRYAGAIN."""
+_POLL_S = 0.2
+_FALLBACKS_MAX = 16
+_REPEAT_AFTER_S = 30.0
+"""A progress line is not printed again for this long, even if other lines come in between."""
+
+
+class Control:
+    """One administrator's session. `timeout_s` limits all its calls together, and `report` receives progress.
+
+    `status` is the latest reply. If `expects_node` is set, an `entry` that does not answer at first is an
+    error, instead of a node that has yet to start.
+    """
+
+    def __init__(
+        self,
+        entry: Address,
+        access: Access = NO_AUTH,
+        *,
+        timeout_s: float | None = None,
+        report: Callable[[str], None] = lambda _line: None,
+        expects_node: bool = False,
+    ) -> None:
+        self.status = AutopilotStatus()
+        self._entry, self._access, self._timeout_s, self._report = entry, access, timeout_s, report
+        self._expects_node = expects_node
+        self._started_s = self._answered_s = clock_s()
+        self.client = Client(entry, access, timeout_s=NODE_TIMEOUT_S)
+        self._untried: list[Address] = []
+        self._fallbacks: deque[Address] = deque()
+        self._is_new_client = True
+        self._cluster_id = ""
+        self._revision = 0
+        self._reported_s: dict[str, float] = {}
+
+    def close(self) -> None:
+        self.client.close()
+
+    def scale(self, shards: int | None = None, replicas: int | None = None, nodes: int | None = None) -> None:
+        """Sets the given parts of the shape."""
+        given = {"SHARDS": shards, "REPLICAS": replicas, "NODES": nodes}
+        options = [(name, value) for name, value in given.items() if value is not None]
+        self._change("SHAPE", "SET", *(arg for option in options for arg in option))
+
+    def drain(self, node_id: str) -> None:
+        self._change("DRAIN", node_id)
+
+    def undrain(self, node_id: str) -> None:
+        self._change("UNDRAIN", node_id)
+
+    def pause(self) -> None:
+        self._change("AUTOPILOT", "PAUSE")
+
+    def resume(self) -> None:
+        self._change("AUTOPILOT", "RESUME")
+
+    def read_members(self) -> AutopilotStatus:
+        """Returns the status with the members, from a node that knows the coordinator."""
+        self._until("the cluster", lambda: self._read(with_members=True).is_managed, is_brief=True)
+        return self.status
+
+    def wait_stable(self) -> None:
+        """Waits until the cluster has its shape and nothing is left to do."""
+        self._until("a stable cluster", lambda: self._is_current() and self.status.is_stable)
+
+    def wait_idle(self) -> None:
+        """Waits until no step is open."""
+        self._until("the current step to end", lambda: self._is_current() and self.status.step is None)
+
+    def wait_drained(self, node_id: str = "") -> None:
+        """Waits until this leaving member, or every one, is out of its shard."""
+
+        def is_drained() -> bool:
+            if not self._is_current(with_members=bool(node_id)):
+                return False
+            member, step = self.status.member(node_id), self.status.step
+            if member is not None and not member.leaving:
+                raise AdminError(f"{member.name} is no longer to be drained: somebody has undone that")
+            if not node_id:
+                return not self.status.draining
+            is_in_step = step is not None and node_id in (step.node, step.peer)
+            return member is None or (member.role == "spare" and not is_in_step)
+
+        self._until("the drain", is_drained)
+
+    def _change(self, *args: Arg) -> None:
+        def attempt() -> bool:
+            self._read()
+            requests = [("CLUSTER", *args), ("CLUSTER", "AUTOPILOT", "STATUS")]
+            replies = self.client.pipeline(requests, timeout_s=_CHANGE_TIMEOUT_S)
+            for reply in replies:
+                if isinstance(reply, ServerError):
+                    raise AdminError(reply.reply.removeprefix("ERR ")) if reply.code == "ERR" else reply
+            self.status = parse_status(replies[1])
+            self._revision = self.status.revision
+            return True
+
+        self._until("the change to be agreed", attempt, is_brief=True)
+
+    def _is_current(self, *, with_members: bool = False) -> bool:
+        """Reads the status. Returns whether it takes our change into account, which another node than the one
+        that accepted it may not know yet.
+        """
+        status = self._read(with_members=with_members)
+        return status.is_current and status.revision >= self._revision
+
+    def _read(self, *, with_members: bool = False) -> AutopilotStatus:
+        """Raises UnstableClusterError if another node, or the same one later, may know more."""
+        status = read_status(self.client, with_members=with_members or self._is_new_client)
+        self._expects_node = False
+        where = show(self.client.address)
+        if self._cluster_id and status.cluster_id != self._cluster_id:
+            raise UnstableClusterError(f"{where} is not a member of this cluster")
+        if not status.is_managed:
+            raise AdminError(f"the cluster of {where} does not manage itself. {HOW_TO_TURN_ON}")
+        self.status, self._answered_s = status, clock_s()
+        # An attempt at founding can be abandoned, together with its cluster id.
+        if self._is_new_client and status.state != "founding":
+            self._cluster_id, self._is_new_client = status.cluster_id, False
+            usable = [each for each in status.members if each.ip and each.health == "ok" and not each.leaving]
+            self._fallbacks = deque(each.address for each in usable[:_FALLBACKS_MAX])
+        if status.state in ("founding", "no-coordinator"):
+            raise UnstableClusterError(status.summary)
+        return status
+
+    def _switch_node(self) -> None:
+        """Alternates between the given name, which may lead to another node each time, and known members."""
+        if not self._untried:
+            found = numeric(self._entry)
+            same_family = [each for each in found if (":" in each[0]) == (":" in found[0][0])]
+            self._untried = same_family if len(same_family) > 1 else [self._entry]
+            if self._fallbacks:
+                self._fallbacks.rotate(-1)
+                self._untried.append(self._fallbacks[0])
+        self.client.close()
+        self.client = Client(self._untried.pop(), self._access, timeout_s=NODE_TIMEOUT_S)
+        self._is_new_client = True
+
+    def _until(self, what: str, attempt: Callable[[], bool], *, is_brief: bool = False) -> None:
+        """Repeats `attempt` until it returns True. Raises WaitTimeoutError, and errors that will not pass."""
+        begun_s = clock_s()
+        while True:
+            try:
+                if attempt():
+                    return
+                line = _progress_line(self.status)
+            except AdminError as error:
+                if self._expects_node or not is_transient(error):
+                    raise
+                line = str(error)
+                self._switch_node()
+            if self._timeout_s is not None:
+                limit_s, since_s = self._timeout_s, self._started_s
+            else:
+                limit_s, since_s = PATIENCE_S, begun_s if is_brief else self._answered_s
+            if clock_s() - since_s >= limit_s:
+                reason = line or "the coordinator has not looked at the change yet"
+                raise WaitTimeoutError(f"timed out after {limit_s:g} s waiting for {what} ({reason})")
+            self._progress(line)
+            sleep_unless(lambda: False, _POLL_S)
+
+    def _progress(self, line: str) -> None:
+        now_s = clock_s()
+        if line and now_s - self._reported_s.get(line, -math.inf) >= _REPEAT_AFTER_S:
+            recent = {each: at_s for each, at_s in self._reported_s.items() if now_s - at_s < _REPEAT_AFTER_S}
+            self._reported_s = recent | {line: now_s}
+            self._report(f"{now_s - self._started_s:5.0f} s  {line}")
+
+
+def _progress_line(status: AutopilotStatus) -> str:
+    if status.state == "paused" and status.step is None:
+        return "paused: nothing changes until `starling resume`"
+    return status.summary if status.is_current and status.state != "stable" else ""

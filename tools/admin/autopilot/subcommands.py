@@ -1,0 +1,221 @@
+"""The `status`, `scale`, `drain`, `pause` and `resume` subcommands: their arguments, output and exit codes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from typing import Annotated
+
+import typer
+
+from starling.tools.admin.access import with_access
+from starling.tools.admin.autopilot.control import Control
+from starling.tools.admin.autopilot.overview import describe_shape, overview_lines, read_overview
+from starling.tools.admin.client import Access, AdminError, Client, parse_address
+from starling.tools.admin.subcommands import EntryNode
+from starling.tools.output import print_error, say
+
+app = typer.Typer()
+
+Timeout = Annotated[
+    float | None,
+    typer.Option(
+        metavar="SECONDS",
+        help="Exit with code 1 after this long. Until then, also wait for a node that has not started. By "
+        "default, a wait lasts as long as the cluster answers.",
+        show_default=False,
+    ),
+]
+AsJson = Annotated[
+    bool, typer.Option("--json", help="Print the status as one JSON object, and progress to stderr.")
+]
+
+
+@contextmanager
+def _control(
+    where: str, access: Access, timeout_s: float | None, as_json: bool, *, may_be_starting: bool = False
+) -> Iterator[Control]:
+    """Opens a session, and prints the JSON status at its end if that is wanted."""
+    if timeout_s is not None and not timeout_s > 0:  # This also rejects NaN.
+        raise AdminError("--timeout must be above 0")
+    control = Control(
+        parse_address(where),
+        access,
+        timeout_s=timeout_s,
+        report=print_error if as_json else say,
+        expects_node=timeout_s is None and not may_be_starting,
+    )
+    with closing(control):
+        try:
+            yield control
+        except KeyboardInterrupt:
+            print_error("starling: interrupted. The cluster carries on with any change that it has accepted")
+            raise typer.Exit(130) from None
+        if as_json:
+            _print_status(control.client, access, as_json=True)
+
+
+def _print_status(client: Client, access: Access, *, as_json: bool) -> None:
+    found = read_overview(client, access)
+    for line in [json.dumps(found.as_json())] if as_json else overview_lines(found):
+        say(line)
+
+
+def _conclude(line: str, as_json: bool) -> None:
+    (print_error if as_json else say)(line)
+
+
+@app.command()
+@with_access
+def status(
+    where: EntryNode,
+    wait: Annotated[bool, typer.Option("--wait", help="First wait until the cluster is stable.")] = False,
+    timeout: Timeout = None,
+    as_json: AsJson = False,
+    *,
+    access: Access,
+) -> None:
+    """Show the wanted and actual shape of a self-managing cluster, what it is doing, and what it waits for.
+
+    Without --wait, the exit code is 0 whenever the node answers.
+    """
+    if not wait:
+        if timeout is not None:
+            raise AdminError("--timeout requires --wait")
+        with closing(Client(parse_address(where), access)) as client:
+            _print_status(client, access, as_json=as_json)
+        return
+    with _control(where, access, timeout, as_json, may_be_starting=True) as control:
+        control.wait_stable()
+        if not as_json:
+            _print_status(control.client, access, as_json=False)
+
+
+@app.command()
+@with_access
+def scale(
+    where: EntryNode,
+    shards: Annotated[
+        int | None, typer.Option(help="Number of shards, at least 3.", show_default=False)
+    ] = None,
+    replicas: Annotated[
+        int | None, typer.Option(help="Number of replicas per shard.", show_default=False)
+    ] = None,
+    nodes: Annotated[
+        int | None,
+        typer.Option(
+            help="Drain the nodes whose cluster-ordinal is this or higher. 0 drains none.", show_default=False
+        ),
+    ] = None,
+    wait: Annotated[bool, typer.Option("--wait", help="Wait until the cluster has the new shape.")] = False,
+    wait_drained: Annotated[
+        bool, typer.Option("--wait-drained", help="Wait only until the drained nodes can be stopped.")
+    ] = False,
+    timeout: Timeout = None,
+    as_json: AsJson = False,
+    *,
+    access: Access,
+) -> None:
+    """Change the number of shards or replicas of a self-managing cluster.
+
+    The cluster does the work by itself, and waits if it has too few nodes. Exits with code 1 if it refuses
+    the shape.
+    """
+    given = {"shards": shards, "replicas": replicas, "nodes": nodes}
+    if all(value is None for value in given.values()):
+        raise AdminError("pass --shards, --replicas or --nodes; `starling status` shows the current shape")
+    if wait and wait_drained:
+        raise AdminError("--wait and --wait-drained are mutually exclusive")
+    with _control(where, access, timeout, as_json) as control:
+        control.scale(shards, replicas, nodes)
+        _conclude(f"The wanted shape is {describe_shape(control.status.shape)}", as_json)
+        if wait:
+            control.wait_stable()
+        elif wait_drained:
+            control.wait_drained()
+        shape = control.status.shape
+        if any(value not in (None, getattr(shape, name)) for name, value in given.items()):
+            raise AdminError(f"somebody has changed the shape meanwhile, to {describe_shape(shape)}")
+        if wait or wait_drained:
+            done = "The cluster has this shape and is stable" if wait else "No drained node is in a shard"
+            _conclude(f"[OK] {done}", as_json)
+        else:
+            _conclude(_what_next(control, where), as_json)
+
+
+def _what_next(control: Control, where: str) -> str:
+    if control.status.paused:
+        return "[WARNING] The autopilot is paused: nothing changes until `starling resume`"
+    return f"[OK] Accepted. `starling status {where}` shows the progress"
+
+
+@app.command()
+@with_access
+def drain(
+    where: EntryNode,
+    node: Annotated[
+        str,
+        typer.Argument(
+            metavar="NODE",
+            help="The node, as a node id, HOST:PORT or announced hostname.",
+            show_default=False,
+        ),
+    ],
+    undo: Annotated[bool, typer.Option("--undo", help="Let the cluster use the node again.")] = False,
+    no_wait: Annotated[bool, typer.Option("--no-wait", help="Do not wait until the node is empty.")] = False,
+    timeout: Timeout = None,
+    as_json: AsJson = False,
+    *,
+    access: Access,
+) -> None:
+    """Take a node of a self-managing cluster out of its shard, so that it can be stopped for good.
+
+    A spare takes its place first. The cluster removes a drained node once it has stopped.
+    """
+    with _control(where, access, timeout, as_json) as control:
+        member = control.read_members().find(node)
+        title = f"{member.name} ({member.id[:8]})"
+        if undo:
+            control.undrain(member.id)
+            _conclude(_undrained(control, access, member.id, title), as_json)
+            return
+        control.drain(member.id)
+        _conclude(f"Draining {title}", as_json)
+        if no_wait:
+            _conclude(_what_next(control, where), as_json)
+            return
+        control.wait_drained(member.id)
+        _conclude(f"[OK] {title} is drained. The cluster removes it once it has stopped", as_json)
+
+
+def _undrained(control: Control, access: Access, node_id: str, title: str) -> str:
+    limit = control.status.shape.nodes
+    member = read_overview(control.client, access).member(node_id) if limit else None
+    if member is not None and member.ordinal is not None and member.ordinal >= limit:
+        raise AdminError(f"{title} stays drained, because its ordinal is not below `scale --nodes {limit}`")
+    return f"[OK] The cluster may use {title} again"
+
+
+@app.command()
+@with_access
+def pause(where: EntryNode, timeout: Timeout = None, as_json: AsJson = False, *, access: Access) -> None:
+    """Stop a self-managing cluster from repairing, reshaping and balancing itself. Failover still works.
+
+    It waits for the current step to end.
+    """
+    with _control(where, access, timeout, as_json) as control:
+        control.pause()
+        control.wait_idle()
+        _conclude(
+            "[OK] The autopilot is paused. Failed nodes are not replaced until `starling resume`", as_json
+        )
+
+
+@app.command()
+@with_access
+def resume(where: EntryNode, timeout: Timeout = None, as_json: AsJson = False, *, access: Access) -> None:
+    """Let a paused self-managing cluster continue."""
+    with _control(where, access, timeout, as_json) as control:
+        control.resume()
+        _conclude("[OK] The autopilot is running", as_json)
