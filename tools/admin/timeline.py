@@ -18,6 +18,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from starling.tools.admin.slots import ranges
+from starling.tools.admin.topology import with_names
 
 WIDTH = 80
 MERGE_WINDOW_MS = 10_000
@@ -43,6 +44,8 @@ class _Kind(NamedTuple):
 _KINDS = {
     "started": _Kind("{node} has started", detail="time"),
     "reset": _Kind("{node} was reset and knows no other node", detail="time"),
+    "founded": _Kind("{text}", detail="text"),
+    "other-cluster": _Kind("{seen_by}: {text}", detail="text"),
     "joined": _Kind("{node} has joined"),
     "address": _Kind("{id} changed its address to {address}", detail="address"),
     "pfail": _Kind("{node} does not answer (PFAIL)"),
@@ -62,8 +65,14 @@ _KINDS = {
     "migration-failed": _Kind("{node} did not import {slots}{previous_owner}: the migration was aborted"),
     "cluster-ok": _Kind("the cluster is up (cluster_state:ok)", "cluster-fail"),
     "forgotten": _Kind("{node} was removed (CLUSTER FORGET)", "joined"),
+    "removed": _Kind("{text}", detail="text"),
     "views-differ": _Kind("the nodes' views of the cluster differ"),
     "views-agree": _Kind("the nodes' views of the cluster agree again", "views-differ"),
+    # Only the coordinator reports these, so there is nothing to merge.
+    **dict.fromkeys(
+        ("coordinator", "config", "step-done", "step-failed", "step", "waiting", "stable"),
+        _Kind("{text}", detail="time"),
+    ),
 }
 """The event types in causal order, which breaks ties between events with the same timestamp."""
 _ORDER = {event: index for index, event in enumerate(_KINDS)}
@@ -229,6 +238,7 @@ def describe_event(event: ClusterEvent, names: Mapping[str, str]) -> str:
         voters=f", as reported by {voters}" if voters else "",
         seen_by=_listed([name(observer) for observer in event.seen_by]),
         slots=_slots(event.slots),
+        text=with_names(fields.get("text", ""), names),
     )
 
 

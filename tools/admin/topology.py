@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from starling.tools.admin.client import (
@@ -111,6 +112,15 @@ def _add_slots(member: Member, column: str) -> None:
         return
     first, _, last = column.partition("-")
     member.slots.update(range(int(first), int(last or first) + 1))
+
+
+def with_names(text: str, names: Mapping[str, str]) -> str:
+    """Replaces the node ids in a node's message, whole or abbreviated, by their `names`."""
+
+    def named(match: re.Match[str]) -> str:
+        return next((name for node_id, name in names.items() if node_id.startswith(match[0])), match[0])
+
+    return re.sub(r"\b[0-9a-f]{8,40}\b", named, text)
 
 
 class Cluster:
