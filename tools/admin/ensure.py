@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from starling.tools.admin.autopilot.manual_changes import require_no_founders
 from starling.tools.admin.client import Access, Address, AdminError, Client, UnreachableError, numeric, show
 from starling.tools.admin.form import awaits_replicas, cluster_info, link_is_up, view
 from starling.tools.admin.plan import Assignment, assign_roles
@@ -35,6 +36,7 @@ def ensure_cluster(
     try:
         wait("all nodes to answer", nodes.survey)
         if nodes.is_unfinished():
+            require_no_founders(nodes.clients.values())
             report("Forming the cluster")
             wait("all nodes to take their slots", nodes.assign_slots)
             wait("all nodes to know each other", nodes.meet)

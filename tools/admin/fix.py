@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import combinations, islice
 
+from starling.tools.admin.autopilot.manual_changes import Autopilot
 from starling.tools.admin.check import check
 from starling.tools.admin.client import AdminError, ServerError
 from starling.tools.admin.conflicts import ConflictError, OnConflict
@@ -356,15 +357,19 @@ def _choose_owners(cluster: Cluster, holders: Holders) -> list[tuple[Member, lis
     - If several do, the node with the second most keys gets the slot, and later migrates it to the node with
       the most. During that migration, clients can reach the keys on both nodes.
     - Empty slots go in contiguous ranges to the primaries that accept writes, evening out their slot counts.
+      The spares of a self-managing cluster are passed over, because each would become a shard.
     """
-    primaries = cluster.primaries
+    primaries, spares = cluster.primaries, Autopilot(cluster).spares()
     taken: dict[str, list[int]] = {member.id: [] for member in primaries}
     empty: list[int] = []
     for slot, holding in holders.items():
         (taken[holding[:2][-1].id] if holding else empty).append(slot)
     sizes = [len(member.slots) + len(taken[member.id]) for member in primaries]
     shares = [0] * len(primaries)
-    unfit = [bool(shortage(cluster.client(one), len(cluster.replicas_of(one)))) for one in primaries]
+    unfit = [
+        (one in spares, bool(shortage(cluster.client(one), len(cluster.replicas_of(one)))))
+        for one in primaries
+    ]
     for _ in empty:
         smallest = min(range(len(sizes)), key=lambda number: (unfit[number], sizes[number] + shares[number]))
         shares[smallest] += 1

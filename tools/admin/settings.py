@@ -8,6 +8,7 @@ from starling.tools.admin.client import AdminError, Client, show
 
 _ACKS = "a failover changes which writes are accepted"
 _WHEN_DOWN = "the nodes behave differently while a shard is down"
+_COORDINATOR = "the autopilot's policy depends on which node is the coordinator"
 _CONSEQUENCES = {
     "cluster-node-timeout": "a primary that is cut off may accept writes after it was failed over",
     "cluster-write-acks": "a failover may lose acknowledged writes",
@@ -22,6 +23,8 @@ _CONSEQUENCES = {
     "proto-max-bulk-len": "large values cannot be migrated to every node",
     "tls-cluster": "the nodes cannot connect to each other",
     "tls-replication": "replicas may be unable to connect to their primary",
+    "cluster-balance": _COORDINATOR,
+    "cluster-replace-after-ms": _COORDINATOR,
 }
 _IF_UNKNOWN = {"cluster-write-acks": "0", "cluster-databases": "1"}
 """The value that a server without the directive, such as Redis, behaves as if it had."""

@@ -15,6 +15,7 @@ from rich.table import Table
 
 from starling.tools.admin import membership, plan
 from starling.tools.admin.access import with_access
+from starling.tools.admin.autopilot.manual_changes import Autopilot, require_no_founders
 from starling.tools.admin.check import Health
 from starling.tools.admin.check import check as check_cluster
 from starling.tools.admin.client import (
@@ -49,7 +50,7 @@ from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.timeline import EventFormatter, describe_event
 from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.transfer import BATCH_KEYS
-from starling.tools.admin.units import parse_bytes
+from starling.tools.admin.units import counted, parse_bytes
 from starling.tools.admin.waiting import WaitTimeoutError, when_loaded
 from starling.tools.output import out, print_error, say
 
@@ -125,18 +126,21 @@ def check(where: EntryNode, *, access: Access) -> None:
     atomic migrations are listed, and are no error.
     """
     with closing(_connect(where, access)) as cluster:
-        _list_members(cluster)
+        autopilot = Autopilot(cluster, say)
+        _list_members(cluster, autopilot.spares())
         health = _check(cluster)
         warnings = differences(map(cluster.client, cluster.members))
-    for line in (*health.lines(), *warnings):
+    for line in (*health.lines(), *autopilot.lines(), *warnings):
         say(line)
     if not health.is_healthy:
         raise typer.Exit(1)
 
 
-def _list_members(cluster: Cluster) -> None:
-    for member in sorted(cluster.members, key=lambda one: (not one.is_primary, one.address)):
-        if member.is_primary:
+def _list_members(cluster: Cluster, spares: list[Member]) -> None:
+    for member in sorted(cluster.members, key=lambda one: (one in spares, not one.is_primary, one.address)):
+        if member in spares:
+            say(f"spare   {member.id} {show(member.address)}")
+        elif member.is_primary:
             slots = f"{len(member.slots)} slots {show_ranges(member.slots)}"
             say(f"primary {member.id} {show(member.address)} {slots}")
         else:
@@ -149,8 +153,9 @@ def info(where: EntryNode, *, access: Access) -> None:
     """Show the number of keys, slots and replicas of each primary."""
     with closing(_connect(where, access)) as cluster:
         table = Table("primary", "id", "keys", "slots", "replicas")
-        total = 0
-        for member in sorted(cluster.primaries, key=lambda one: one.address):
+        total, spares = 0, Autopilot(cluster).spares()
+        primaries = [member for member in cluster.primaries if member not in spares]
+        for member in sorted(primaries, key=lambda one: one.address):
             keys = sum(database_sizes(cluster.client(member)).values())
             total += keys
             replicas = len(cluster.replicas_of(member))
@@ -158,7 +163,10 @@ def info(where: EntryNode, *, access: Access) -> None:
                 show(member.address), member.id[:8], str(keys), str(len(member.slots)), str(replicas)
             )
     out.print(table)
-    say(f"{total} keys in {len(cluster.primaries)} primaries")
+    say(
+        f"{total} keys in {len(primaries)} primaries"
+        + (f"; {counted(len(spares), 'spare')}" if spares else "")
+    )
 
 
 @app.command()
@@ -224,6 +232,7 @@ def create(
     # Resolve the names first, so that a host with two names counts as one host.
     assignments = plan.assign_roles([resolve(parse_address(node)) for node in nodes], replicas)
     clients = {one.address: Client(one.address, access) for one in assignments}
+    require_no_founders(clients.values())
     for client in clients.values():
         require_empty(client, print_error)
     for one in assignments:
@@ -268,6 +277,8 @@ def reshard(
     """Move slots and their keys to a primary while clients keep running."""
     options = MoveOptions(method, parse_bytes(max_bandwidth), slots_at_once, pipeline, dry_run)
     with closing(_connect(where, access)) as cluster:
+        if not dry_run:
+            Autopilot(cluster, say).allow_slot_moves()
         _require_healthy(cluster)
         target = _primary(cluster, to)
         sources = _sources(cluster, source, target)
@@ -323,10 +334,14 @@ def rebalance(
     """Move slots until each primary has its share of the slots, keys, memory or load."""
     options = MoveOptions(method, parse_bytes(max_bandwidth), slots_at_once, BATCH_KEYS, dry_run)
     with closing(_connect(where, access)) as cluster:
+        autopilot = Autopilot(cluster, say)
+        if not dry_run:
+            autopilot.allow_slot_moves()
         _require_healthy(cluster)
         given = _weights(cluster, weight or [])
         weights = {one.id: 1.0 for one in cluster.primaries if one.slots or use_empty} | given
-        if empty := [show(one.address) for one in cluster.primaries if one.id not in weights]:
+        accounted_for = weights.keys() | {spare.id for spare in autopilot.spares()}
+        if empty := [show(one.address) for one in cluster.primaries if one.id not in accounted_for]:
             say(f"[WARNING] Primaries without slots get none unless you pass --use-empty: {', '.join(empty)}")
         moves = plan_rebalance(cluster, weights, by, threshold, _duration(seconds))
         if moves:
@@ -404,6 +419,7 @@ def fix(
 ) -> None:
     """Finish or undo interrupted slot migrations, and assign slots that have no owner."""
     with closing(_connect(where, access)) as cluster:
+        Autopilot(cluster, say).warn_if_working()
         for each in cancel_failing(cluster):
             say(f"slots {show_ranges(each.slots)}: cancelled an atomic migration that kept failing")
         health = check_cluster(cluster)
@@ -443,7 +459,9 @@ def add_node(
 ) -> None:
     """Add an empty node to a cluster, as a primary without slots or as a replica."""
     with closing(_connect(where, access)) as cluster:
-        primary = None
+        primary, autopilot = None, Autopilot(cluster, say)
+        if replica or primary_id is not None:
+            autopilot.require_paused("Add the node as a spare and use `starling scale --replicas`")
         if primary_id is not None:
             primary = _primary(cluster, primary_id)
         elif replica:
@@ -451,7 +469,9 @@ def add_node(
         node_id = membership.add_node(cluster, parse_address(node), primary, say)
         for line in differences([*map(cluster.client, cluster.members), cluster.client(parse_address(node))]):
             say(line)
-    role = f"replica of {primary.title}" if primary else "primary without slots"
+    role = (
+        f"replica of {primary.title}" if primary else "spare" if autopilot.is_on else "primary without slots"
+    )
     say(f"[OK] {node} {node_id} joined as a {role}")
 
 
@@ -471,6 +491,7 @@ def del_node(
     """Remove a node that owns no slots from the cluster, and reset it."""
     with closing(_connect(where, access)) as cluster:
         member = cluster.find(node, with_absent=True)
+        Autopilot(cluster, say).require_paused(f"Use `starling drain {where} {node}` and then stop the node")
         membership.del_node(cluster, member, say)
     say(f"[OK] {member.title} was removed from the cluster")
 

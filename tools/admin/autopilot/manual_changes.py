@@ -1,0 +1,90 @@
+"""Keeps the subcommands that change a cluster by hand from working against its autopilot."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+
+from starling.tools.admin.client import AdminError, Client, ServerError, show
+from starling.tools.admin.form import cluster_info
+from starling.tools.admin.topology import Cluster, Member
+from starling.tools.admin.waiting import when_loaded
+
+_PREFIX = "cluster_autopilot_"
+
+
+class Autopilot:
+    """The autopilot of any cluster, as CLUSTER INFO shows it. Every check passes if there is none."""
+
+    def __init__(self, cluster: Cluster, report: Callable[[str], None] = lambda _line: None) -> None:
+        self._cluster, self._report = cluster, report
+        self._client = cluster.client(cluster.members[0])
+        self._fields: dict[str, str] = {}
+        with suppress(ServerError):  # The user may lack the permission.
+            self._fields = when_loaded(lambda: cluster_info(self._client))
+        self._state, self._step = self._field("state"), self._field("step")
+        self.is_on = bool(self._state)
+
+    def _field(self, name: str) -> str:
+        return self._fields.get(_PREFIX + name, "")
+
+    def spares(self) -> list[Member]:
+        """Returns the reachable primaries that have neither slots nor replicas, in a managed cluster."""
+        used = {each.primary_id for each in (*self._cluster.members, *self._cluster.absent.values())}
+        return [
+            each for each in self._cluster.primaries if self.is_on and not each.slots and each.id not in used
+        ]
+
+    def lines(self) -> list[str]:
+        """Returns what `starling check` says about the autopilot."""
+        if not self.is_on:
+            return []
+        level = {"stable": "OK", "working": "INFO"}.get(self._state, "WARNING")
+        detail = self._step or self._field("reason")
+        return [f"[{level}] Autopilot: {self._state}{f' ({detail})' if detail else ''}."]
+
+    def require_paused(self, advice: str) -> None:
+        """Raises AdminError unless the autopilot is off, or paused between steps."""
+        if not self.is_on:
+            return
+        if self._state != "paused" or self._step:
+            raise AdminError(
+                f"this cluster manages itself, and would undo the change. {advice}, or run `starling pause` "
+                "first. Nothing was changed"
+            )
+        self._report("[WARNING] After `starling resume`, the autopilot may undo this change")
+
+    def allow_slot_moves(self) -> None:
+        """Like require_paused(), but a stable cluster that does not balance itself may be resharded too."""
+        if self._state == "stable" and _setting(self._coordinator(), "cluster-balance") == "off":
+            self._report("[WARNING] The autopilot undoes any change in the number of shards")
+        else:
+            self.require_paused("Use `starling scale` or the cluster-balance directive")
+
+    def warn_if_working(self) -> None:
+        """Only warns, because a repair must be possible in a cluster that is too broken to be paused."""
+        if self._step:
+            self._report(f"[WARNING] The autopilot is at work ({self._step}); `starling pause` stops it")
+
+    def _coordinator(self) -> Client:
+        view = self._cluster.views.get(self._field("coordinator"))
+        return self._cluster.client(view[0]) if view else self._client
+
+
+def require_no_founders(clients: Iterable[Client]) -> None:
+    """Raises AdminError if a node is configured to found or join a cluster by itself."""
+    for client in clients:
+        if _setting(client, "cluster-seeds") and _setting(client, "cluster-shards") not in ("", "0"):
+            where = show(client.address)
+            raise AdminError(
+                f"{where} has cluster-seeds and cluster-shards, so the nodes form their cluster by "
+                f"themselves; `starling status {where} --wait` waits for that"
+            )
+
+
+def _setting(client: Client, name: str) -> str:
+    try:
+        pair = client.call("CONFIG", "GET", name)
+    except ServerError:
+        return ""  # Some hosted services disable CONFIG.
+    return pair[1].decode(errors="replace") if pair else ""
