@@ -1,4 +1,4 @@
-"""The `status`, `scale`, `drain`, `pause` and `resume` subcommands: their arguments, output and exit codes."""
+"""The arguments, output and exit codes of `starling status`, `scale`, `drain`, `pause` and `resume`."""
 
 from __future__ import annotations
 
