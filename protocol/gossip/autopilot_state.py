@@ -20,7 +20,7 @@ from starling.protocol.gossip.fields import (
     optional,
     record,
 )
-from starling.protocol.gossip.usage import MOVE, NO_MOVE, Move
+from starling.protocol.gossip.usage import BALANCING, MOVE, NO_MOVE, Balancing, Move
 from starling.protocol.values import value
 
 SHARDS_MIN: Final = 3
@@ -109,8 +109,7 @@ class Record:
     """The coordinator's state. It is *agreed* once a majority of the primaries has it on disk.
 
     Each change raises `number`. `term` is that of the coordinator that wrote the record, and the record with
-    the greater (`term`, `number`) is the newer one. `step` is the one open step, if any. `is_balancing` says
-    that the shards are being evened out, which goes on below the threshold that started it.
+    the greater (`term`, `number`) is the newer one. `step` is the one open step, if any.
     """
 
     term: int = 0
@@ -118,7 +117,7 @@ class Record:
     config: ClusterConfig = NO_CONFIG
     step: Step | None = None
     is_cancelled: bool = False
-    is_balancing: bool = False
+    balancing: Balancing = Balancing.IDLE
 
     @property
     def version(self) -> tuple[int, int]:
@@ -208,7 +207,7 @@ RECORD: Final = record(
         "config": CONFIG,
         "step": optional(STEP),
         "is_cancelled": FLAG,
-        "is_balancing": FLAG,
+        "balancing": BALANCING,
     },
 )
 PROGRESS: Final = record(

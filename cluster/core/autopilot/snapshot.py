@@ -7,7 +7,7 @@ from dataclasses import field
 from enum import Enum, auto
 
 from starling.protocol.gossip.autopilot_state import ClusterConfig, Step
-from starling.protocol.gossip.usage import NO_USAGE, Usage
+from starling.protocol.gossip.usage import NO_USAGE, Balancing, Usage
 from starling.protocol.values import value
 
 
@@ -31,7 +31,7 @@ class Member:
       of one that has lost its disk has the same value and another id.
     - `primary_id`: "" for a primary. A primary that was replaced while it was down still counts as a primary,
       without slots and with its successor's `shard_id`.
-    - `slots`: the number of slots that it owns.
+    - `slots`: the number of slots that it owns, and `owned` their bitmap.
     - `down_ms`: how long it has been FAIL.
 
     From its reports:
@@ -47,6 +47,7 @@ class Member:
     shard_id: str = ""
     primary_id: str = ""
     slots: int = 0
+    owned: int = field(default=0, repr=False)
     no_failover: bool = False
     liveness: Liveness = Liveness.UP
     down_ms: int = 0
@@ -81,7 +82,7 @@ class Snapshot:
 
     - `members`: all members, sorted by id.
     - `is_settled`: no member has joined, failed or come back for cluster-settle-ms.
-    - `is_balancing`: the value that the planner returned with the last step. A new shape sets it too.
+    - `balancing`: the value that the planner returned with the last step. A new shape sets it too.
     - `failures`: the recently failed steps, by their `node_id`. No other step is planned for such a node.
     """
 
@@ -89,7 +90,7 @@ class Snapshot:
     config: ClusterConfig
     policy: Policy = field(default_factory=Policy)
     is_settled: bool = True
-    is_balancing: bool = False
+    balancing: Balancing = Balancing.IDLE
     failures: Mapping[str, Failure] = field(default_factory=dict)
 
 
@@ -104,6 +105,6 @@ class Plan:
     is_urgent: bool = False
     reason: str = ""
     warnings: tuple[str, ...] = ()
-    is_balancing: bool = False
+    balancing: Balancing = Balancing.IDLE
     spares: int = 0
     draining: int = 0
