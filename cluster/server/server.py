@@ -459,7 +459,8 @@ class Server:
         )
         self.slow_threshold_usec = slow_threshold_usec(options)
         self.slot_stats.enable(
-            self.core is not None and not {"cpu", "net"}.isdisjoint(options.slot_metrics())
+            self.core is not None
+            and (options.cluster_balance == "load" or not {"cpu", "net"}.isdisjoint(options.slot_metrics()))
         )
         self.replication.offset_frozen = not self._pauses.keys().isdisjoint(("failover", "shutdown"))
         is_replica = self.replication.primary is not None
