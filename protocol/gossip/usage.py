@@ -93,7 +93,7 @@ class Move:
     """The size of a slot migration. The source chooses the slots, because only it knows their sizes.
 
     - The weights of the slots should add up to `amount`, and must not exceed `limit`.
-    - `goal` is the weight that the source should have after all moves.
+    - `goal` is the weight that a shard should have after all moves, unless it is being emptied.
     - The slots hold at most `max_bytes` of data. A single slot may hold up to `max_slot_bytes` instead.
     - The source keeps at least one slot unless `may_empty` is set.
     - Slots that have moved recently stay if `only_rested` is set.
