@@ -1,0 +1,124 @@
+"""Carries out a MOVE step on its source: chooses the slots, migrates them and reports the outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from starling.cluster.core.admin_commands import CommandRefused
+from starling.cluster.core.autopilot.io import MoveEnded
+from starling.cluster.node.autopilot.slot_choice import choose_slots
+from starling.cluster.node.autopilot.usage import UsageMeter
+from starling.cluster.node.errors import error_text
+from starling.cluster.server.migration_tasks import MigrationTask
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.autopilot_state import Step
+from starling.protocol.gossip.usage import Metric
+
+if TYPE_CHECKING:
+    from starling.cluster.node.server import ServerNode
+
+CANCELED = "The move was canceled"
+_LOGIN_ERRORS = ("NOAUTH", "WRONGPASS", "NOPERM", "AUTH ")
+
+
+@dataclass(slots=True)
+class _Run:
+    """A step in progress. Its slots are being chosen until it has a `task` or an `error`."""
+
+    step: Step
+    task: MigrationTask | None = None
+    error: str = ""
+
+
+class Mover:
+    """Runs MOVE steps, and executes MoveEnded on the core once for each, from tick()."""
+
+    def __init__(self, node: ServerNode, meter: UsageMeter) -> None:
+        assert node.core is not None and node.migrations is not None
+        self._node = node
+        self._core = node.core
+        self._migrations = node.migrations
+        self._meter = meter
+        self._runs: dict[int, _Run] = {}
+
+    def start(self, step: Step) -> None:
+        """Starts a step, unless it is running. Any other step is outdated, and is canceled."""
+        if step.number not in self._runs:
+            for number in self._runs:
+                self.cancel(number)
+            run = self._runs[step.number] = _Run(step)
+            self._node.background.add(self._begin(run))
+
+    def cancel(self, number: int) -> None:
+        """Cancels a step. A migration whose hand-over has been committed still completes."""
+        if (run := self._runs.get(number)) is not None:
+            run.error = run.error or CANCELED
+
+    def tick(self) -> None:
+        for number, run in list(self._runs.items()):
+            task = run.task
+            if task is not None and task.is_running and run.error:
+                self._migrations.cancel(task.id)
+            if run.error if task is None else not task.is_running:
+                del self._runs[number]
+                error = run.error if task is None else task.error and (run.error or _explained(task.error))
+                self._core.execute(self._node.world.now_ms(), MoveEnded(number, error))
+
+    def _begin(self, run: _Run) -> Iterator[None]:
+        try:
+            slots = yield from self._choose(run)
+            if not run.error:
+                run.task = self._migrations.start_export(slotset.from_slots(slots), run.step.peer_id)
+        except CommandRefused as refusal:
+            run.error = str(refusal).removeprefix("ERR ")
+        except Exception as error:
+            run.error = f"Internal error: {error_text(error)}"
+            raise
+
+    def _choose(self, run: _Run) -> Generator[None, None, list[int]]:
+        """Returns slots whose sizes have just been measured and fit. Raises CommandRefused.
+
+        Only candidates are measured, so the work depends on the size of the move and not of the shard. A new
+        size can change the choice, which is therefore repeated until it has no unmeasured slot.
+        """
+        meter, move = self._meter, run.step.move
+        if move.metric not in (Metric.SLOTS, meter.usage().metric):
+            raise CommandRefused("The source's cluster-balance has changed")
+        measured: set[int] = set()
+        while not run.error:
+            target = self._core.member(run.step.peer_id)
+            if target is None:
+                raise CommandRefused("The target has left the cluster")
+            slots = meter.slots()
+            chosen = choose_slots(slots, target.owned, move)
+            # If nothing fits, the slots that were too large may have shrunk since they were measured.
+            candidates = chosen or [slot for slot, size in slots.sizes.items() if size > move.max_bytes]
+            unmeasured = [slot for slot in candidates if slot not in measured and meter.may_have_keys(slot)]
+            if not unmeasured:
+                return chosen or self._give_up(run.step)
+            total_bytes = 0
+            for slot in unmeasured:
+                measured.add(slot)
+                total_bytes += yield from meter.measure(slot)
+                if run.error or (chosen and total_bytes > move.max_bytes):
+                    break
+        return []
+
+    def _give_up(self, step: Step) -> list[int]:
+        room_bytes = max(step.move.max_bytes, step.move.max_slot_bytes)
+        too_large = [(size, slot) for slot, size in self._meter.sizes.items() if size > room_bytes]
+        if not too_large:
+            raise CommandRefused("The source has no slot whose move would even out the shards")
+        size_bytes, slot = min(too_large)
+        self._meter.record_misfit(size_bytes)
+        raise CommandRefused(
+            f"Slot {slot} holds {size_bytes} bytes, but the move may take only {room_bytes} bytes"
+        )
+
+
+def _explained(error: str) -> str:
+    if error.startswith(_LOGIN_ERRORS):
+        return f"The primaries cannot log in to each other; check masteruser and masterauth on both: {error}"
+    return error

@@ -1,0 +1,204 @@
+"""Measures a node's memory and load for the coordinator, without pausing its clients."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Generator, Iterator
+from typing import TYPE_CHECKING
+
+from starling.cluster.node.autopilot.slot_choice import ShardSlots, summarize
+from starling.cluster.node.autopilot.slot_load import SAMPLES_PER_WINDOW, SlotLoad
+from starling.cluster.node.autopilot.slot_sizes import measure_slot
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.usage import METRICS, Metric, Usage, Weights
+
+if TYPE_CHECKING:
+    from starling.cluster.node.server import ServerNode
+
+INTERVAL_MS = 1000
+"""The shortest time between two measurements of one kind."""
+SWEEP_PAUSE_FACTOR = 10
+"""The pause after a sweep is this many times as long as the sweep. Background jobs get a quarter of the time,
+so sweeps take at most 2.3% of it.
+"""
+UNCHANGED_MS = 60_000
+"""How long `used_memory` is assumed to stay the same while no key changes."""
+EXACT_KEYS_MAX = 2000
+"""With so few keys, `used_memory` is mostly overhead and a sweep is cheap."""
+LOAD_WINDOW_SETTLES = 3
+REST_SETTLES = 30
+"""The time over which load is averaged, and for which a moved slot rests, in units of cluster-settle-ms."""
+
+
+class UsageMeter:
+    """Keeps the node's Usage current. Only a primary measures single slots, and only as cluster-balance
+    needs.
+
+    A *sweep* measures the memory of every owned slot in the background. It is repeated while the keys change.
+    `sizes` has the latest known bytes of non-empty slots, from sweeps and from the Mover.
+    """
+
+    def __init__(self, node: ServerNode) -> None:
+        self._node = node
+        self._metric = Metric.SLOTS
+        self._owned = 0
+        self.sizes: dict[int, int] = {}
+        self._load = SlotLoad()
+        self._weights: Weights | None = None
+        self._rests: deque[tuple[int, int]] = deque()
+        """The time and the slot bitmap of each recent import, oldest first."""
+        self._needed: tuple[int, int] = (0, 0)
+        """Usage.needed_bytes, and when it was set."""
+        self._used_bytes = 0
+        self._counted: tuple[int, object] = (0, None)
+        """When `_used_bytes` was read, and the version of the data then."""
+        self._unswept = 0
+        """The bitmap of the owned slots that no sweep has measured."""
+        self._is_sweeping = False
+        self._sweep_due_ms = 0
+        self._swept_version: object = None
+        self._drift_bytes = 0
+
+    def usage(self) -> Usage:
+        node = self._node
+        self._follow_changes()
+        keys = len(node.server.databases[0])
+        data_bytes = 0
+        if self._sweeps() and not self._unswept:
+            data_bytes = sum(self.sizes.values())
+        elif keys:
+            data_bytes = max(self._used_bytes - node.replication.stream_bytes(), 0)
+        maxmemory = node.options.maxmemory
+        return Usage(
+            keys, data_bytes, self._used_bytes, maxmemory, self._metric, self._weights, self._needed[0]
+        )
+
+    def slots(self) -> ShardSlots:
+        """Returns what is known about the owned slots. The mappings stay current."""
+        self._follow_changes()
+        weights = self._load.averages if self._metric is Metric.LOAD else self.sizes
+        resting = frozenset(slot for _, slots in self._rests for slot in slotset.to_slots(slots))
+        return ShardSlots(self._owned, weights, self.sizes, resting)
+
+    def record_misfit(self, size_bytes: int) -> None:
+        """Notes that a move failed for lack of this much room, so that the coordinator does not repeat it."""
+        self._needed = size_bytes, self._node.world.now_ms()
+        self._summarize()
+
+    def tick(self) -> None:
+        node, now_ms = self._node, self._node.world.now_ms()
+        self._follow_changes()
+        settle_ms = node.options.cluster_settle_ms
+        rested_ms = now_ms - max(REST_SETTLES * settle_ms, INTERVAL_MS)
+        if self._needed[0] and self._needed[1] <= rested_ms:
+            self._needed = 0, 0
+        if self._rests and self._rests[0][0] <= rested_ms:
+            self._rests.popleft()
+            self._summarize()
+        if now_ms - self._counted[0] >= INTERVAL_MS:
+            self._count_memory(now_ms)
+        if self._metric is Metric.LOAD and self._owned:
+            period_ms = max(LOAD_WINDOW_SETTLES * settle_ms // SAMPLES_PER_WINDOW, INTERVAL_MS)
+            if self._load.sample(node.server.slot_stats.cpu_ns, now_ms, period_ms):
+                self._summarize()
+        if self._sweeps() and not self._is_sweeping and (self._unswept or now_ms >= self._sweep_due_ms):
+            self._start_sweep()
+
+    def _follow_changes(self) -> None:
+        """Adjusts to other slots or another cluster-balance, so that no report describes an earlier state."""
+        node = self._node
+        owned = node.core.me.owned if node.core is not None else 0
+        metric = METRICS[node.options.cluster_balance]
+        if owned == self._owned and metric is self._metric:
+            return
+        now_ms, gained = node.world.now_ms(), slotset.without(owned, self._owned)
+        if metric is not self._metric:
+            self._load, self._unswept = SlotLoad(), owned
+        if metric is Metric.LOAD:
+            self._load.own(owned, node.server.slot_stats.cpu_ns, now_ms)
+        if lost := slotset.without(self._owned, owned):
+            for slot in slotset.to_slots(lost):
+                self.sizes.pop(slot, None)
+        if imported := gained & self._imported_slots():
+            self._rests.append((now_ms, imported))
+        self._metric, self._owned, self._unswept = metric, owned, (self._unswept | gained) & owned
+        self._needed = 0, 0
+        self._count_memory(now_ms)
+        self._summarize()
+
+    def _imported_slots(self) -> int:
+        slots = 0
+        for task in self._node.migrations.tasks() if self._node.migrations is not None else ():
+            if not task.is_export and not task.error:
+                slots |= task.slots
+        return slots
+
+    def _summarize(self) -> None:
+        self._weights = None
+        if self._metric is Metric.MEMORY and not self._unswept:
+            self._weights = summarize(self.slots(), self._drift_bytes)
+        elif self._metric is Metric.LOAD and self._load.is_known:
+            self._weights = summarize(self.slots(), self._load.deviation)
+
+    def _data_version(self) -> object:
+        """Returns a value that changes when the keys do. A save resets `dirty`."""
+        server = self._node.server
+        database = server.databases[0]
+        return server.dirty, self._node.rdb.last_save_ms, len(database), database.expired
+
+    def _count_memory(self, now_ms: int) -> None:
+        """Reads `used_memory`, which takes milliseconds with a million keys."""
+        node = self._node
+        version = self._data_version(), self._owned, node.options.maxmemory, bool(node.server.lazy_free)
+        if version != self._counted[1] or now_ms - self._counted[0] >= UNCHANGED_MS:
+            self._counted = now_ms, version
+            is_needed = self._owned or node.options.maxmemory
+            self._used_bytes = max(node.server.memory.limited_bytes(), 0) if is_needed else 0
+
+    # Sweeps
+
+    def _sweeps(self) -> bool:
+        node = self._node
+        return self._metric is Metric.MEMORY or (
+            node.options.maxmemory > 0 and len(node.server.databases[0]) <= EXACT_KEYS_MAX
+        )
+
+    def _start_sweep(self) -> None:
+        if self._owned and (self._unswept or self._data_version() != self._swept_version):
+            self._is_sweeping = True
+            self._node.background.add(self._sweep(self._unswept or self._owned))
+        elif self._drift_bytes:
+            self._drift_bytes = 0
+            self._summarize()
+
+    def _sweep(self, slots: int) -> Iterator[None]:
+        world = self._node.world
+        started_ms, version, is_repeated = world.now_ms(), self._data_version(), not self._unswept
+        growth_bytes = 0
+        try:
+            for slot in slotset.to_slots(slots):
+                if self.may_have_keys(slot):
+                    before = self.sizes.get(slot, 0)
+                    growth_bytes += (yield from self.measure(slot)) - before
+        finally:
+            self._is_sweeping = False
+            now_ms = world.now_ms()
+            self._sweep_due_ms = now_ms + max(SWEEP_PAUSE_FACTOR * (now_ms - started_ms), INTERVAL_MS)
+        if is_repeated:
+            # Other shards report from other moments, so each figure may be off by a sweep's growth each way.
+            self._swept_version, self._drift_bytes = version, 2 * abs(growth_bytes)
+        self._unswept = slotset.without(self._unswept, slots)
+        self._summarize()
+
+    def may_have_keys(self, slot: int) -> bool:
+        """Returns whether a slot has keys, or had some when it was last measured."""
+        return slot in self.sizes or self._node.server.databases[0].slot_count(slot) > 0
+
+    def measure(self, slot: int) -> Generator[None, None, int]:
+        """Measures a slot in steps, updates `sizes`, and returns its bytes."""
+        size_bytes = yield from measure_slot(self._node.server.databases[0], slot)
+        if size_bytes and slotset.contains(self._owned, slot):
+            self.sizes[slot] = size_bytes
+        else:
+            self.sizes.pop(slot, None)
+        return size_bytes
