@@ -27,6 +27,8 @@ import zlib
 from typing import Final
 
 from starling.protocol.gossip import discovery
+from starling.protocol.gossip.autopilot_messages import AUTOPILOT_LAYOUTS
+from starling.protocol.gossip.autopilot_state import RECORD
 from starling.protocol.gossip.fields import (
     BITMAP,
     BYTES,
@@ -44,6 +46,7 @@ from starling.protocol.gossip.fields import (
     MalformedFrame,
     facts,
     many,
+    optional,
     record,
 )
 from starling.protocol.gossip.messages import (
@@ -235,6 +238,7 @@ _LAYOUTS: dict[int, Layout] = {
     10: Layout(
         Vote,
         {"election_epoch": VERSION, "records": many(_SYNC_RECORD, _ITEMS_MAX), "doubted": _NODE_IDS},
+        added={"coordinator_term": VERSION, "coordinator_record": optional(RECORD)},
     ),
     11: Layout(Update, {"claim": _CLAIM}),
     14: Layout(PauseRequest, {}),
@@ -284,6 +288,7 @@ _LAYOUTS: dict[int, Layout] = {
             "spread": FLAG,
         },
     ),
+    **AUTOPILOT_LAYOUTS,
 }
 _NUMBERS = {layout.kind: number for number, layout in _LAYOUTS.items()}
 

@@ -14,9 +14,12 @@ from __future__ import annotations
 
 from dataclasses import field
 from enum import IntEnum
-from typing import ClassVar, TypeAlias
+from typing import TYPE_CHECKING, ClassVar, TypeAlias
 
 from starling.protocol.values import value
+
+if TYPE_CHECKING:
+    from starling.protocol.gossip.autopilot_state import Record
 
 COUNTER_MAX = 1 << 40
 """The largest epoch or incarnation accepted from a peer. An incarnation versions the gossip about a node.
@@ -464,12 +467,17 @@ class Vote(Message):
       learns every list that a majority has stored.
     - `doubted` lists the primaries that the voter has voted to replace. They may no longer be primaries, so a
       majority that counts this vote must not count theirs.
+
+    In a self-managing cluster, the winner likewise inherits the voter's `coordinator_term` and
+    `coordinator_record`.
     """
 
     kind: ClassVar[str] = "auth-ack"
     election_epoch: int
     records: tuple[SyncRecord, ...] = ()
     doubted: tuple[str, ...] = ()
+    coordinator_term: int = 0
+    coordinator_record: Record | None = None
 
 
 @value

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from hypothesis import strategies as st
 
+from starling.protocol.gossip import autopilot_messages as autopilot
+from starling.protocol.gossip import autopilot_state, slotset
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip import slotset
+from starling.protocol.gossip.usage import Metric, Move, Usage
 
 ids = st.integers(0, (1 << 160) - 1).map(lambda number: f"{number:040x}")
 versions = st.integers(0, bus.VERSION_MAX - 1)
@@ -35,7 +37,48 @@ rumor_acks = st.builds(bus.RumorAck, st.booleans(), u64)
 publications = st.lists(
     st.builds(bus.Publication, st.binary(max_size=40), st.binary(max_size=2000)), max_size=4
 ).map(tuple)
+
+flags = st.booleans()
+texts = st.text("abc 012:-", max_size=30)
+shapes = st.builds(autopilot_state.Shape, u32, u32, u32)
+configs = st.builds(
+    autopilot_state.ClusterConfig, versions, ids, shapes, st.tuples(shapes), flags, many_ids, many_ids
+)
+moves = st.builds(Move, st.sampled_from(Metric), u64)
+steps = st.builds(
+    autopilot_state.Step, st.sampled_from(autopilot_state.StepKind), ids, ids, texts, moves, versions
+)
+records = st.builds(autopilot_state.Record, versions, versions, configs, st.none() | steps, flags)
+progress = st.builds(
+    autopilot_state.Progress,
+    versions,
+    st.sampled_from(autopilot_state.Activity),
+    steps,
+    texts,
+    st.tuples(texts),
+)
+witnesses = st.builds(autopilot.Witness, u64, many_ids)
+results = st.builds(autopilot.StepResult, versions, st.sampled_from(autopilot.Outcome), texts)
+conditions = st.builds(
+    autopilot.Condition, *[versions] * 4, shapes, texts, u32, flags, versions, many_ids, flags, results
+)
+changes = st.builds(autopilot_state.Change, st.sampled_from(autopilot_state.ChangeKind), shapes, ids)
+header = (ids, versions, versions)
+autopilot_messages = st.one_of(
+    st.builds(autopilot.TermRequest, *header),
+    st.builds(autopilot.TermReply, *header, st.none() | records, witnesses),
+    st.builds(autopilot.Poll, *header, u64, versions, progress, st.none() | records, st.none() | configs),
+    st.builds(
+        autopilot.Report, *header, u64, versions, u64, witnesses, conditions, st.builds(Usage, u64, u64)
+    ),
+    st.builds(autopilot.StepCommand, *header, steps, st.sampled_from(autopilot.Request), u64),
+    st.builds(autopilot.ChangeRequest, *header, u64, versions, changes),
+    st.builds(autopilot.ChangeReply, *header, u64, versions, texts),
+    st.builds(bus.Vote, ids, versions, versions, st.just(()), many_ids, versions, records),
+)
+
 messages: st.SearchStrategy[bus.Message] = st.one_of(
+    autopilot_messages,
     st.builds(bus.Meet, ids, versions, members, claims, hosts, ids),
     st.builds(bus.Welcome, ids, versions, members, claims, hosts, ids),
     st.builds(bus.AddressHint, ids, versions, ids, hosts),

@@ -64,6 +64,13 @@ def test_wire_numbers_and_kind_names_are_stable() -> None:
         72: "first-layout",
         73: "meet-refused",
         74: "removed",
+        60: "term-req",
+        61: "term-ack",
+        62: "poll",
+        63: "report",
+        64: "step",
+        65: "change-req",
+        66: "change-ack",
     }
     assert bus.UnknownMessage.kind == "unknown"
 

@@ -1,0 +1,250 @@
+"""The cluster bus messages of the autopilot, with their wire formats. They are sent only to nodes that
+advertise Capability.AUTOPILOT.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import ClassVar, Final
+
+from starling.protocol.gossip.autopilot_state import (
+    CHANGE,
+    CONFIG,
+    PROGRESS,
+    RECORD,
+    SHAPE,
+    STEP,
+    Change,
+    ClusterConfig,
+    Progress,
+    Record,
+    Shape,
+    Step,
+)
+from starling.protocol.gossip.fields import (
+    FLAG,
+    NODE_ID,
+    TEXT,
+    U32,
+    U64,
+    VERSION,
+    Layout,
+    enumeration,
+    many,
+    optional,
+    record,
+)
+from starling.protocol.gossip.messages import Message
+from starling.protocol.gossip.usage import USAGE, Usage
+from starling.protocol.values import value
+
+
+@value
+class AutopilotMessage(Message):
+    """The base class. `term` is the highest coordinator term that the sender knows or asks for."""
+
+    term: int
+
+
+@value
+class Witness:
+    """What a primary adds to an answer that counts toward a majority.
+
+    The answer counts only for a node with the same `voters`, the hash of the ids of the primaries with slots.
+    `doubted` lists the primaries that the sender has voted to replace, whose answers must not count with it.
+    """
+
+    voters: int = 0
+    doubted: tuple[str, ...] = ()
+
+
+@value
+class TermRequest(AutopilotMessage):
+    """A primary asks the other primaries to make it the coordinator for `term`."""
+
+    kind: ClassVar[str] = "term-req"
+
+
+@value
+class TermReply(AutopilotMessage):
+    """Answers a TermRequest. With a `record`, the sender has promised `term` to the receiver on disk, and
+    that is the newest record that it has stored. Without one, the sender has promised `term` to another.
+    """
+
+    kind: ClassVar[str] = "term-ack"
+    record: Record | None
+    witness: Witness
+
+
+@value
+class Poll(AutopilotMessage):
+    """The coordinator's heartbeat, which every member answers with a Report.
+
+    `number` is that of the coordinator's latest record. The `record` itself goes only to primaries that have
+    yet to store it, and the agreed `config` only to members with an older one.
+    """
+
+    kind: ClassVar[str] = "poll"
+    sent_ms: int
+    number: int
+    progress: Progress
+    record: Record | None
+    config: ClusterConfig | None
+
+
+class Outcome(IntEnum):
+    RUNNING = 0
+    DONE = 1
+    FAILED = 2
+
+
+@value
+class StepResult:
+    """How far a node has come with the last step that it was given."""
+
+    number: int = 0
+    outcome: Outcome = Outcome.DONE
+    error: str = ""
+
+
+@value
+class Condition:
+    """The part of a Report that seldom changes. A member reports a change at once.
+
+    - `stored_term`, `stored_number`: the version of the record on its disk.
+    - `revision`: that of its ClusterConfig.
+    - `claim_version`: the version of its role and slots, which shows whether the coordinator's view is
+      current.
+    - `shape`, `zone`: its directives. `ordinal` is its cluster-ordinal plus 1.
+    - `is_busy`: it is shutting down, deleting its data, or comparing it after a restart.
+    - `attached_step`, `in_sync`, `is_migrating`: as in the planner's Member.
+    """
+
+    stored_term: int
+    stored_number: int
+    revision: int
+    claim_version: int
+    shape: Shape
+    zone: str
+    ordinal: int
+    is_busy: bool
+    attached_step: int
+    in_sync: tuple[str, ...]
+    is_migrating: bool
+    step: StepResult
+
+
+@value
+class Report(AutopilotMessage):
+    """A member's state. `poll_ms` and `number` echo its latest Poll, and `clock_ms` is its own time."""
+
+    kind: ClassVar[str] = "report"
+    poll_ms: int
+    number: int
+    clock_ms: int
+    witness: Witness
+    condition: Condition
+    usage: Usage
+
+
+class Request(IntEnum):
+    """What a StepCommand asks for."""
+
+    APPROVE = 0
+    """The primary confirms that its shard can do without the step's node."""
+    RUN = 1
+    RUN_APPROVED = 2
+    """Like RUN, after the primary has approved."""
+    CANCEL = 3
+
+
+@value
+class StepCommand(AutopilotMessage):
+    """Asks a member to do its part of an agreed step.
+
+    `clock_ms` echoes the member's latest Report. The member ignores a command that it receives much later.
+    """
+
+    kind: ClassVar[str] = "step"
+    step: Step
+    request: Request
+    clock_ms: int
+
+
+@value
+class ChangeRequest(AutopilotMessage):
+    """Forwards an administrator's change to the coordinator.
+
+    It applies only to the ClusterConfig of this `revision`, so that a late duplicate cannot undo a later
+    change.
+    """
+
+    kind: ClassVar[str] = "change-req"
+    request_id: int
+    revision: int
+    change: Change
+
+
+@value
+class ChangeReply(AutopilotMessage):
+    """Reports that the agreed ClusterConfig of this `revision` has the change, or why it was refused."""
+
+    kind: ClassVar[str] = "change-ack"
+    request_id: int
+    revision: int
+    error: str
+
+
+_NODE_IDS = many(NODE_ID, 1 << 16)
+_WITNESS = record(Witness, {"voters": U64, "doubted": _NODE_IDS})
+_CONDITION = record(
+    Condition,
+    {
+        "stored_term": VERSION,
+        "stored_number": VERSION,
+        "revision": VERSION,
+        "claim_version": VERSION,
+        "shape": SHAPE,
+        "zone": TEXT,
+        "ordinal": U32,
+        "is_busy": FLAG,
+        "attached_step": VERSION,
+        "in_sync": _NODE_IDS,
+        "is_migrating": FLAG,
+        "step": record(StepResult, {"number": VERSION, "outcome": enumeration(Outcome), "error": TEXT}),
+    },
+)
+
+AUTOPILOT_LAYOUTS: Final = {
+    60: Layout(TermRequest, {"term": VERSION}),
+    61: Layout(TermReply, {"term": VERSION, "record": optional(RECORD), "witness": _WITNESS}),
+    62: Layout(
+        Poll,
+        {
+            "term": VERSION,
+            "sent_ms": U64,
+            "number": VERSION,
+            "progress": PROGRESS,
+            "record": optional(RECORD),
+            "config": optional(CONFIG),
+        },
+    ),
+    63: Layout(
+        Report,
+        {
+            "term": VERSION,
+            "poll_ms": U64,
+            "number": VERSION,
+            "clock_ms": U64,
+            "witness": _WITNESS,
+            "condition": _CONDITION,
+            "usage": USAGE,
+        },
+    ),
+    64: Layout(
+        StepCommand, {"term": VERSION, "step": STEP, "request": enumeration(Request), "clock_ms": U64}
+    ),
+    65: Layout(ChangeRequest, {"term": VERSION, "request_id": U64, "revision": VERSION, "change": CHANGE}),
+    66: Layout(ChangeReply, {"term": VERSION, "request_id": U64, "revision": VERSION, "error": TEXT}),
+}
+"""The layouts by wire number, which codec.py adds to its own."""
