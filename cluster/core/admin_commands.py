@@ -7,6 +7,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import TypeAlias
 
+from starling.cluster.core.autopilot.io import AutopilotCommand
 from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.position import DataReport
 from starling.protocol.values import value
@@ -322,6 +323,7 @@ MigrationCommand: TypeAlias = (
 
 AdminCommand: TypeAlias = (
     MigrationCommand
+    | AutopilotCommand
     | Meet
     | Forget
     | AddSlots

@@ -48,6 +48,9 @@ from starling.cluster.core.admin_commands import (
     SetSlotNode,
     SetSlotStable,
 )
+from starling.cluster.core.autopilot.autopilot import Autopilot
+from starling.cluster.core.autopilot.io import AutopilotCommand
+from starling.cluster.core.autopilot.participant import Participant
 from starling.cluster.core.discovery.discovery import Discovery
 from starling.cluster.core.effects import Address, ClusterEvent, Effect, Persist
 from starling.cluster.core.failover.election import Election, ManualFailoverStatus
@@ -83,6 +86,7 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.slots.states import SlotMark, SlotStates
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.autopilot_messages import AutopilotMessage
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 from starling.protocol.position import Content, DataReport
 
@@ -218,6 +222,7 @@ class Core(Queries):
         self._spare = SpareReplicas(self, self._roles)
 
         self._build_slot_migration()
+        self._build_autopilot()
         self._health = Health(self)
         self._publishing = Publishing(self)
         self.unsent_publications = self._publishing.unsent
@@ -230,6 +235,12 @@ class Core(Queries):
         grants = EpochGrants(self, self._records, self._announcer, self._epochs, self._in_sync)
         self._atomic = AtomicMigrations(
             self, self._slots, self._roles, self._records, grants, self._manual_status
+        )
+
+    def _build_autopilot(self) -> None:
+        participant = Participant(self, self._roles, self._manual, self._manual_status, self._in_sync)
+        self.autopilot = Autopilot(
+            self, self._records, participant, self._membership.drop_removed, self.discovery
         )
 
     def _collect_timers(self) -> None:
@@ -252,7 +263,7 @@ class Core(Queries):
             self._capabilities,
         )
         self._ticks = tuple(component.tick for component in timed_components)
-        updated_components = (self._health, self._grants, self._atomic)
+        updated_components = (self._health, self._grants, self._atomic, self.autopilot)
         self._deadlines = tuple(each.deadline_ms for each in (*timed_components, *updated_components))
 
     def _restore(self, loaded: nodes_format.SavedView) -> None:
@@ -266,6 +277,7 @@ class Core(Queries):
         self.cluster_id, self.retired_id = loaded.cluster_id, loaded.retired_id
         self.founding_seeds, self.is_committed = loaded.founding_seeds, loaded.is_committed
         self.is_founding = bool(loaded.founding_seeds)
+        self.autopilot.restore(loaded.autopilot)
         for peer in loaded.peers:
             if peer is not self.me:
                 # nodes.conf does not store the voters behind a FAIL, and other nodes ignore a FAIL without
@@ -367,6 +379,8 @@ class Core(Queries):
                 self._publishing.receive_ack(peer, message)
             case bus.ShardPublished():
                 self._publishing.receive_sharded(message)
+            case AutopilotMessage():
+                self.autopilot.receive(message)
             case _:
                 self._receive_migration(peer, message)
 
@@ -442,6 +456,8 @@ class Core(Queries):
                 self.discovery.execute(command)
             case Publish():
                 self._publishing.publish(command)
+            case _ if isinstance(command, AutopilotCommand):
+                self.autopilot.execute(command)
             case _:
                 self._execute_slot_command(command)
         return "OK"
@@ -462,7 +478,7 @@ class Core(Queries):
                 self._migration.stable(command)
             case SetSlotNode():
                 self._migration.node(command)
-            case KeysLoaded() if not self.retired_id:
+            case KeysLoaded() if not (self.retired_id or self.autopilot_saved.is_released):
                 self._atomic.trim_outdated(command.slots)
                 self._migration.keys_loaded(command)
             case MarksLoaded():
@@ -489,6 +505,7 @@ class Core(Queries):
         self._membership.reset(command)
         self._atomic.reset(was_replica=was_replica)
         self.discovery.reset()
+        self.autopilot.reset()
 
     def tick(self, now_ms: int) -> None:
         """Runs all timers that are due, such as those for probes, gossip retransmissions and elections."""
@@ -575,6 +592,7 @@ class Core(Queries):
         """Finishes handling a message, command or timer: recomputes the cluster state, sends queued gossip,
         and requests a write of nodes.conf if one is due.
         """
+        self.autopilot.update()
         self._slot_failover.update()
         self._grants.settle_collision()
         self._slot_claims.update()

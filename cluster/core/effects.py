@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Literal, NamedTuple, TypeAlias
 
+from starling.cluster.core.autopilot.io import AutopilotEffect
 from starling.protocol.gossip.messages import Message
 from starling.protocol.values import value
 
@@ -203,4 +204,5 @@ Effect: TypeAlias = (
     | Trace
     | ClusterEvent
     | Deliver
+    | AutopilotEffect
 )

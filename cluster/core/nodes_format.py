@@ -3,7 +3,8 @@
     id ip:port@bus-port[,hostname[,field=value...]] flags primary ping-sent pong-received
         config-epoch link-state slots...
     vars currentEpoch N format 2 lastVoteEpoch M incarnation I [inSync R] [inSyncKept K]
-        [migrations S] [departed D] [clusterId C] [founding F [committed 1]] [setAside A] end 1
+        [migrations S] [departed D] [clusterId C] [founding F [committed 1]] [setAside A]
+        [autopilot P] end 1
 
 The fields after the hostname are `tls-port`, `shard-id` and Valkey's four `client-*` fields.
 
@@ -25,6 +26,8 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from operator import attrgetter
 
+from starling.cluster.core.autopilot import saved as saved_autopilot
+from starling.cluster.core.autopilot.saved import SavedAutopilot
 from starling.cluster.core.failover import sync_records
 from starling.cluster.core.migrations import records as migration_records
 from starling.cluster.core.migrations.records import HANDED_OVER, SlotMigration
@@ -170,6 +173,8 @@ def saved_text(state: State) -> str:
         lines[-1] += f" founding {','.join(state.founding_seeds)}{' committed 1' * state.is_committed}"
     if state.retired_id:
         lines[-1] += f" setAside {state.retired_id}"
+    if autopilot := saved_autopilot.to_text(state.autopilot_saved):
+        lines[-1] += f" autopilot {autopilot}"
     return "\n".join(lines) + " end 1\n"
 
 
@@ -201,6 +206,7 @@ class SavedView:
     founding_seeds: tuple[str, ...] = ()
     is_committed: bool = False
     retired_id: str = ""
+    autopilot: SavedAutopilot = field(default_factory=SavedAutopilot)
 
 
 def parse(text: str) -> SavedView:
@@ -223,6 +229,7 @@ class _Parser:
         self._cluster_id = self._retired_id = ""
         self._founding_seeds: tuple[str, ...] = ()
         self._is_committed = False
+        self._autopilot = SavedAutopilot()
 
     def _fail(self, reason: str) -> CorruptNodesConf:
         return CorruptNodesConf(f"line {self._number}: {reason}")
@@ -278,6 +285,7 @@ class _Parser:
             self._founding_seeds,
             self._is_committed,
             self._retired_id,
+            self._autopilot,
         )
 
     def _number_in(self, text: str, maximum: int) -> int:
@@ -311,6 +319,10 @@ class _Parser:
                 raise self._fail("founding needs a clusterId")
             self._founding_seeds = tuple(map(self._id, pairs["founding"].split(",")))
             self._is_committed = "committed" in pairs
+        try:
+            self._autopilot = saved_autopilot.from_text(pairs.get("autopilot", ""))
+        except ValueError as error:
+            raise self._fail(f"bad autopilot: {error}") from error
         known = ("currentEpoch", "lastVoteEpoch", "incarnation")
         variables = {
             name: self._number_in(value, VERSION_MAX - 1) for name, value in pairs.items() if name in known

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import random
 
+from starling.cluster.core.autopilot.saved import SavedAutopilot
 from starling.cluster.core.effects import Address, ClusterEvent, Effect, Send, Trace
 from starling.cluster.core.gossip.rumor_trace import RumorTrace
 from starling.cluster.core.gossip.statistics import GossipStats
@@ -24,7 +25,7 @@ from starling.cluster.core.migrations.records import HELD, SlotMigration, slots_
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import Settings
 from starling.cluster.core.slots.states import MarkKind, SlotMark
-from starling.protocol.gossip.autopilot_state import NO_CONFIG
+from starling.protocol.gossip.autopilot_state import ClusterConfig
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Message, SyncRecord
 from starling.protocol.gossip.slotset import ALL_SLOTS, SLOTS
@@ -83,7 +84,7 @@ class State:
     - `is_committed`: this seed never leaves that attempt.
     - `retired_id`: the id under which this node was removed, until its data has been set aside.
     - `has_keys`: the server holds keys, as of its last ReplicationStatus.
-    - `config`: the latest agreed settings of the whole cluster (autopilot/).
+    - `autopilot_saved`: the autopilot's part of nodes.conf (autopilot/).
     - `removed`: the ids in `config.removed`, which never become members again.
     """
 
@@ -138,7 +139,7 @@ class State:
         self.cluster_id = self.retired_id = ""
         self.is_founding = self.is_committed = self.has_keys = False
         self.founding_seeds: tuple[str, ...] = ()
-        self.config = NO_CONFIG
+        self.autopilot_saved = SavedAutopilot()
         self.removed: frozenset[str] = frozenset()
         self.effects: list[Effect] = []
         self._effects_seen = 0
@@ -158,9 +159,19 @@ class State:
         return self.view.whole
 
     @property
+    def config(self) -> ClusterConfig:
+        """The latest agreed settings of a self-managing cluster."""
+        return self.autopilot_saved.config
+
+    @property
+    def allows_replica_migration(self) -> bool:
+        """Whether this node may move to another shard by itself. That would compete with the autopilot."""
+        return self.settings.allow_replica_migration and not self.is_managed
+
+    @property
     def is_managed(self) -> bool:
         """Whether the autopilot runs this cluster, or this node's directives ask for that."""
-        return bool(self.config.shape.shards or self.settings.shards)
+        return bool(self.autopilot_saved.config.shape.shards or self.settings.shards)
 
     @property
     def is_blank(self) -> bool:

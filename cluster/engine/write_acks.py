@@ -299,7 +299,8 @@ class WriteAcks:
         # answered.
         answered = self._written if agreed is None else self.confirmed
         ready = {each for each in self._online() if self._acked.get(each, -1) >= answered}
-        members = ({*(agreed or ())} | ready) - {core.me.node_id} - self._laggards(agreed, now_ms)
+        excluded = {core.me.node_id, core.autopilot.leaving_replica} | self._laggards(agreed, now_ms)
+        members = ({*(agreed or ())} | ready) - excluded
         too_few = agreed is None and len(members) < self._server.options.cluster_write_acks
         if too_few and not self._should_stop_waiting(now_ms):
             return

@@ -7,6 +7,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from starling.cluster.core.admin_commands import DataSetAside, ReplicationStatus
+from starling.cluster.core.autopilot.io import AutopilotEffect
 from starling.cluster.core.effects import Address, ClusterEvent
 from starling.cluster.node.discovery.set_aside import set_data_aside
 from starling.cluster.node.packet_filter import is_dropped
@@ -116,6 +117,10 @@ class NodeCoreHost:
     def migration_ended(self, migration_id: str, error: str) -> None:
         if self._node.migrations is not None:
             self._node.migrations.ended(migration_id, error)
+
+    def autopilot_effect(self, effect: AutopilotEffect) -> None:
+        if self._node.autopilot is not None:
+            self._node.autopilot.execute(effect)
 
     def in_sync_changed(self) -> None:
         """Re-checks the replies and requests that wait for replica acks, after a change in the set of

@@ -73,6 +73,8 @@ class Cron:
         yield "open slots", node.replication_advanced
         if node.migrations is not None:
             yield "slot migrations", node.migrations.tick
+        if node.autopilot is not None:
+            yield "autopilot", node.autopilot.tick
         yield "failover", node.failover.tick
         yield "maintenance notifications", node.server.maintenance.flush
         if not node.server.loading and not node.server.scripting.is_suspended:

@@ -8,9 +8,10 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import Protocol
+from typing import Protocol, get_args
 
 from starling.cluster.core.admin_commands import HostnameResolved, ReplicationStatus, SaveConfig, SeedResolved
+from starling.cluster.core.autopilot.io import AutopilotEffect
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import (
     Address,
@@ -92,6 +93,8 @@ class CoreHost(Protocol):
 
     def migration_ended(self, migration_id: str, error: str) -> None: ...
 
+    def autopilot_effect(self, effect: AutopilotEffect) -> None: ...
+
     def published(self, channel: bytes, message: bytes, *, sharded: bool) -> None: ...
 
     def fatal(self, text: str) -> None:
@@ -146,6 +149,7 @@ class CoreDriver:
             Trace: self._trace,
             ClusterEvent: self._event,
             Deliver: self._deliver,
+            **dict.fromkeys(get_args(AutopilotEffect), self._autopilot_effect),
         }
 
     @property
@@ -388,6 +392,9 @@ class CoreDriver:
 
     def _migration_ended(self, effect: MigrationEnded) -> None:
         self._host.migration_ended(effect.migration_id, effect.error)
+
+    def _autopilot_effect(self, effect: AutopilotEffect) -> None:
+        self._host.autopilot_effect(effect)
 
     def _deliver(self, effect: Deliver) -> None:
         self._host.published(effect.channel, effect.message, sharded=effect.sharded)

@@ -17,6 +17,7 @@ from starling.cluster.core.settings import Settings
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.acl_file import load_users
+from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.cluster.node.background import Background
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.connections import ClientConnection
@@ -119,8 +120,9 @@ class ServerNode:
         self.replicas = ReplicaLinks(self)
         self.failover = FailoverCommand(self)
         self.transfers = Transfers(self)
-        self.migrations = Migrations(self, self.core) if self.core else None
+        self.migrations: Migrations | None = Migrations(self, self.core) if self.core else None
         self.shutdown_manager = Shutdown(self)
+        self.autopilot = AutopilotHost(self, self.core) if self.core else None
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
         self.config_changes = ConfigChanges(self)
         self.cron = Cron(self)
@@ -209,6 +211,8 @@ class ServerNode:
             return
         self.is_loaded = True
         self.data_set.resume_history()
+        if self.autopilot is not None:
+            self.autopilot.delete_obsolete_data()
         if self.core is not None and self.driver is not None:
             if self.options.appendonly:
                 self.core.execute(self.world.now_ms(), MarksLoaded())

@@ -32,7 +32,7 @@ much of the outage, so both delays are capped at a quarter of the node timeout.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover import shards
@@ -376,6 +376,8 @@ class Election:
         # Ignore such reports: they guard against a second majority, which cannot exist here.
         self._votes[source.node_id] = () if self._is_unanimous() else message.doubted
         self._voters_records[source.node_id] = message.records
+        if state.autopilot_saved.inherit(message.coordinator_term, message.coordinator_record):
+            state.save(durable=True)
         primary = self._eligible_to_replace()
         # Count only current voters. A voter that was replaced after voting shares one vote with its
         # successor.
@@ -512,11 +514,13 @@ class Election:
         return epoch in self._voted or epoch <= max(self._voted_up_to or 0, self._state.me.config_epoch)
 
     def _send_vote(self, source: Peer, epoch: int) -> None:
-        records = self._records
+        state, saved = self._state, self._state.autopilot_saved
         vote = Vote(
-            self._state.me.node_id, self._state.current_epoch, epoch, records.all(), records.doubted()
+            state.me.node_id, state.current_epoch, epoch, self._records.all(), self._records.doubted()
         )
-        self._state.answer(source, vote)
+        if saved.term and not source.lacks(Capability.AUTOPILOT):
+            vote = replace(vote, coordinator_term=saved.term, coordinator_record=saved.record)
+        state.answer(source, vote)
 
     def _primary_to_replace(self, source: Peer) -> Peer | None:
         """Returns the primary whose slots the candidate `source` asks for, or None if there is none.
@@ -540,6 +544,8 @@ class Election:
             return "it would replace this node"
         if self._records.forbids(source, primary):
             return "it may lack writes that its master has acknowledged"
+        if state.autopilot_saved.is_being_removed(source.node_id):
+            return "it is being removed from the cluster"
         if not primary.failed and not message.force:
             return "its master is up"
         if self._records.has_rival(primary, source.node_id):

@@ -56,7 +56,7 @@ class SpareReplicas:
         up, and its own primary has more replicas than it must keep.
         """
         state = self._state
-        allowed = state.settings.allow_replica_migration and state.is_ok and state.me.is_replica
+        allowed = state.allows_replica_migration and state.is_ok and state.me.is_replica
         return allowed and len(state.replica_index.of(state.me.primary_id or "")) > max(1, self._barrier())
 
     def _barrier(self) -> int:

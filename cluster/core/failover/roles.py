@@ -82,6 +82,16 @@ class Roles:
         self._announcer.claim()
         self.emit_role()
 
+    def become_spare(self, shard_id: str) -> None:
+        """Makes this replica a primary without slots, in a new shard. The caller has its data deleted."""
+        state, me = self._state, self._state.me
+        self.abandon_failover()
+        state.set_primary(me, None)
+        me.shard_id, me.is_loading, state.synced = shard_id, False, False
+        state.save(durable=True)
+        self._announcer.claim()
+        self.emit_role()
+
     def emit_role(self) -> None:
         """Notifies the server (with RoleChanged) if this node's primary, or that primary's address, has
         changed.

@@ -115,7 +115,8 @@ class SyncRecords:
         self._votes.add(primary.node_id, candidate.node_id, epoch, slots, self._state.now_ms)
         primary.voted_epoch = epoch
         known = self._state.sync_records
-        if known or self._state.settings.write_acks:
+        # The autopilot's majorities must leave out replaced voters too, even without cluster-write-acks.
+        if known or self._state.settings.write_acks or self._state.is_managed:
             record = known.get(primary.node_id) or SyncRecord(primary.node_id, 0, 0, 0, ())
             known[primary.node_id] = replace(record, fence=max(record.fence, epoch))
 
@@ -149,7 +150,7 @@ class SyncRecords:
         their votes and acks toward a majority.
 
         A primary is no longer listed once its config epoch reaches the epoch of our vote. The result is empty
-        in a cluster that does not use cluster-write-acks.
+        in a cluster that uses neither cluster-write-acks nor the autopilot.
         """
         state = self._state
         if not (state.sync_records or state.settings.write_acks):
@@ -235,6 +236,8 @@ class SyncRecords:
         The caller saves nodes.conf.
         """
         for record in records:
+            if record.primary_id in self._state.removed:
+                continue
             known = self._state.sync_records.get(record.primary_id)
             fence = max(record.fence, known.fence if known is not None else 0)
             self._votes.add_permanent_fence(record.primary_id, record.fence)

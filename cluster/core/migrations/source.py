@@ -106,7 +106,7 @@ class Source:
         self._table.report_outcome(task, "")
         is_busy = any(record.phase not in ENDED for record in state.own_migrations.values())
         is_empty = not (state.me.claims or state.me.owned or state.importing or is_busy)
-        if is_empty and state.settings.allow_replica_migration and task.peer is not None and task.peer.owned:
+        if is_empty and state.allows_replica_migration and task.peer is not None and task.peer.owned:
             text = f"Configuration change detected. Reconfiguring myself as a replica of {task.peer.node_id}"
             state.trace("warning", text)
             self._roles.replicate(task.peer)

@@ -376,7 +376,7 @@ class Slots:
             winner = state.owners[slot]
             if winner is not None and winner is not state.me:
                 whole = winner.owned == before
-                return winner if whole or state.settings.allow_replica_migration else None
+                return winner if whole or state.allows_replica_migration else None
         return None
 
     def _may_hold_keys(self, lost: int) -> bool:

@@ -20,6 +20,9 @@ def why_not_ready(server: Server) -> str:
         return f"it has not joined a cluster: {reason}"
     if core is not None and not (core.members or core.me.owned):
         return "it has not joined a cluster"
+    if core is not None and core.autopilot.is_needed_as_replica:
+        # A rolling restart must not go on to the shard's last copy.
+        return "it is about to become the replica of a shard that lacks one"
     if replication.data_discarded or replication.syncing:
         return "it is receiving a full sync from its primary"
     if replication.primary is None and (core is None or not core.me.is_replica):

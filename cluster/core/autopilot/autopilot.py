@@ -1,0 +1,281 @@
+"""Connects the autopilot to the cluster state machine, and answers questions about it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+
+from starling.cluster.core.autopilot.changes import ChangeForwarder
+from starling.cluster.core.autopilot.coordinator import Coordinator
+from starling.cluster.core.autopilot.election import CoordinatorElection
+from starling.cluster.core.autopilot.io import AutopilotCommand, ChangeConfig, MoveEnded, NodeStatus
+from starling.cluster.core.autopilot.log import CoordinatorLog
+from starling.cluster.core.autopilot.observer import machine_of
+from starling.cluster.core.autopilot.participant import Participant
+from starling.cluster.core.autopilot.reporter import Reporter
+from starling.cluster.core.autopilot.saved import SavedAutopilot
+from starling.cluster.core.autopilot.snapshot import Member
+from starling.cluster.core.autopilot.voters import Outbox, Voters
+from starling.cluster.core.discovery.discovery import Discovery
+from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.state import State
+from starling.protocol.gossip import autopilot_messages as bus
+from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record, StepKind
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX
+
+
+class Autopilot:
+    """One node's part in a self-managing cluster: member and participant, and at times voter or coordinator.
+
+    `drop_removed` takes removed members out of the view.
+    """
+
+    def __init__(
+        self,
+        state: State,
+        records: SyncRecords,
+        participant: Participant,
+        drop_removed: Callable[[], None],
+        discovery: Discovery,
+    ) -> None:
+        self._state = state
+        self._participant = participant
+        self._discovery = discovery
+        self._outbox = Outbox(state)
+        self._voters = Voters(state, records)
+        self._reporter = Reporter(state, self._outbox, self._voters, participant, drop_removed)
+        self._election = CoordinatorElection(state, self._outbox, self._voters, self._reporter)
+        self._changes = ChangeForwarder(state, self._outbox, self._reporter)
+        self._log = CoordinatorLog(state)
+        self._coordinator: Coordinator | None = None
+        self._seen_view = (0, 0)
+        self._seen_own: tuple[object, ...] = ()
+
+    # Inputs
+
+    def restore(self, saved: SavedAutopilot) -> None:
+        self._state.autopilot_saved = saved
+        self._state.removed = frozenset(saved.config.removed)
+        self._election.restarted()
+
+    def reset(self) -> None:
+        """Forgets the cluster, for CLUSTER RESET."""
+        self._participant.reset()
+        self._election.stop()
+        self._coordinator = self._reporter.poll = None
+        self._outbox.local.clear()
+        self.restore(SavedAutopilot())
+
+    def execute(self, command: AutopilotCommand) -> None:
+        match command:
+            case NodeStatus():
+                self._participant.status = command
+            case MoveEnded():
+                self._participant.move_ended(command)
+            case ChangeConfig():
+                self._changes.request(command)
+
+    def receive(self, message: bus.AutopilotMessage) -> None:
+        saved, coordinator = self._state.autopilot_saved, self._coordinator
+        # As with epochs, a bogus message must not be able to exhaust the counter.
+        if message.term > max(COUNTER_MAX, saved.term + EPOCH_STEP_MAX) or self._state.is_founding:
+            return
+        match message:
+            case bus.Poll():
+                self._reporter.receive(message)
+            case bus.StepCommand():
+                self._participant.receive(message)
+            case bus.TermRequest():
+                self._election.receive_request(message)
+            case bus.TermReply():
+                self._election.receive_reply(message)
+            case bus.ChangeReply():
+                self._changes.receive(message)
+            case bus.Report() if message.term > saved.term:
+                saved.term = message.term
+            case bus.Report() if coordinator is not None:
+                coordinator.receive_report(message)
+            case bus.ChangeRequest() if coordinator is not None:
+                coordinator.receive_request(message)
+        if coordinator is not None and coordinator.polling.term != saved.term:
+            self._resign("another term has begun")
+
+    def update(self) -> None:
+        """Does whatever is due. Called after every message, command and timer."""
+        state, local = self._state, self._outbox.local
+        if not (state.autopilot_saved.term or state.is_managed or self._changes.pending):
+            return
+        while True:
+            self._participant.update()
+            self._changes.update()
+            self._notice_changes()
+            self._coordinate()
+            if not local:
+                return
+            while local:
+                self.receive(local.popleft())
+
+    def deadline_ms(self) -> int | None:
+        if self._coordinator is not None:
+            due_ms: int | None = self._coordinator.due_ms
+        elif self._may_coordinate() and self._reporter.coordinator_id:
+            due_ms = self._reporter.expires_ms
+        else:
+            due_ms = self._election.due_ms if self._state.is_managed else None
+        change_ms = self._changes.deadline_ms()
+        return change_ms if due_ms is None or (change_ms is not None and change_ms < due_ms) else due_ms
+
+    def _notice_changes(self) -> None:
+        """Reports and decides without waiting for a timer. Most inputs change nothing, and cost one check."""
+        state = self._state
+        view = state.view_hash, state.changes
+        if view != self._seen_view and self._coordinator is not None:
+            self._coordinator.wake()
+        own = state.migrations_version, self._participant.inputs()
+        if (view, own) != (self._seen_view, self._seen_own):
+            self._seen_view, self._seen_own = view, own
+            self._reporter.report_change()
+
+    def _may_coordinate(self) -> bool:
+        state = self._state
+        if not state.me.owned or not state.is_managed or state.is_founding or state.is_comparing_data:
+            return False
+        return self._reaches_majority()
+
+    def _reaches_majority(self) -> bool:
+        state = self._state
+        return len(state.primary_ids) - len(state.failing_primaries) >= state.quorum()
+
+    def _coordinate(self) -> None:
+        state, coordinator = self._state, self._coordinator
+        if coordinator is None:
+            if not self._may_coordinate() or self._reporter.coordinator_id:
+                self._election.stop()
+                return
+            record = self._election.campaign()
+            if record is None:
+                return
+            coordinator = Coordinator(state, self._outbox, self._voters, self._reporter, self._log, record)
+            self._coordinator = coordinator
+        if not state.me.owned or coordinator.polling.term != state.autopilot_saved.term:
+            self._resign("its role has changed")
+        elif state.now_ms >= coordinator.due_ms:
+            coordinator.run()
+            if coordinator.polling.has_lost_majority or not self._reaches_majority():
+                self._resign("a majority of the primaries does not answer")
+            elif not coordinator.is_needed:
+                self._resign("the autopilot is off")
+
+    def _resign(self, reason: str) -> None:
+        self._state.trace("notice", f"This node is no longer the coordinator: {reason}")
+        self._coordinator = None
+        self._outbox.local.clear()
+        if self._reporter.poll is not None and self._reporter.poll.sender == self._state.me.node_id:
+            self._reporter.poll = None
+
+    # Queries
+
+    @property
+    def state(self) -> str:
+        """One of off, founding, no-coordinator, stable, working, waiting and paused."""
+        if self._state.is_founding or self._discovery.reason:
+            return "founding"
+        if not self._state.is_managed:
+            return "off"
+        progress = self.progress
+        return "no-coordinator" if progress is None else progress.activity.name.lower()
+
+    @property
+    def reason(self) -> str:
+        """What the node or the cluster waits for, or ""."""
+        state = self._state
+        if (reason := self._discovery.reason) or state.is_founding or not state.is_managed:
+            return reason
+        if (progress := self.progress) is not None and state.config.shape.shards:
+            return progress.reason
+        for peer in state.members:
+            if peer.lacks(Capability.AUTOPILOT) and not peer.failed:
+                return f"{peer.client_address} runs a release without the autopilot"
+        if progress is not None:
+            return progress.reason
+        if not state.primary_ids:
+            return "no node has slots"
+        if not self._reaches_majority():
+            return "a majority of the primaries is not reachable"
+        return "the primaries are electing a coordinator"
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        progress = self.progress
+        return (*self._discovery.warnings, *(progress.warnings if progress is not None else ()))
+
+    @property
+    def coordinator_id(self) -> str:
+        """The id of the current coordinator, or "" if this node knows of none."""
+        return self._state.me.node_id if self.is_coordinator else self._reporter.coordinator_id
+
+    @property
+    def is_coordinator(self) -> bool:
+        return self._coordinator is not None
+
+    @property
+    def term(self) -> int:
+        return self._state.autopilot_saved.term
+
+    @property
+    def record(self) -> Record:
+        """The newest record that this node has stored as a voter."""
+        return self._state.autopilot_saved.record
+
+    @property
+    def agreed_record(self) -> Record:
+        """The newest record that this node, as the coordinator, knows to be agreed, or NO_RECORD."""
+        return self._coordinator.polling.agreed if self._coordinator is not None else NO_RECORD
+
+    @property
+    def progress(self) -> Progress | None:
+        """The current coordinator's latest summary, or None without a coordinator."""
+        poll = self._reporter.poll
+        return poll.progress if poll is not None and self._reporter.coordinator_id else None
+
+    def members(self) -> tuple[Member, ...]:
+        """Returns what the coordinator knows about all members. On other nodes the result is empty."""
+        return self._coordinator.observer.members() if self._coordinator is not None else ()
+
+    @property
+    def steps_done(self) -> Counter[StepKind]:
+        return self._log.done
+
+    @property
+    def steps_failed(self) -> Counter[StepKind]:
+        return self._log.failed
+
+    @property
+    def leaving_replica(self) -> str:
+        """The id of the replica that this primary must keep out of its in-sync set, or ""."""
+        return self._participant.leaving_replica
+
+    @property
+    def is_needed_as_replica(self) -> bool:
+        """Whether this node is a spare that the coordinator is about to attach to a shard: the shard has no
+        working replica, or this node was started in place of one of its members.
+        """
+        state, me, config = self._state, self._state.me, self._state.config
+        if not state.is_managed or me.is_replica or me.owned or state.replica_index.of(me.node_id):
+            return False
+        if not config.shape.shards:
+            return bool(state.cluster_id) and self.progress is None
+        if (
+            config.is_paused
+            or me.node_id in config.drained
+            or 0 < config.shape.nodes <= state.settings.ordinal
+        ):
+            return False
+        for primary in state.primaries:
+            replicas = [state.peers[each] for each in state.replica_index.of(primary.node_id)]
+            if config.shape.replicas and all(each.failed for each in replicas):
+                return True
+            if any(machine_of(each) == machine_of(me) and not each.failed for each in (primary, *replicas)):
+                return True
+        return False

@@ -1,0 +1,69 @@
+"""Forwards an administrator's changes from any member to the coordinator, and returns its answers."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from starling.cluster.core.admin_commands import CommandRefused
+from starling.cluster.core.autopilot.io import ChangeAnswered, ChangeConfig
+from starling.cluster.core.autopilot.reporter import Reporter
+from starling.cluster.core.autopilot.timing import REPEAT_MS
+from starling.cluster.core.autopilot.voters import Outbox
+from starling.cluster.core.state import State
+from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest
+
+TIMEOUT_MS = 5000
+PENDING_MAX = 256
+NOT_MANAGED = (
+    "ERR This cluster is not self-managing. Set cluster-shards on all nodes to turn the autopilot on."
+)
+_NO_ANSWER = "TRYAGAIN No coordinator has confirmed the change in time. It may still take effect."
+
+
+@dataclass(slots=True)
+class _Pending:
+    command: ChangeConfig
+    due_ms: int
+    expires_ms: int
+
+
+class ChangeForwarder:
+    def __init__(self, state: State, outbox: Outbox, reporter: Reporter) -> None:
+        self._state = state
+        self._outbox = outbox
+        self._reporter = reporter
+        self.pending: dict[int, _Pending] = {}
+        """By a random id, which a reply to an earlier run of this node cannot match."""
+
+    def request(self, command: ChangeConfig) -> None:
+        """Raises CommandRefused, or answers later with a ChangeAnswered effect."""
+        state = self._state
+        if not state.is_managed:
+            raise CommandRefused(NOT_MANAGED)
+        if len(self.pending) >= PENDING_MAX:
+            raise CommandRefused("TRYAGAIN Too many changes are waiting for the coordinator")
+        self.pending[state.rng.getrandbits(63)] = _Pending(command, state.now_ms, state.now_ms + TIMEOUT_MS)
+
+    def receive(self, reply: ChangeReply) -> None:
+        # Until the change has reached this node, the request is repeated. The client can then read it here.
+        if reply.request_id in self.pending and (
+            reply.error or reply.revision <= self._state.config.revision
+        ):
+            self._answer(reply.request_id, reply.error and f"ERR {reply.error}", reply.revision)
+
+    def deadline_ms(self) -> int | None:
+        return min(each.due_ms for each in self.pending.values()) if self.pending else None
+
+    def update(self) -> None:
+        state = self._state
+        for request_id, pending in list(self.pending.items()):
+            if state.now_ms >= pending.expires_ms:
+                self._answer(request_id, _NO_ANSWER, 0)
+            elif state.now_ms >= pending.due_ms:
+                pending.due_ms = state.now_ms + REPEAT_MS
+                change, revision = pending.command.change, state.config.revision
+                request = ChangeRequest(*self._outbox.header(), request_id, revision, change)
+                self._outbox.send(self._reporter.coordinator_id, request)
+
+    def _answer(self, request_id: int, error: str, revision: int) -> None:
+        self._state.emit(ChangeAnswered(self.pending.pop(request_id).command.request_id, error, revision))

@@ -1,0 +1,254 @@
+"""The coordinator: decides the next change to the agreed record, for as long as its term lasts.
+
+Everything that it does goes through that record, one change at a time. A successor therefore finds the open
+step there, and needs nothing else from this node.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+
+from starling.cluster.core.autopilot import config_rules
+from starling.cluster.core.autopilot.changes import PENDING_MAX
+from starling.cluster.core.autopilot.log import CoordinatorLog
+from starling.cluster.core.autopilot.observer import Observer
+from starling.cluster.core.autopilot.planning import planner, refusals
+from starling.cluster.core.autopilot.polling import Polling
+from starling.cluster.core.autopilot.reporter import Reporter
+from starling.cluster.core.autopilot.snapshot import Plan, Snapshot
+from starling.cluster.core.autopilot.steps import OpenStep
+from starling.cluster.core.autopilot.timing import POLL_MS, REPEAT_MS
+from starling.cluster.core.autopilot.voters import Outbox, Voters
+from starling.cluster.core.membership.members import make_node_id
+from starling.cluster.core.state import State
+from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest, Report
+from starling.protocol.gossip.autopilot_state import (
+    WARNINGS_MAX,
+    Activity,
+    Change,
+    ChangeKind,
+    ClusterConfig,
+    Progress,
+    Record,
+    Shape,
+    StepKind,
+)
+from starling.protocol.gossip.usage import Balancing
+
+MEMBERS_PER_MS = 10
+"""Planning reads every member, so the pause between two runs grows by 1 ms for this many of them."""
+
+
+class Coordinator:
+    """run() must be called at `due_ms`."""
+
+    def __init__(
+        self,
+        state: State,
+        outbox: Outbox,
+        voters: Voters,
+        reporter: Reporter,
+        log: CoordinatorLog,
+        record: Record,
+    ) -> None:
+        self._state = state
+        self._outbox = outbox
+        self._reporter = reporter
+        self._log = log
+        self.polling = Polling(state, outbox, voters, record)
+        self.observer = Observer(state, self.polling)
+        self._elected_ms = self.due_ms = self._decide_ms = state.now_ms
+        self._open: OpenStep | None = None
+        self._closed_with = ""
+        """The error of the step that the pending record closes."""
+        self._reports_due_ms = state.now_ms + POLL_MS
+        self._requests: dict[tuple[str, int], ChangeRequest] = {}
+        log.elected(self.polling.term)
+
+    @property
+    def is_needed(self) -> bool:
+        """False once the autopilot is off and every live member knows that."""
+        polling = self.polling
+        if self._state.is_managed or not polling.is_agreed:
+            return True
+        reports = map(polling.recent_report, self.observer.directives())
+        return any(each and each.condition.revision < polling.agreed.config.revision for each in reports)
+
+    def receive_report(self, report: Report) -> None:
+        if self.polling.receive(report):
+            self.wake()
+
+    def receive_request(self, request: ChangeRequest) -> None:
+        if len(self._requests) < PENDING_MAX:
+            self._requests[request.sender, request.request_id] = request
+            self.wake()
+
+    def wake(self) -> None:
+        """Schedules a decision soon, because something has changed."""
+        soon_ms = self._state.now_ms + 1 + len(self._state.member_ids) // MEMBERS_PER_MS
+        self._decide_ms = min(self._decide_ms, soon_ms)
+        self.due_ms = min(self.due_ms, soon_ms)
+
+    def run(self) -> None:
+        now_ms, polling = self._state.now_ms, self.polling
+        if now_ms >= self._decide_ms:
+            before = polling.agreed
+            if polling.check_agreement():
+                self._agreed(before, polling.agreed)
+            has_lease = polling.has_lease()
+            if has_lease and polling.is_agreed:
+                self._decide(polling.agreed)
+            is_idle = has_lease and polling.is_agreed and polling.progress.activity is not Activity.WORKING
+            self._decide_ms = now_ms + (POLL_MS if is_idle else REPEAT_MS)
+        self.due_ms = min(self._decide_ms, polling.send_polls())
+
+    def _agreed(self, before: Record, record: Record) -> None:
+        state = self._state
+        if self._open is not None and record.step is None:
+            self._log.step_ended(self._open.step, self._closed_with)
+            self._open = None
+            self.observer.current_from, self._reports_due_ms = record.number, state.now_ms + POLL_MS
+        if before.term:
+            self._log.config_changed(before.config, record.config)
+        self._reporter.apply(record.config)
+        if record.step is not None and self._open is None:
+            self._open = OpenStep(
+                state, self._outbox, self.polling, self.observer, record.step, self._elected_ms
+            )
+            self._log.step_started(record.step, is_inherited=not before.term)
+        if record.step != self.polling.progress.step:
+            self.polling.publish(
+                replace(self.polling.progress, step=record.step, activity=Activity.WORKING, reason="")
+            )
+
+    def _decide(self, record: Record) -> None:
+        """Proposes at most one change to the record."""
+        snapshot = self.observer.snapshot()
+        has_reports = self._state.now_ms >= self._reports_due_ms or not self.observer.awaits_reports()
+        config, problem = self._next_config(snapshot, has_reports=has_reports)
+        if config != record.config:
+            self._propose_config(record, config)
+        elif self._open is not None:
+            self._advance(record, self._open, snapshot)
+        elif not config.shape.shards:
+            self._publish(record, Plan(reason=problem or "waiting for the reports of all nodes"))
+        elif has_reports:
+            self._plan(record, snapshot, problem)
+
+    # Steps
+
+    def _plan(self, record: Record, snapshot: Snapshot, warning: str) -> None:
+        plan = planner.plan(snapshot)
+        if warning:
+            plan = replace(plan, warnings=(warning, *plan.warnings))
+        if not record.config.is_paused and (plan.step is not None or plan.balancing != record.balancing):
+            self.polling.propose(replace(record, step=plan.step, balancing=plan.balancing))
+        self._publish(record, plan)
+
+    def _advance(self, record: Record, current: OpenStep, snapshot: Snapshot) -> None:
+        step = current.step
+        if step.kind is StepKind.MOVE and not current.cancel_reason and planner.plan(snapshot).is_urgent:
+            current.interrupt("a shard needs a replica first")
+        error = current.advance(is_cancelled=record.is_cancelled)
+        if error is not None:
+            self._closed_with, config = error, record.config
+            self.observer.step_ended(step, "" if current.is_interrupted else error)
+            if step.kind is StepKind.REMOVE and not error:
+                config = replace(
+                    config_rules.with_removed(config, step.node_id), revision=config.revision + 1
+                )
+            self.polling.propose(replace(record, config=config, step=None, is_cancelled=False))
+        elif current.cancel_reason and not record.is_cancelled:
+            self.polling.propose(replace(record, is_cancelled=True))
+
+    def _publish(self, record: Record, plan: Plan) -> None:
+        if record.config.is_paused:
+            activity = Activity.PAUSED
+        elif plan.step is not None:
+            activity = Activity.WORKING
+        else:
+            activity = Activity.WAITING if plan.reason else Activity.STABLE
+        progress = Progress(
+            revision=record.config.revision,
+            activity=activity,
+            reason=plan.reason if plan.step is None else "",
+            warnings=plan.warnings[:WARNINGS_MAX],
+            shards=len(self._state.primary_ids),
+            spares=plan.spares,
+            draining=plan.draining,
+        )
+        self.polling.publish(progress)
+        self._log.progressed(progress)
+
+    # The cluster's settings
+
+    def _propose_config(self, record: Record, config: ClusterConfig) -> None:
+        before = record.config
+        config = replace(
+            config,
+            revision=before.revision + 1,
+            cluster_id=before.cluster_id or self._state.cluster_id or make_node_id(self._state.rng),
+        )
+        # The open step was planned for the old settings. The planner repeats it if it is still wanted.
+        is_outdated = self._open is not None and bool(config_rules.describe_change(before, config))
+        if self._open is not None and is_outdated:
+            self._open.interrupt("the cluster's settings have changed")
+        # A hand-made cluster that already has the wanted shards is not evened out unless it is far from even.
+        is_reshaped = config.shape.shards not in (before.shape.shards or len(self._state.primary_ids), 0)
+        self.observer.forget_failures()
+        self.polling.propose(
+            replace(
+                record,
+                config=config,
+                is_cancelled=record.is_cancelled or is_outdated,
+                balancing=Balancing.RESHAPING if is_reshaped else record.balancing,
+            )
+        )
+
+    def _next_config(self, snapshot: Snapshot, *, has_reports: bool) -> tuple[ClusterConfig, str]:
+        """Returns the settings after the next change, and why the members' directives cannot be applied."""
+        reported = self.observer.directives()
+        shapes = [each for each in reported.values() if each is not None]
+        config = snapshot.config
+        if (
+            config.shape.shards
+            and has_reports
+            and (changed := self._apply_requests(snapshot, shapes)) != config
+        ):
+            return changed, ""
+        is_new = not config.revision and bool(self._state.cluster_id)
+        if not has_reports or (len(shapes) < len(reported) and not is_new):
+            return config, ""
+        wanted = config_rules.with_directives(config, shapes, is_new=is_new)
+        if wanted.shape == config.shape:
+            return (wanted, "") if config.shape.shards else (config, _disagreement(shapes))
+        if not (is_new or snapshot.is_settled):
+            return config, "" if config.shape.shards else "waiting for the cluster to settle"
+        refusal = wanted.shape.shards and refusals.why_refused(
+            snapshot, Change(ChangeKind.SHAPE, wanted.shape)
+        )
+        return (
+            (config, f"cluster-shards and cluster-replicas are not applied: {refusal}")
+            if refusal
+            else (wanted, "")
+        )
+
+    def _apply_requests(self, snapshot: Snapshot, shapes: list[Shape]) -> ClusterConfig:
+        """Answers the requests that need no change, and returns the settings after the first that does."""
+        config = snapshot.config
+        for key, request in list(self._requests.items()):
+            wanted = config_rules.with_change(config, request.change, shapes)
+            error = refusals.why_refused(snapshot, request.change) if wanted != config else ""
+            if wanted == config or error:
+                reply = ChangeReply(*self._outbox.header(), request.request_id, config.revision, error)
+                self._outbox.send(request.sender, reply)
+            elif request.revision == config.revision:
+                return wanted
+            del self._requests[key]
+        return config
+
+
+def _disagreement(shapes: list[Shape]) -> str:
+    count = max(Counter(each for each in shapes if each.shards).values(), default=0)
+    return f"only {count} of {len(shapes)} nodes have the same cluster-shards and cluster-replicas"

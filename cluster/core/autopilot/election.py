@@ -1,0 +1,117 @@
+"""Elects the coordinator among the primaries that own slots, like the first phase of Paxos.
+
+A candidate asks for a new *term*. A voter promises each term once, on disk, ignores lower terms from then on,
+and returns the newest record that it has stored. Any majority includes a voter that has the last agreed
+record, so the newest of the returned records loses nothing. Terms are independent of config epochs, and never
+affect who owns a slot.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.core.autopilot.reporter import Reporter
+from starling.cluster.core.autopilot.timing import LEASE_MS, POLL_MS, REPEAT_MS
+from starling.cluster.core.autopilot.voters import Outbox, Voters
+from starling.cluster.core.state import State
+from starling.protocol.gossip.autopilot_messages import TermReply, TermRequest, Witness
+from starling.protocol.gossip.autopilot_state import Record
+
+RANK_DELAY_MS = 300
+"""Primaries start their campaigns this far apart, in the order of their ids, so that they seldom compete."""
+RANK_MAX = 10
+CAMPAIGN_MS = 1000
+
+
+class CoordinatorElection:
+    """Both the candidate's and the voter's side."""
+
+    def __init__(self, state: State, outbox: Outbox, voters: Voters, reporter: Reporter) -> None:
+        self._state = state
+        self._outbox = outbox
+        self._voters = voters
+        self._reporter = reporter
+        self._promised = (0, "")
+        """The term that this node last promised, and to whom."""
+        self._earliest_ms = 0
+        self._highest_term = 0
+        self._term = 0
+        """The term that this node is asking for, or 0."""
+        self._replies: dict[str, tuple[Witness, Record]] = {}
+        self._ends_ms = 0
+        self.due_ms: int | None = None
+
+    def restarted(self) -> None:
+        """Gives a coordinator time to poll this node before it campaigns."""
+        self._earliest_ms = self._state.now_ms + POLL_MS
+
+    # The candidate
+
+    def stop(self) -> None:
+        self._term, self.due_ms = 0, None
+
+    def campaign(self) -> Record | None:
+        """Asks for a term when this node's turn has come. Once it is elected, returns the newest record."""
+        state = self._state
+        if self._term and (won := self._count()) is not None:
+            return won
+        if self._term and state.now_ms >= self._ends_ms:
+            self.stop()
+        if self.due_ms is None:
+            self.due_ms = max(state.now_ms, self._earliest_ms) + self._delay_ms()
+        if state.now_ms < self.due_ms:
+            return None
+        self.due_ms = state.now_ms + REPEAT_MS
+        if not self._term:
+            self._term = max(state.autopilot_saved.term, self._highest_term) + 1
+            self._replies.clear()
+            self._ends_ms = state.now_ms + CAMPAIGN_MS
+            self._earliest_ms = self._ends_ms + state.rng.randint(0, CAMPAIGN_MS)
+        request = TermRequest(state.me.node_id, state.current_epoch, self._term)
+        for node_id in state.primary_ids:
+            if node_id != state.me.node_id:
+                self._outbox.send(node_id, request)
+        return self._count()
+
+    def _delay_ms(self) -> int:
+        state = self._state
+        failing_ahead = sum(node_id < state.me.node_id for node_id in state.failing_primaries)
+        rank = (state.primary_index(state.me.node_id) or 0) - failing_ahead
+        if rank <= RANK_MAX:
+            return rank * RANK_DELAY_MS
+        return RANK_MAX * RANK_DELAY_MS + state.rng.randint(0, rank * RANK_DELAY_MS)
+
+    def receive_reply(self, reply: TermReply) -> None:
+        if reply.record is None:
+            self._highest_term = max(self._highest_term, reply.term)
+        elif reply.term == self._term:
+            self._replies[reply.sender] = reply.witness, reply.record
+
+    def _count(self) -> Record | None:
+        """Returns the newest record if the campaign is won. This node promises the term to itself last, so
+        that a campaign which finds no support does not depose a working coordinator.
+        """
+        state, saved, term = self._state, self._state.autopilot_saved, self._term
+        answers = {node_id: witness for node_id, (witness, _) in self._replies.items()}
+        if term <= saved.term or state.now_ms >= self._ends_ms or not self._voters.is_majority(answers):
+            return None
+        self.stop()
+        self._earliest_ms = 0
+        saved.term = term
+        state.save(durable=True)
+        records = (saved.record, *(record for _, record in self._replies.values()))
+        return max(records, key=lambda record: record.version)
+
+    # The voter
+
+    def receive_request(self, request: TermRequest) -> None:
+        state, saved = self._state, self._state.autopilot_saved
+        # A primary that merely cannot hear the coordinator must not take its place.
+        if not state.me.owned or self._reporter.coordinator_id not in ("", request.sender):
+            return
+        if request.term > saved.term:
+            saved.term, self._promised = request.term, (request.term, request.sender)
+            state.save(durable=True)
+            self.stop()
+            self._earliest_ms = state.now_ms + LEASE_MS // 2
+        is_promised = self._promised == (saved.term, request.sender) and request.term == saved.term
+        record = saved.record if is_promised else None
+        self._outbox.send(request.sender, TermReply(*self._outbox.header(), record, self._voters.witness()))

@@ -1,0 +1,117 @@
+"""Turns the cluster view and the members' reports into the planner's Snapshot."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from starling.cluster.core.autopilot.polling import Polling
+from starling.cluster.core.autopilot.snapshot import Failure, Liveness, Member, Policy, Snapshot
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import State
+from starling.protocol.gossip.autopilot_state import Shape, Step
+
+BACKOFF_MS = 1000
+"""How long no step is planned for a node whose step has failed. It doubles with each further failure."""
+BACKOFF_MAX_MS = 60_000
+
+
+class Observer:
+    """Lives for one term. Reports count as current from the record numbered `current_from` on."""
+
+    def __init__(self, state: State, polling: Polling) -> None:
+        self._state = state
+        self._polling = polling
+        self.current_from = 0
+        self._is_down: dict[str, bool] = {}
+        self._changed_ms = state.now_ms
+        self._failures: dict[str, tuple[Failure, int, int]] = {}
+        """By node id, the last failure, its time and the length of the backoff."""
+
+    def step_ended(self, step: Step, error: str) -> None:
+        last = self._failures.pop(step.node_id, None)
+        if error:
+            backoff_ms = BACKOFF_MS if last is None else min(2 * last[2], BACKOFF_MAX_MS)
+            self._failures[step.node_id] = Failure(step, error), self._state.now_ms, backoff_ms
+
+    def forget_failures(self) -> None:
+        self._failures.clear()
+
+    def snapshot(self) -> Snapshot:
+        state, settings, record = self._state, self._state.settings, self._polling.record
+        members = self.members()
+        is_down = {each.node_id: each.liveness is Liveness.DOWN for each in members}
+        # A removal is the coordinator's own doing, and does not unsettle the cluster.
+        if not is_down.items() <= self._is_down.items():
+            self._changed_ms = state.now_ms
+        self._is_down = is_down
+        self._failures = {key: each for key, each in self._failures.items() if key in is_down}
+        failures = {
+            node_id: failure
+            for node_id, (failure, at_ms, backoff_ms) in self._failures.items()
+            if state.now_ms < at_ms + backoff_ms
+        }
+        is_settled = state.now_ms - self._changed_ms >= settings.settle_ms and not self.is_failing_over()
+        policy = Policy(settings.balance, settings.replace_after_ms, settings.write_acks)
+        return Snapshot(members, record.config, policy, is_settled, record.balancing, failures)
+
+    def is_failing_over(self) -> bool:
+        """Returns whether some voter has voted to replace a node that we still take for a primary."""
+        doubted = {node_id for report in self._polling.voter_reports() for node_id in report.witness.doubted}
+        return not doubted.isdisjoint(self._state.primary_ids)
+
+    def members(self) -> tuple[Member, ...]:
+        return tuple(self._member(self._state.peers.peek(node_id)) for node_id in self._state.member_ids)
+
+    def awaits_reports(self) -> bool:
+        """Returns whether a member that seems alive has not reported its current state."""
+        peers = map(self._state.peers.peek, self._state.member_ids)
+        return any(not peer.failing and not self._is_current(peer) for peer in peers)
+
+    def directives(self) -> dict[str, Shape | None]:
+        """Returns the shape that each member's directives ask for, or None if it has not reported lately.
+        Members that are FAIL are left out.
+        """
+        state = self._state
+        alive = (node_id for node_id in state.member_ids if not state.peers.peek(node_id).failed)
+        reports = {node_id: self._polling.recent_report(node_id) for node_id in alive}
+        return {key: None if each is None else each.condition.shape for key, each in reports.items()}
+
+    def _is_current(self, peer: Peer) -> bool:
+        report = self._polling.recent_report(peer.node_id)
+        if report is None or report.number < self.current_from:
+            return False
+        return report.condition.claim_version == peer.claim_version
+
+    def _member(self, peer: Peer) -> Member:
+        state, report = self._state, self._polling.last_report(peer.node_id)
+        member = Member(
+            peer.node_id,
+            address=peer.client_address,
+            machine=machine_of(peer),
+            shard_id=state.shard_id(peer),
+            primary_id=(peer.primary_id or "") if peer.is_replica else "",
+            slots=peer.owned.bit_count(),
+            owned=peer.owned,
+            no_failover=peer.no_failover,
+            liveness=Liveness.DOWN if peer.failed else Liveness.UNSURE,
+            down_ms=state.now_ms - peer.failed_since_ms if peer.failed else 0,
+        )
+        if report is None:
+            return member
+        condition = report.condition
+        is_up = not (peer.failing or condition.is_busy) and self._is_current(peer)
+        return replace(
+            member,
+            liveness=Liveness.UP if is_up else member.liveness,
+            zone=condition.zone,
+            ordinal=condition.ordinal - 1,
+            attached_step=condition.attached_step,
+            in_sync=condition.in_sync,
+            is_migrating=condition.is_migrating,
+            usage=report.usage,
+        )
+
+
+def machine_of(peer: Peer) -> str:
+    """Returns the name that stays the same when a node is started again with an empty disk."""
+    return f"{peer.hostname or peer.host}:{peer.port_for(by_tls=False)}"

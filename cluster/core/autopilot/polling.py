@@ -1,0 +1,181 @@
+"""The coordinator's side of the polls: replicates its record, and collects the members' reports."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from starling.cluster.core.autopilot.timing import LEASE_MS, POLL_MS, REPEAT_MS
+from starling.cluster.core.autopilot.voters import Outbox, Voters
+from starling.cluster.core.state import State
+from starling.protocol.gossip.autopilot_messages import Poll, Report
+from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record
+
+BATCH = 64
+BATCH_PERIOD_MS = 20
+"""Polls go out in batches at this interval, so that the replies of a large cluster fit into the UDP buffer.
+"""
+
+
+@dataclass(slots=True)
+class _Contact:
+    sent_ms: int | None = None
+    sent_version: int = -1
+    report: Report | None = None
+    received_ms: int = 0
+
+
+class Polling:
+    """Lives for one term. `record` is the latest proposal, and `agreed` the latest one that a majority of the
+    primaries has stored in this term. There is at most one proposal beyond `agreed`.
+    """
+
+    def __init__(self, state: State, outbox: Outbox, voters: Voters, inherited: Record) -> None:
+        self._state = state
+        self._outbox = outbox
+        self._voters = voters
+        self.term = state.autopilot_saved.term
+        self.agreed = NO_RECORD
+        self._contacts: dict[str, _Contact] = {}
+        self._progress = Progress(reason="the coordinator has just been elected", step=inherited.step)
+        self._version = 0
+        """Counts the changes that members must hear of before their next regular poll."""
+        self._confirmed_ms = state.now_ms
+        # The inherited record may not have reached a majority, so it is written again in this term.
+        self._store(replace(inherited, term=self.term))
+
+    # The record
+
+    def propose(self, record: Record) -> None:
+        """Proposes the next record, which gets the next number. So does a step that it opens."""
+        assert self.is_agreed
+        number, step = self.record.number + 1, record.step
+        if step is not None and not step.number:
+            step = replace(step, number=number)
+        self._store(replace(record, number=number, step=step))
+
+    def _store(self, record: Record) -> None:
+        self.record = self._state.autopilot_saved.record = record
+        self._state.save(durable=True)
+        self._version += 1
+
+    @property
+    def is_agreed(self) -> bool:
+        return self.agreed is self.record
+
+    def check_agreement(self) -> bool:
+        """Returns True once for each proposal, when a majority has stored it."""
+        if self.is_agreed:
+            return False
+        stored = {
+            report.sender: report.witness
+            for report in self.voter_reports()
+            if (report.condition.stored_term, report.condition.stored_number) == self.record.version
+        }
+        if not self._voters.is_majority(stored):
+            return False
+        self._version += self.agreed.config != self.record.config
+        self.agreed = self.record
+        return True
+
+    def has_lease(self) -> bool:
+        """Returns whether a majority has answered a poll that was sent within the last LEASE_MS. No other
+        coordinator can have been elected before that poll.
+        """
+        since_ms = self._state.now_ms - LEASE_MS
+        recent = {each.sender: each.witness for each in self.voter_reports() if each.poll_ms > since_ms}
+        if not self._voters.is_majority(recent):
+            return False
+        self._confirmed_ms = self._state.now_ms
+        return True
+
+    @property
+    def has_lost_majority(self) -> bool:
+        return self._state.now_ms - self._confirmed_ms > LEASE_MS
+
+    # Reports
+
+    def receive(self, report: Report) -> bool:
+        """Stores a report of this term. Returns whether it says more than that the member is still there."""
+        contact = self._contacts.get(report.sender)
+        if contact is None or report.term != self.term:
+            return False
+        before = contact.report
+        if before is not None and (report.poll_ms, report.clock_ms) < (before.poll_ms, before.clock_ms):
+            return False
+        contact.report, contact.received_ms = report, self._state.now_ms
+        return before is None or (
+            (before.number, before.witness, before.condition)
+            != (report.number, report.witness, report.condition)
+        )
+
+    def last_report(self, node_id: str) -> Report | None:
+        """Returns a member's latest report, however old it is."""
+        contact = self._contacts.get(node_id)
+        return contact.report if contact is not None else None
+
+    def recent_report(self, node_id: str) -> Report | None:
+        contact = self._contacts.get(node_id)
+        is_recent = contact is not None and self._state.now_ms - contact.received_ms <= LEASE_MS
+        return contact.report if contact is not None and is_recent else None
+
+    def voter_reports(self) -> Iterator[Report]:
+        return filter(None, map(self.recent_report, self._state.primary_ids))
+
+    # Polls
+
+    @property
+    def progress(self) -> Progress:
+        return self._progress
+
+    def publish(self, progress: Progress) -> None:
+        """Sets the summary that polls carry. A mere change of its texts waits for the regular polls."""
+        before, self._progress = self._progress, progress
+        self._version += replace(before, reason=progress.reason, warnings=progress.warnings) != progress
+
+    def send_polls(self) -> int:
+        """Polls the members that are due, and returns when the next one is."""
+        state = self._state
+        if len(self._contacts) > len(state.member_ids):
+            self._contacts = {key: each for key, each in self._contacts.items() if key in state.peers}
+        due = []
+        for node_id in state.member_ids:
+            if node_id not in state.failing or not state.failing[node_id].failed:
+                contact = self._contacts.get(node_id) or self._contacts.setdefault(node_id, _Contact())
+                due.append((self._due_ms(node_id, contact), contact.sent_ms or 0, node_id))
+        overdue = sorted((sent_ms, node_id) for due_ms, sent_ms, node_id in due if due_ms <= state.now_ms)
+        for _, node_id in overdue[:BATCH]:
+            self._poll(node_id, self._contacts[node_id])
+        if len(overdue) > BATCH:
+            return state.now_ms + BATCH_PERIOD_MS
+        later = [due_ms for due_ms, _, _ in due if due_ms > state.now_ms]
+        return min([*later, *(self._due_ms(node_id, self._contacts[node_id]) for _, node_id in overdue)])
+
+    def _due_ms(self, node_id: str, contact: _Contact) -> int:
+        if contact.sent_ms is None or contact.sent_version != self._version:
+            return self._state.now_ms
+        report = contact.report
+        is_behind = (
+            report is None
+            or report.number != self.record.number
+            or report.condition.revision < self.agreed.config.revision
+            or self._lacks_record(node_id, report)
+        )
+        return contact.sent_ms + (REPEAT_MS if is_behind else POLL_MS)
+
+    def _lacks_record(self, node_id: str, report: Report | None) -> bool:
+        if self._state.primary_index(node_id) is None:
+            return False
+        return (
+            report is None
+            or (report.condition.stored_term, report.condition.stored_number) < self.record.version
+        )
+
+    def _poll(self, node_id: str, contact: _Contact) -> None:
+        report, config = contact.report, self.agreed.config
+        contact.sent_ms, contact.sent_version = self._state.now_ms, self._version
+        has_config = (report.condition.revision if report is not None else 0) >= config.revision
+        record = self.record if self._lacks_record(node_id, report) else None
+        header, number = self._outbox.header(), self.record.number
+        poll = Poll(*header, contact.sent_ms, number, self._progress, record, None if has_config else config)
+        self._outbox.send(node_id, poll)

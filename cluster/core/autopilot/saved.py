@@ -1,0 +1,85 @@
+"""The autopilot's state in nodes.conf."""
+
+from __future__ import annotations
+
+import base64
+from dataclasses import dataclass
+from typing import Final
+
+from starling.protocol.gossip.autopilot_state import (
+    CONFIG,
+    NO_CONFIG,
+    NO_RECORD,
+    RECORD,
+    ClusterConfig,
+    Record,
+    StepKind,
+)
+from starling.protocol.gossip.fields import FLAG, VERSION, Layout, MalformedFrame
+
+
+@dataclass(slots=True)
+class SavedAutopilot:
+    """What a node must remember across restarts.
+
+    - `term`: the highest coordinator term that it has promised or seen. It ignores lower ones.
+    - `record`: the newest record that it has stored as a voter. It may never have been agreed.
+    - `config`: the newest agreed settings of the cluster.
+    - `last_step`: the number of the last step that it has started or refused. It never starts one twice.
+    - `attached_step`: the number of the step that last made it a replica.
+    - `is_released`: it has left a shard and has had no role since, so any keys in its files are obsolete.
+    """
+
+    term: int = 0
+    record: Record = NO_RECORD
+    config: ClusterConfig = NO_CONFIG
+    last_step: int = 0
+    attached_step: int = 0
+    is_released: bool = False
+
+    def inherit(self, term: int, record: Record | None) -> bool:
+        """Takes over another voter's term and record where they are newer. Returns whether any was."""
+        before = self.term, self.record.version
+        self.term = max(self.term, term)
+        if record is not None and record.version > self.record.version:
+            self.record = record
+        return before != (self.term, self.record.version)
+
+    def is_being_removed(self, node_id: str) -> bool:
+        """Returns whether the stored record removes this member, which then must not win a failover."""
+        step = self.record.step
+        is_open = step is not None and step.kind is StepKind.REMOVE and step.node_id == node_id
+        return is_open or node_id in self.record.config.removed
+
+
+_LAYOUT: Final = Layout(
+    SavedAutopilot,
+    {
+        "term": VERSION,
+        "record": RECORD,
+        "config": CONFIG,
+        "last_step": VERSION,
+        "attached_step": VERSION,
+        "is_released": FLAG,
+    },
+)
+_EMPTY: Final = SavedAutopilot()
+
+
+def to_text(saved: SavedAutopilot) -> str:
+    """Returns the value of the `autopilot` variable: the bus encoding in Base64, or "" for no state."""
+    if saved == _EMPTY:
+        return ""
+    data = bytearray()
+    _LAYOUT.write(data, saved)
+    return base64.b64encode(data).decode()
+
+
+def from_text(text: str) -> SavedAutopilot:
+    """Parses the result of to_text(). Raises ValueError."""
+    if not text:
+        return SavedAutopilot()
+    try:
+        return SavedAutopilot(**_LAYOUT.read(base64.b64decode(text, validate=True)))
+    except MalformedFrame as error:
+        raise ValueError(str(error)) from error

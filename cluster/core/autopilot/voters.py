@@ -1,0 +1,69 @@
+"""Sends the autopilot's messages, and decides whether a set of answers is a majority of the primaries."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+
+from starling.cluster.core.failover.sync_records import SyncRecords, count_undoubted
+from starling.cluster.core.gossip.view_hash import digest
+from starling.cluster.core.state import State
+from starling.protocol.gossip.autopilot_messages import AutopilotMessage, Witness
+from starling.protocol.gossip.capabilities import Capability
+
+
+class Voters:
+    """The voters are the primaries that own slots, as in a failover. That set changes in two ways:
+
+    - A replica replaces a voter. It inherits the voter's state through the failover votes, and the old voter
+      stops counting, by the rules in failover/sync_records.py.
+    - A step adds or removes one voter. Majorities of the old and the new set then overlap. An answer counts
+      only between nodes that see the same set, so a majority knows of each change before the next one starts.
+    """
+
+    def __init__(self, state: State, records: SyncRecords) -> None:
+        self._state = state
+        self._records = records
+        self._hashed_ids: tuple[str, ...] = ()
+        self._hash = 0
+
+    def witness(self) -> Witness:
+        """Returns what this node adds to its answers."""
+        state = self._state
+        if not state.me.owned:
+            return Witness()
+        if state.primary_ids is not self._hashed_ids:
+            self._hashed_ids, self._hash = state.primary_ids, digest("".join(state.primary_ids))
+        return Witness(self._hash, self._records.doubted())
+
+    def is_majority(self, answers: Mapping[str, Witness]) -> bool:
+        """Returns whether these members, by id, are a majority together with this node."""
+        state, own = self._state, self.witness()
+        doubts = {
+            node_id: witness.doubted
+            for node_id, witness in (*answers.items(), (state.me.node_id, own))
+            if witness.voters == own.voters and state.primary_index(node_id) is not None
+        }
+        return bool(state.me.owned) and count_undoubted(doubts) >= state.quorum()
+
+
+class Outbox:
+    """Sends messages to members by id. The coordinator is a member too, and its messages to itself wait in
+    `local`.
+    """
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self.local: deque[AutopilotMessage] = deque()
+
+    def header(self) -> tuple[str, int, int]:
+        """Returns the first three fields of a message: the sender, its epoch and its term."""
+        state = self._state
+        return state.me.node_id, state.current_epoch, state.autopilot_saved.term
+
+    def send(self, node_id: str, message: AutopilotMessage) -> None:
+        state = self._state
+        if node_id == state.me.node_id:
+            self.local.append(message)
+        elif (peer := state.member(node_id)) is not None and peer.supports(Capability.AUTOPILOT):
+            state.send(peer, message)

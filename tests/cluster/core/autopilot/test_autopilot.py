@@ -1,0 +1,202 @@
+"""Tests for the rules that a single node applies to the autopilot's messages."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from starling.cluster.core import nodes_format
+from starling.cluster.core.admin_commands import AddSlots, Replicate
+from starling.cluster.core.autopilot import config_rules
+from starling.cluster.core.autopilot.io import NodeStatus
+from starling.cluster.core.autopilot.timing import LEASE_MS
+from starling.cluster.core.effects import Persist, Send
+from starling.protocol.gossip.autopilot_messages import (
+    Outcome,
+    Poll,
+    Report,
+    Request,
+    StepCommand,
+    TermReply,
+    TermRequest,
+    Witness,
+)
+from starling.protocol.gossip.autopilot_state import (
+    NO_RECORD,
+    Change,
+    ChangeKind,
+    ClusterConfig,
+    Progress,
+    Record,
+    Shape,
+    Step,
+    StepKind,
+)
+from starling.protocol.gossip.messages import VERSION_MAX, Vote, VoteRequest
+from starling.protocol.gossip.usage import Usage
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, sent
+
+CONFIG = ClusterConfig(1, "c" * 40, Shape(3, 1))
+
+
+def member(**settings):
+    """Returns a node without slots that knows the primaries 1 and 2."""
+    core = make_core(**settings)
+    add_member(core, 1, slots=range(5000), epoch=1)
+    add_member(core, 2, slots=range(5000, 10000), epoch=2)
+    return core
+
+
+def voter(**settings):
+    core = member(node_timeout_ms=60_000, **settings)
+    core.execute(core.now_ms, AddSlots(tuple(range(10000, 16384))))
+    core.take_effects()
+    return core
+
+
+def poll(core, term, record=None, number=1):
+    return deliver(core, number, Poll(node_id(number), 0, term, core.now_ms, 1, Progress(), record, CONFIG))
+
+
+def command(core, step, request=Request.RUN, *, term=1, age_ms=0):
+    """Delivers a step, and returns the node's result for it."""
+    poll(core, 1)
+    deliver(core, 1, StepCommand(node_id(1), 0, term, step, request, core.now_ms - age_ms))
+    return sent(poll(core, 1), Report)[0].message.condition.step
+
+
+def attach(core, number=5):
+    return Step(StepKind.ATTACH, core.me.node_id, node_id(2), number=number)
+
+
+def restarted(core):
+    return make_core(core.now_ms, nodes_format.saved_text(core))
+
+
+def test_a_term_is_promised_once_and_on_disk_before_the_reply():
+    core = voter()
+    first, reply = [
+        each for each in deliver(core, 1, TermRequest(node_id(1), 0, 7)) if isinstance(each, Persist | Send)
+    ]
+    assert first.durable
+    assert (reply.message.term, reply.message.record) == (7, NO_RECORD)
+    assert sent(deliver(core, 2, TermRequest(node_id(2), 0, 7)), TermReply)[0].message.record is None
+    assert restarted(core).autopilot.term == 7
+
+
+def test_a_voter_that_hears_the_coordinator_ignores_other_candidates():
+    core = voter()
+    poll(core, 1)
+    assert not sent(deliver(core, 2, TermRequest(node_id(2), 0, 2)), TermReply)
+    core.tick(core.now_ms + LEASE_MS)
+    assert sent(deliver(core, 2, TermRequest(node_id(2), 0, 2)), TermReply)
+
+
+def test_a_record_of_an_earlier_term_is_not_stored():
+    core = voter()
+    deliver(core, 2, TermRequest(node_id(2), 0, 2))
+    [report] = sent(poll(core, 1, Record(1, 9, CONFIG)), Report)
+    assert report.message.term == 2
+    assert core.autopilot.record == NO_RECORD
+
+
+def test_a_huge_term_is_ignored():
+    core = voter()
+    deliver(core, 1, TermRequest(node_id(1), 0, VERSION_MAX - 1))
+    assert core.autopilot.term == 0
+
+
+@pytest.mark.parametrize("flaw", ["none", "other voters", "we may be replaced"])
+def test_a_promise_counts_only_from_a_node_with_the_same_voters(flaw):
+    core = voter(shards=3)
+    term = sent(pass_time(core, 1000), TermRequest)[0].message.term
+    witness = core.autopilot._voters.witness()
+    witness = {
+        "none": witness,
+        "other voters": Witness(witness.voters ^ 1),
+        "we may be replaced": replace(witness, doubted=(core.me.node_id,)),
+    }[flaw]
+    inherited = Record(0, 4, CONFIG, Step(StepKind.REMOVE, node_id(9), number=4))
+    deliver(core, 1, TermReply(node_id(1), 0, term, inherited, witness))
+    assert core.autopilot.is_coordinator == (flaw == "none")
+    assert core.autopilot.record == (replace(inherited, term=term) if flaw == "none" else NO_RECORD)
+
+
+def test_a_step_runs_once_even_across_a_restart():
+    core = member()
+    assert command(core, attach(core)).outcome is Outcome.DONE
+    assert core.me.primary_id == node_id(2)
+    assert restarted(core).autopilot_saved.last_step == 5
+
+
+@pytest.mark.parametrize(("term", "age_ms"), [(0, 0), (1, LEASE_MS + 1), (1, -1)])
+def test_a_command_of_an_earlier_term_or_from_long_ago_is_ignored(term, age_ms):
+    core = member()
+    assert command(core, attach(core), term=term, age_ms=age_ms).number == 0
+    assert not core.me.is_replica
+
+
+def test_a_cancelled_step_never_starts():
+    core = member()
+    assert command(core, attach(core), Request.CANCEL).outcome is Outcome.FAILED
+    command(core, attach(core))
+    command(core, attach(core, number=4))
+    assert not core.me.is_replica
+
+
+def test_a_node_with_keys_or_slots_is_not_attached():
+    core = member()
+    core.execute(core.now_ms, NodeStatus(Usage(keys=1)))
+    assert command(core, attach(core)).error == "the node has keys"
+    core = voter()
+    assert command(core, attach(core)).error == "the node is not a spare"
+
+
+def test_a_replica_is_not_released_without_its_primarys_approval():
+    core = member()
+    core.execute(core.now_ms, Replicate(node_id(2), 0))
+    step = Step(StepKind.RELEASE, core.me.node_id, node_id(2), number=5)
+    assert command(core, step).error == "its shard may need its data"
+    assert command(core, replace(step, number=6), Request.RUN_APPROVED).outcome is Outcome.DONE
+    assert not core.me.is_replica
+    assert core.shard_id(core.me) != node_id(2)
+
+
+@pytest.mark.parametrize(("synced", "outcome"), [((3,), Outcome.FAILED), ((3, 4), Outcome.DONE)])
+def test_a_primary_approves_a_release_only_if_another_replica_is_in_sync(synced, outcome):
+    core = voter()
+    for number in (3, 4):
+        add_member(core, number, of=int(core.me.node_id, 16))
+    core.execute(core.now_ms, NodeStatus(synced_replicas=tuple(map(node_id, synced))))
+    step = Step(StepKind.RELEASE, node_id(3), core.me.node_id, number=1)
+    assert command(core, step, Request.APPROVE).outcome is outcome
+
+
+@pytest.mark.parametrize(("removed", "votes"), [(3, 0), (4, 1)])
+def test_a_member_that_is_being_removed_gets_no_failover_vote(removed, votes):
+    core = voter()
+    add_member(core, 3, of=2)
+    record = Record(1, 1, CONFIG, Step(StepKind.REMOVE, node_id(removed), number=1))
+    poll(core, 1, record)
+    request = VoteRequest(node_id(3), 9, 9, 2, core.peers[node_id(2)].owned, True)
+    granted = [each.message for each in sent(deliver(core, 3, request), Vote)]
+    assert [(each.coordinator_term, each.coordinator_record) for each in granted] == [(1, record)] * votes
+
+
+@pytest.mark.parametrize("text", ["*", "AAAA", "/" * 200])
+def test_a_damaged_autopilot_variable_is_reported(text):
+    saved = nodes_format.saved_text(make_core()).replace(" end 1", f" autopilot {text} end 1")
+    with pytest.raises(nodes_format.CorruptNodesConf, match="bad autopilot"):
+        nodes_format.parse(saved)
+
+
+def test_directives_that_nodes_had_at_a_scale_command_never_undo_it():
+    five, four = Shape(5, 1), Shape(4, 1)
+    config = ClusterConfig(shape=four, configured=(five,))
+    config = config_rules.with_change(config, Change(ChangeKind.SHAPE, Shape(3, 1, 6)), [four, five])
+    config = config_rules.with_directives(config, [four, four], is_new=False)
+    assert config.shape == Shape(3, 1, 6)
+    assert config_rules.with_directives(config, [Shape(3, 1)], is_new=False).shape == Shape(3, 1, 6)
+    assert config_rules.with_directives(config, [five, four], is_new=False) == config
+    assert config_rules.with_directives(config, [five, five], is_new=False).shape == five

@@ -1,0 +1,186 @@
+"""Tests for the coordinator and its steps, on whole simulated nodes."""
+
+from __future__ import annotations
+
+import pytest
+
+from starling.cluster.core.admin_commands import CommandRefused
+from starling.cluster.node.monitoring.readiness import why_not_ready
+from starling.protocol.gossip.autopilot_state import Change, ChangeKind, Shape, StepKind
+from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.autopilot.managed import Managed
+
+
+def spares(cluster):
+    return [
+        host for host in cluster.alive() if not host.node.core.me.owned and not host.node.core.me.is_replica
+    ]
+
+
+def a_replica(cluster):
+    return next(host for host in cluster.alive() if host.node.core.me.is_replica)
+
+
+def test_a_cluster_without_the_directives_has_no_coordinator():
+    cluster = Managed(shards="")
+    cluster.run(5000)
+    for host in cluster.hosts:
+        core = host.node.core
+        assert (core.autopilot.state, core.cluster_id, core.autopilot.term) == ("off", "", 0)
+        assert not {"poll", "term-req"} & core.messages_sent.keys()
+    with pytest.raises(CommandRefused, match="not self-managing"):
+        cluster.change(ChangeKind.PAUSE)
+
+
+def test_a_cluster_is_adopted_only_when_all_nodes_have_the_directives():
+    cluster = Managed(shards="")
+    cluster.configure("cluster-shards", "3", cluster.hosts[:5])
+    cluster.run(5000)
+    first = cluster.hosts[0].node.core
+    assert first.autopilot.reason == "only 5 of 6 nodes have the same cluster-shards and cluster-replicas"
+    assert first.config.revision == 0
+    cluster.configure("cluster-shards", "3")
+    cluster.until_stable()
+    [cluster_id] = {host.node.core.cluster_id for host in cluster.hosts}
+    assert len(cluster_id) == 40
+    assert not cluster.coordinator().node.core.autopilot.steps_done
+
+
+def test_the_autopilot_stops_when_no_node_has_the_directives():
+    cluster = Managed()
+    cluster.configure("cluster-shards", "0")
+    cluster.until(lambda: cluster.coordinator() is None, 10_000)
+    assert {host.node.core.autopilot.state for host in cluster.hosts} == {"off"}
+    cluster.run(5000)
+    assert cluster.coordinator() is None
+
+
+@pytest.mark.parametrize("write_acks", ["0", "1"])
+def test_growing_and_shrinking_keeps_the_keys_and_leaves_empty_spares(write_acks):
+    cluster = Managed(4, cluster_write_acks=write_acks)
+    cluster.scale(5)
+    cluster.until_stable()
+    assert cluster.layout() == [1] * 5
+    cluster.assert_keys_kept()
+    cluster.scale(3)
+    cluster.until_stable()
+    assert cluster.layout() == [1] * 3
+    cluster.assert_keys_kept()
+    assert [host.node.server.databases[0].stored_count() for host in spares(cluster)] == [0] * 4
+
+
+def test_a_restart_with_the_old_directives_keeps_the_new_shape():
+    cluster = Managed(2)
+    cluster.scale(4)
+    cluster.until_stable()
+    for host in cluster.hosts:
+        host.crash()
+    for host in cluster.hosts:
+        host.start()
+    cluster.until_stable()
+    cluster.run(3000)
+    assert cluster.layout() == [1] * 4
+    cluster.configure("cluster-replicas", "0", cluster.hosts[1:])
+    cluster.configure("cluster-write-acks", "0")
+    cluster.run(3000)
+    assert cluster.hosts[0].node.core.config.shape == Shape(4, 1)
+    cluster.configure("cluster-replicas", "0")
+    cluster.until(lambda: cluster.layout() == [0] * 3, 60_000)
+
+
+@pytest.mark.parametrize("kind", [StepKind.ATTACH, StepKind.MOVE])
+def test_a_successor_finishes_the_work_of_a_dead_coordinator(kind):
+    cluster = Managed(3)
+    cluster.coordinator().node.autopilot.change(Change(ChangeKind.SHAPE, Shape(4, 1)), lambda *_: None)
+    cluster.until(lambda: (step := cluster.open_step()) is not None and step.kind is kind, 30_000)
+    first = cluster.coordinator()
+    term = first.node.core.autopilot.term
+    cluster.configure("cluster-replace-after-ms", "3000")
+    first.crash()
+    cluster.until(lambda: cluster.layout() == [1] * 4 and cluster.is_stable(), 60_000)
+    assert cluster.coordinator().node.core.autopilot.term > term
+    assert all(first.node.core.me.node_id not in host.node.core.peers for host in cluster.alive())
+    cluster.assert_keys_kept()
+
+
+def test_a_promoted_replica_inherits_the_record():
+    cluster = Managed()
+    assert cluster.change(ChangeKind.PAUSE) == ""
+    record = cluster.coordinator().node.core.autopilot.agreed_record
+    replica = a_replica(cluster).node.core
+    assert replica.autopilot.record.version < record.version
+    cluster.host_of(replica.me.primary_id).crash()
+    cluster.until(lambda: not replica.me.is_replica, 10_000)
+    assert replica.autopilot.record.version >= record.version
+
+
+def test_a_paused_autopilot_repairs_nothing_until_it_is_resumed():
+    cluster = Managed(1)
+    assert cluster.change(ChangeKind.PAUSE) == ""
+    a_replica(cluster).crash()
+    cluster.run(8000)
+    assert cluster.layout() == [0, 1, 1]
+    assert cluster.coordinator().node.core.autopilot.state == "paused"
+    assert cluster.change(ChangeKind.RESUME) == ""
+    cluster.until(lambda: cluster.layout() == [1] * 3, 5000)
+
+
+def test_an_impossible_shape_is_refused_and_changes_nothing():
+    cluster = Managed()
+    assert cluster.change(ChangeKind.SHAPE, Shape(3, 0)).startswith("ERR ")
+    assert {host.node.core.config.shape for host in cluster.hosts} == {Shape(3, 1)}
+
+
+def test_a_change_times_out_without_a_majority():
+    cluster = Managed()
+    survivor = cluster.coordinator()
+    for host in cluster.hosts:
+        if host is not survivor:
+            host.crash()
+    assert cluster.change(ChangeKind.PAUSE).startswith("TRYAGAIN ")
+    autopilot = survivor.node.core.autopilot
+    assert (autopilot.state, autopilot.reason) == (
+        "no-coordinator",
+        "a majority of the primaries is not reachable",
+    )
+    assert not survivor.node.core.config.is_paused
+
+
+def test_a_released_replica_that_crashes_before_its_files_are_emptied_comes_back_empty(monkeypatch):
+    cluster = Managed(1)
+    replica = a_replica(cluster)
+    assert replica.call("DBSIZE") > 0
+    monkeypatch.setattr(replica.node.autopilot, "delete_obsolete_data", lambda: None)
+    assert cluster.change(ChangeKind.DRAIN, node_id=replica.node.core.me.node_id) == ""
+    cluster.until(lambda: not replica.node.core.me.is_replica, 30_000)
+    replica.crash()
+    replica.start()
+    cluster.until_stable()
+    assert replica.call("DBSIZE") == 0
+    assert not replica.node.core.importing
+
+
+def test_a_replica_leaves_the_in_sync_set_before_it_is_released():
+    cluster = Managed(1)
+    replica = a_replica(cluster).node.core
+    primary = cluster.host_of(replica.me.primary_id).node.core
+    assert cluster.change(ChangeKind.DRAIN, node_id=replica.me.node_id) == ""
+    cluster.until(lambda: not replica.me.is_replica, 30_000)
+    [other] = primary.agreed_in_sync
+    assert other != replica.me.node_id
+
+
+def test_a_spare_is_not_ready_while_a_shard_needs_it():
+    cluster = Managed()
+    a_replica(cluster).crash()
+    cluster.run(3000)
+    spare = cluster.add_host()
+    spare.call("CONFIG", "SET", "cluster-shards", "3")
+    cluster.hosts[0].call("CLUSTER", "MEET", spare.host, str(PORT))
+
+    def is_ready():
+        return not why_not_ready(spare.node.server)
+
+    cluster.until(is_ready, 10_000)
+    assert spare.node.core.me.is_replica
+    assert spare.node.replication.link_up
