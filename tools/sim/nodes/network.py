@@ -262,10 +262,13 @@ class SimLink:
                 self._schedule_delivery(now_us + _RETRANSMIT_US)
             return
         _, data = self._leaving.popleft()
+        # A node that is connected to itself may write to this link as it reads, which schedules that
+        # delivery.
+        has_more = bool(self._leaving)
         self._unsent -= len(data or b"")
         self.peer._arriving.append(data)
         self.peer.owner.run(self.peer._read)
-        if self._leaving:
+        if has_more:
             self._schedule_delivery(self._leaving[0][0])
 
     def _read(self) -> None:
