@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Iterator
 
 from starling.cluster.core.autopilot.planning.balance import plan_move
@@ -40,18 +40,12 @@ def start_shards(survey: Survey) -> Iterator[Step]:
 
 def _new_primaries(survey: Survey, count: int) -> list[Member]:
     """Takes each from the zone that has the fewest primaries by then."""
-    waiting: dict[str, deque[Member]] = {}
-    for spare in sorted(survey.spares, key=seniority):
-        waiting.setdefault(spare.zone, deque()).append(spare)
     primaries = Counter(survey.primaries_in_zone)
-    chosen: list[Member] = []
-    while waiting and len(chosen) < count:
-        zone = min(waiting, key=primaries.__getitem__)
-        primaries[zone] += 1
-        chosen.append(waiting[zone].popleft())
-        if not waiting[zone]:
-            del waiting[zone]
-    return chosen
+    rank = {}
+    for spare in sorted(survey.spares, key=seniority):
+        primaries[spare.zone] += 1
+        rank[spare.node_id] = primaries[spare.zone], seniority(spare)
+    return sorted(survey.spares, key=lambda spare: rank[spare.node_id])[:count]
 
 
 def move_slots(survey: Survey) -> Plan | None:

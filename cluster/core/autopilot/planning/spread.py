@@ -14,7 +14,7 @@ The measure therefore ignores roles, and a failover never changes it. Nodes with
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import combinations
 from typing import Final, NamedTuple
 
@@ -82,15 +82,10 @@ class Spread:
 
     def risk(self) -> Risk:
         counts = [0, 0, 0, 0]
-        free = self.free.total()
-        for group, limit, subsets in self._groups:
-            excess = sum(self._all.get(subset, 0) for subset in subsets) - limit
-            if excess > 0:
-                outside = free - sum(self.free[zone] for zone in group)
-                incomplete = sum(self._incomplete.get(subset, 0) for subset in subsets)
-                index = 0 if len(group) == 1 else 2
-                counts[index] += max(0, excess - outside)
-                counts[index + 1] += max(0, excess - min(outside, incomplete))
+        for group, _, unexchanged, unfilled in self._crowded_groups():
+            index = 0 if len(group) == 1 else 2
+            counts[index] += unexchanged
+            counts[index + 1] += unfilled
         return Risk(*counts)
 
     def risk_after(self, old: Zones, new: Zones) -> Risk:
@@ -100,14 +95,13 @@ class Spread:
         return risk
 
     def improvable_groups(self) -> list[frozenset[str]]:
-        """The groups that confine too many shards, although enough nodes exist to confine fewer."""
+        """The groups that will confine too many shards, although enough nodes exist to confine fewer."""
         nodes = self._nodes.total()
-        found = []
-        for group, limit, subsets in self._groups:
-            outside = nodes - sum(self._nodes[zone] for zone in group)
-            if sum(self._all.get(subset, 0) for subset in subsets) > max(limit, self._shard_count - outside):
-                found.append(group)
-        return found
+        return [
+            group
+            for group, limit, _, unfilled in self._crowded_groups()
+            if limit + unfilled > self._shard_count - (nodes - sum(self._nodes[zone] for zone in group))
+        ]
 
     def best_addition(self, choices: Iterable[tuple[Zones, str]]) -> tuple[Zones, str]:
         """The first choice of a shard and a free node's zone that adds no risk, or else the least risky."""
@@ -118,6 +112,19 @@ class Spread:
             if risks[zones, zone] <= current:
                 return zones, zone
         return min(risks, key=risks.__getitem__)
+
+    def _crowded_groups(self) -> Iterator[tuple[frozenset[str], int, int, int]]:
+        """Each group that filling the vacant places leaves above its limit, that limit, and the group's
+        unexchanged and unfilled counts.
+        """
+        free = self.free.total()
+        for group, limit, subsets in self._groups:
+            excess = sum(self._all.get(subset, 0) for subset in subsets) - limit
+            if excess > 0:
+                outside = free - sum(self.free[zone] for zone in group)
+                fillable = min(outside, sum(self._incomplete.get(subset, 0) for subset in subsets))
+                if excess > fillable:
+                    yield group, limit, max(0, excess - outside), excess - fillable
 
 
 def _subsets(group: frozenset[str]) -> list[frozenset[str]]:
