@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from starling.cluster.core.autopilot.planning.shards import is_down, is_up
 from starling.cluster.core.autopilot.planning.spread import primaries_max
 from starling.cluster.core.autopilot.planning.survey import Survey
-from starling.cluster.core.autopilot.planning.zones import zone_name
 from starling.cluster.core.autopilot.snapshot import Member
 
 
@@ -87,11 +86,12 @@ def _zone_warnings(survey: Survey) -> Iterator[str]:
     confined = [shard for shard in survey.kept if len(shard.zones) > 1 and len(set(shard.zones)) == 1]
     if confined:
         others = f", like {_counted(len(confined) - 1, 'other shard')}" if confined[1:] else ""
-        yield f"{confined[0].name} lies within {zone_name(confined[0].zones[0])}{others}"
+        yield f"{confined[0].name} lies within {survey.zone_name(confined[0].zones[0])}{others}"
     shards = len(survey.final) + survey.unstarted
     for zone, count in sorted(survey.primaries_in_zone.items()):
         if count > primaries_max(shards):
-            yield f"{zone_name(zone)} has {count} of {shards} primaries; without it, the rest is no majority"
+            name = survey.zone_name(zone)
+            yield f"{name} has {count} of {shards} primaries; without it, the rest is no majority"
 
 
 def _counted(count: int, noun: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Sequence
 
+from starling.cluster.core.autopilot.planning.hosts import hosts_as_zones
 from starling.cluster.core.autopilot.planning.spread import Spread, confinement_limits, primaries_max
 from starling.cluster.core.autopilot.snapshot import Member
 from starling.protocol.gossip.autopilot_state import Shape
@@ -22,7 +23,7 @@ def first_layout(nodes: Sequence[Member], shape: Shape) -> tuple[tuple[str, ...]
     """
     if len(nodes) < shape.size:
         raise ValueError(f"the shape needs {shape.size} nodes, but there are {len(nodes)}")
-    ranked = sorted(nodes, key=seniority)
+    ranked = sorted(hosts_as_zones(nodes) or nodes, key=seniority)
     staying = [node for node in ranked if not 0 < shape.nodes <= node.ordinal]
     seated = _choose_members(staying if len(staying) >= shape.size else ranked, shape)
     shards = [[primary] for primary in _choose_primaries(seated, shape.shards)]
@@ -38,7 +39,8 @@ def _choose_members(ranked: list[Member], shape: Shape) -> list[Member]:
         group: shape.size - min(shape.shards - limit, len(ranked) - sum(available[zone] for zone in group))
         for group, limit in confinement_limits(available, shape.shards, 1 + shape.replicas).items()
     }
-    taken, skipped = [], []
+    taken: list[Member] = []
+    skipped: list[Member] = []
     for node in ranked:
         groups = [group for group in places if node.zone in group]
         if all(places[group] > 0 for group in groups):
@@ -52,7 +54,8 @@ def _choose_members(ranked: list[Member], shape: Shape) -> list[Member]:
 
 def _choose_primaries(seated: list[Member], shards: int) -> list[Member]:
     in_zone: Counter[str] = Counter()
-    taken, skipped = [], []
+    taken: list[Member] = []
+    skipped: list[Member] = []
     for node in seated:
         in_zone[node.zone] += 1
         (taken if in_zone[node.zone] <= primaries_max(shards) else skipped).append(node)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 from functools import cached_property
 
+from starling.cluster.core.autopilot.planning.hosts import hosts_as_zones
 from starling.cluster.core.autopilot.planning.shards import Shard, group_members, is_down, is_up
 from starling.cluster.core.autopilot.planning.spread import Spread
 from starling.cluster.core.autopilot.snapshot import Member, Snapshot
@@ -28,7 +30,9 @@ class Survey:
     """
 
     def __init__(self, snapshot: Snapshot) -> None:
-        self.snapshot = snapshot
+        by_host = hosts_as_zones(snapshot.members)
+        self._zone_noun = "host" if by_host else "zone"
+        self.snapshot = snapshot = replace(snapshot, members=by_host or snapshot.members)
         self.shape = shape = snapshot.config.shape
         self.shard_size = 1 + shape.replicas
         self.leaving = set(snapshot.config.drained)
@@ -69,6 +73,9 @@ class Survey:
 
     def may_use(self, member: Member) -> bool:
         return member.node_id not in self.snapshot.failures
+
+    def zone_name(self, zone: str) -> str:
+        return f"{self._zone_noun} {zone}" if zone else "the unnamed zone"
 
     @cached_property
     def has_all_slots(self) -> bool:

@@ -80,12 +80,10 @@ def spread_primaries(survey: Survey) -> Iterator[Step]:
         for target in with_room:
             for shard in failovers[zone][target]:
                 replicas = [each for each in shard.successors if each.zone == target]
-                yield from promotions(survey, shard, replicas, f"{zone_name(origin)} has too many primaries")
+                yield from promotions(
+                    survey, shard, replicas, f"{survey.zone_name(origin)} has too many primaries"
+                )
         if with_room:
             return
         queue.extend((target, origin) for target in targets if target not in reached)
         reached.update(targets)
-
-
-def zone_name(zone: str) -> str:
-    return f"zone {zone}" if zone else "the unnamed zone"
