@@ -106,6 +106,11 @@ class Survey:
         ]
         machines = {each.machine for each in newcomers} - {""}
         ordinals = {each.ordinal for each in newcomers} - {-1}
+        # A new coordinator does not know the ordinals of the dead. If live members have all those that stay,
+        # a dead one is leaving or has been replaced.
+        live = {each.ordinal for each in members if is_up(each)}
+        if self.shape.nodes and -1 not in live and all(each in live for each in range(self.shape.nodes)):
+            ordinals.add(-1)
         return {
             each.node_id
             for each in filter(is_down, members)

@@ -96,6 +96,13 @@ def test_a_founding_member_with_a_dead_ones_address_does_not_replace_it():
     assert model.next() == "n3 is down; replacing it in 300 s"
 
 
+@pytest.mark.parametrize(("nodes", "expected"), [(6, "REMOVE 6"), (7, "n6 is down; removing it in 300 s")])
+def test_a_dead_member_of_unknown_ordinal_is_leaving_if_all_that_stay_are_up(nodes, expected):
+    model = Model("0 3 | 1 4 | 2 5 ; 6!", Shape(3, 1, nodes))
+    model.set(6, ordinal=-1)
+    assert model.next() == expected
+
+
 def test_a_promoted_stand_in_hands_back_and_leaves():
     model = Model("6 0 3 | 1 4 | 2 5")
     model.set(6, attached_step=9)
