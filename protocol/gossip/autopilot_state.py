@@ -31,6 +31,8 @@ REMOVED_MAX: Final = 4096
 DRAINED_MAX: Final = 1 << 16
 SHAPES_MAX: Final = 64
 WARNINGS_MAX: Final = 8
+KEEP: Final = 0xFFFF_FFFF
+"""In the shape of a Change, stands for the value that the cluster has now."""
 
 
 @value

@@ -6,9 +6,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable
-from dataclasses import replace
+from dataclasses import astuple, replace
 
 from starling.protocol.gossip.autopilot_state import (
+    KEEP,
     REMOVED_MAX,
     SHAPES_MAX,
     Change,
@@ -16,6 +17,12 @@ from starling.protocol.gossip.autopilot_state import (
     ClusterConfig,
     Shape,
 )
+
+
+def completed(change: Change, config: ClusterConfig) -> Change:
+    """Fills in the parts of a shape that the administrator has left out."""
+    pairs = zip(astuple(change.shape), astuple(config.shape), strict=True)
+    return replace(change, shape=Shape(*(old if new == KEEP else new for new, old in pairs)))
 
 
 def with_change(config: ClusterConfig, change: Change, directives: Iterable[Shape]) -> ClusterConfig:

@@ -238,8 +238,9 @@ class Coordinator:
         """Answers the requests that need no change, and returns the settings after the first that does."""
         config = snapshot.config
         for key, request in list(self._requests.items()):
-            wanted = config_rules.with_change(config, request.change, shapes)
-            error = refusals.why_refused(snapshot, request.change) if wanted != config else ""
+            change = config_rules.completed(request.change, config)
+            wanted = config_rules.with_change(config, change, shapes)
+            error = refusals.why_refused(snapshot, change) if wanted != config else ""
             if wanted == config or error:
                 reply = ChangeReply(*self._outbox.header(), request.request_id, config.revision, error)
                 self._outbox.send(request.sender, reply)
