@@ -117,6 +117,7 @@ def hello(ctx: Context, *args: bytes) -> Reply:
         session.name = name
     if protocol:
         session.protocol = protocol
+    zone = ctx.server.options.availability_zone
     return {
         b"server": b"redis",
         b"version": REDIS_VERSION.encode(),
@@ -125,6 +126,7 @@ def hello(ctx: Context, *args: bytes) -> Reply:
         b"mode": b"standalone" if ctx.server.core is None else b"cluster",
         b"role": b"master" if ctx.server.replication.primary is None else b"replica",
         b"modules": [],
+        **({b"availability_zone": zone.encode(errors="surrogateescape")} if zone else {}),
     }
 
 
