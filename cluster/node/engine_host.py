@@ -14,6 +14,7 @@ from starling.cluster.server.host import BusLink, Migration, Startup, Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.migration_tasks import Migrator
 from starling.cluster.session.session import Session
+from starling.protocol.gossip.autopilot_state import Change
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
@@ -128,6 +129,10 @@ class NodeEngineHost:
     def migrations(self) -> Migrator:
         assert self._node.migrations is not None
         return self._node.migrations
+
+    def change_cluster_config(self, change: Change, done: Callable[[str, int], None]) -> None:
+        assert self._node.autopilot is not None
+        self._node.autopilot.change(change, done)
 
     def setslot_done(self, session: Session, slot: int, wait_ms: int | None) -> Reply:
         node = self._node

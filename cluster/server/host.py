@@ -11,6 +11,7 @@ from typing import NamedTuple, Protocol
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.migration_tasks import Migrator
 from starling.cluster.session.session import Session
+from starling.protocol.gossip.autopilot_state import Change
 from starling.protocol.resp.types import Reply
 
 
@@ -157,6 +158,11 @@ class Host(Protocol):
     @property
     def migrations(self) -> Migrator:
         """The node's atomic slot migrations. Available only in cluster mode."""
+
+    def change_cluster_config(self, change: Change, done: Callable[[str, int], None]) -> None:
+        """Asks the coordinator of a self-managing cluster for a change. Within 5 s, `done` receives an error
+        reply or "", and the revision of the settings.
+        """
 
     def setslot_done(self, session: Session, slot: int, wait_ms: int | None) -> Reply:
         """Sends the slot state changed by CLUSTER SETSLOT to the replicas. Returns OK, or the sentinel LATER

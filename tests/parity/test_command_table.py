@@ -60,7 +60,10 @@ def whole_table(reply: Frame) -> dict[str, dict[str, Any]]:
     return {row[0]: facts(row) for top in rows for row in (top, *top[9])}
 
 
-OWN_COMMANDS = {"cluster|events", "cluster|rumors", "config|startup"}
+OWN_COMMANDS = {
+    *("cluster|events", "cluster|rumors", "config|startup"),
+    *("cluster|shape", "cluster|drain", "cluster|undrain", "cluster|autopilot"),
+}
 """Commands that no version of Redis or Valkey has."""
 
 

@@ -17,6 +17,12 @@ from starling.cluster.store.values.string import INT64_MAX
 from starling.protocol.gossip import slotset
 from starling.protocol.resp.types import Reply
 
+_WITH_TEXT = {
+    *("founded", "other-cluster", "removed"),
+    *("coordinator", "config", "step", "step-done", "step-failed", "waiting", "stable"),
+}
+"""The events of a self-managing cluster. Their reasons are free text, so the reply includes the log line."""
+
 
 @command(
     "CLUSTER EVENTS",
@@ -54,6 +60,7 @@ def _event_reply(entry: EventRecord) -> Reply:
         b"slots": [bound for bounds in slotset.to_ranges(entry.slots) for bound in bounds],
         b"voters": [voter.encode() for voter in event.voters],
         b"address": event.address.encode(),
+        b"text": event.text.encode(errors="replace") if event.kind in _WITH_TEXT else b"",
     }
     return {
         b"id": entry.id,

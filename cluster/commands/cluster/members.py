@@ -6,6 +6,9 @@ applies or rejects it.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
 from starling.cluster.core.admin_commands import (
@@ -41,16 +44,23 @@ def core_of(ctx: Context) -> Core:
     return ctx.server.core
 
 
+@contextmanager
+def refusal_as_error() -> Iterator[None]:
+    """Turns a refusal by the cluster state machine into an error reply."""
+    try:
+        yield
+    except CommandRefused as refusal:
+        raise CommandError(str(refusal)) from None
+
+
 def run_admin_command(ctx: Context, admin_command: AdminCommand) -> Reply:
     """Passes a parsed CLUSTER subcommand, such as MEET or ADDSLOTS, to the node's cluster state machine, and
     returns its status reply. Raises CommandError if it is rejected.
     """
     core = core_of(ctx)
-    try:
+    with refusal_as_error():
         # Pass the core's monotonic time as of its last tick. The wall clock that commands use may jump.
         return Status(core.execute(core.now_ms, admin_command).encode())
-    except CommandRefused as error:
-        raise CommandError(str(error)) from None
 
 
 def text(arg: bytes) -> str:

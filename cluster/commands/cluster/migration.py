@@ -6,14 +6,12 @@ Source: the replies of Redis 8.8 and Valkey 9.1.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from itertools import count
 
 from starling.cluster.commands.arguments import integer_between
-from starling.cluster.commands.cluster.members import ADMIN, core_of, text
+from starling.cluster.commands.cluster.members import ADMIN, core_of, refusal_as_error, text
 from starling.cluster.commands.cluster.slots import PER_RANGE, slot_number
-from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
 from starling.cluster.server.migration_tasks import MigrationTask, TaskState
@@ -28,14 +26,6 @@ _UNKNOWN_ARGUMENT = "ERR unknown argument"
 _ONLY_PRIMARIES = "ERR Slot migration can only be used on primary nodes."
 _NODE_ID_BYTES = 40
 _VALKEY_STATES = {TaskState.COMPLETED: "success", TaskState.CANCELED: "cancelled"}
-
-
-@contextmanager
-def _refusal_as_error() -> Iterator[None]:
-    try:
-        yield
-    except CommandRefused as refusal:
-        raise CommandError(str(refusal)) from None
 
 
 def _first(slots: int) -> int:
@@ -119,7 +109,7 @@ def _import(ctx: Context, core: Core, args: Sequence[bytes]) -> Reply:
         raise CommandError("ERR slots belong to different source nodes")
     if core.me.node_id in owners:
         raise CommandError("ERR this node is already the owner of the slot range")
-    with _refusal_as_error():
+    with refusal_as_error():
         return ctx.server.host.migrations.start_import(slots, owners.pop(), max_bandwidth).id.encode()
 
 
@@ -199,7 +189,7 @@ def cluster_migrateslots(ctx: Context, *arguments: bytes) -> Reply:
             raise CommandError(SYNTAX)
         groups.append((slots, _target_id(core, args[position + 1])))
         position += 2
-    with _refusal_as_error():
+    with refusal_as_error():
         for slots, target_id in groups:
             migrations.check(slots, core.me.node_id, target_id)
         for slots, target_id in groups:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from operator import itemgetter
 from typing import Any
 
+from starling.cluster.commands.cluster.autopilot_status import autopilot_fields
 from starling.cluster.commands.cluster.members import core_of, text
 from starling.cluster.core import client_addresses
 from starling.cluster.core.core import Core
@@ -105,7 +106,7 @@ def cluster_count_failure_reports(ctx: Context, node_id: bytes) -> Reply:
 def cluster_info(ctx: Context) -> Reply:
     """Returns the cluster's state and statistics as this node sees them."""
     fields = info_fields(core_of(ctx), ctx.server.host)
-    return Verbatim("".join(f"{name}:{value}\r\n" for name, value in fields.items()).encode())
+    return Verbatim("".join(f"{name}:{value}\r\n" for name, value in fields.items()).encode(errors="replace"))
 
 
 def info_fields(core: Core, host: Host) -> dict[str, str | int]:
@@ -147,7 +148,7 @@ def info_fields(core: Core, host: Host) -> dict[str, str | int]:
         # link.
         dropped = int(fields["cluster_stats_frames_dropped"]) + core.stats.overflowed_frames
         fields["cluster_stats_frames_dropped"] = dropped
-    return fields
+    return fields | autopilot_fields(core)
 
 
 @command(

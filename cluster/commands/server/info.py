@@ -340,7 +340,9 @@ def _errorstats(ctx: Context) -> Fields:
 
 
 def _cluster(ctx: Context) -> Fields:
-    return {"cluster_enabled": int(ctx.server.core is not None)}
+    core = ctx.server.core
+    managed = {"cluster_autopilot_enabled": 1} if core is not None and core.is_managed else {}
+    return {"cluster_enabled": int(core is not None), **managed}
 
 
 def _keyspace(ctx: Context) -> Fields:

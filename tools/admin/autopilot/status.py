@@ -50,7 +50,6 @@ class MemberStatus:
     in_sync: bool | None = None
     keys: int | None = None
     data_bytes: int | None = None
-    load: int | None = None
 
     @property
     def address(self) -> Address:

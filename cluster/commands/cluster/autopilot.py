@@ -1,0 +1,156 @@
+"""The CLUSTER subcommands of a self-managing cluster: SHAPE, DRAIN, UNDRAIN and AUTOPILOT.
+
+Any member accepts a change and forwards it to the coordinator. The client is blocked until the primaries have
+agreed on it. Redis has none of these commands, so `since` is a Starling version.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from starling.cluster.commands.arguments import integer_between
+from starling.cluster.commands.cluster.autopilot_status import shape_reply, status_reply
+from starling.cluster.commands.cluster.members import core_of, refusal_as_error, text
+from starling.cluster.commands.cluster.nodes import NONDETERMINISTIC
+from starling.cluster.commands.helptext import wrong_subcommand
+from starling.cluster.core.core import Core
+from starling.cluster.server.context import Context
+from starling.cluster.session.waiters import Waiter
+from starling.cluster.spec.command import command
+from starling.cluster.spec.errors import QUOTED_BYTES_MAX, SYNTAX, CommandError
+from starling.cluster.store.keyspace import SLOTS
+from starling.protocol.gossip.autopilot_state import KEEP, REPLICAS_MAX, SHARDS_MIN, Change, ChangeKind, Shape
+from starling.protocol.resp.types import LATER, OK, ErrorReply, Reply
+
+_FLAGS = "ADMIN LOADING STALE"
+_UNMANAGED = (
+    "ERR This cluster does not manage itself. To turn that on, set cluster-shards and cluster-replicas on "
+    "every node."
+)
+_NESTED = "ERR The change must wait for the other nodes, which is not possible in a transaction or script"
+_UNBLOCKED = ErrorReply(
+    b"TRYAGAIN The client was unblocked before the change was agreed. It may still apply."
+)
+_NODES_MAX = 2**31 - 1
+_SHAPE_FIELDS = {
+    b"SHARDS": (
+        SHARDS_MIN,
+        SLOTS,
+        ". With fewer shards, the primaries that survive a failure are no majority",
+    ),
+    b"REPLICAS": (0, REPLICAS_MAX, ""),
+    b"NODES": (0, _NODES_MAX, ""),
+}
+"""The range of each option of CLUSTER SHAPE SET, and the reason for its lower limit."""
+
+
+@command(
+    "CLUSTER SHAPE",
+    "subcommand={GET | set={SET [SHARDS shards:integer] [REPLICAS replicas:integer] [NODES nodes:integer]}}",
+    arity=-3,
+    group="cluster",
+    since="0.1.0",
+    flags=_FLAGS,
+)
+def cluster_shape(ctx: Context, action: bytes, *args: bytes) -> Reply:
+    """Returns or changes the number of shards and replicas that a self-managing cluster keeps."""
+    core, action = core_of(ctx), action.upper()
+    if action == b"GET" and not args:
+        return shape_reply(_managed(core))
+    if action != b"SET" or not args:
+        raise wrong_subcommand(ctx)
+    return _change(ctx, Change(ChangeKind.SHAPE, _parse_shape(args)))
+
+
+def _parse_shape(args: Sequence[bytes]) -> Shape:
+    """The coordinator fills in the options that are left out, because our copy of the shape may be stale."""
+    given = {name.upper(): value for name, value in zip(args[::2], args[1::2], strict=False)}
+    if 2 * len(given) != len(args) or not given.keys() <= _SHAPE_FIELDS.keys():
+        raise CommandError(SYNTAX)
+    values = [
+        integer_between(given[name], least, most, f"ERR {text(name)} must be from {least} to {most}{why}")
+        if name in given
+        else KEEP
+        for name, (least, most, why) in _SHAPE_FIELDS.items()
+    ]
+    return Shape(*values)
+
+
+@command("CLUSTER DRAIN", "node-id", group="cluster", since="0.1.0", flags=_FLAGS)
+def cluster_drain(ctx: Context, node_id: bytes) -> Reply:
+    """Makes a self-managing cluster take a node out of its shard, and remove it once it has stopped."""
+    return _change(ctx, Change(ChangeKind.DRAIN, node_id=_known_id(ctx, node_id)))
+
+
+@command("CLUSTER UNDRAIN", "node-id", group="cluster", since="0.1.0", flags=_FLAGS)
+def cluster_undrain(ctx: Context, node_id: bytes) -> Reply:
+    """Lets a self-managing cluster use a drained node again."""
+    return _change(ctx, Change(ChangeKind.UNDRAIN, node_id=_known_id(ctx, node_id)))
+
+
+def _known_id(ctx: Context, arg: bytes) -> str:
+    core, node_id = _joined(core_of(ctx)), text(arg)
+    if core.member(node_id) is None and node_id not in (core.me.node_id, *core.config.drained):
+        raise CommandError(f"ERR Unknown node {text(arg[:QUOTED_BYTES_MAX])}")
+    return node_id
+
+
+@command(
+    "CLUSTER AUTOPILOT",
+    "subcommand={status={STATUS [MEMBERS]} | PAUSE | RESUME}",
+    arity=-3,
+    group="cluster",
+    since="0.1.0",
+    flags=_FLAGS,
+    complexity="O(N) where N is the total number of Cluster nodes",
+    tips=NONDETERMINISTIC,
+)
+def cluster_autopilot(ctx: Context, *args: bytes) -> Reply:
+    """Shows what a self-managing cluster is doing and why, or pauses or resumes its automatic changes."""
+    core = core_of(ctx)
+    match [arg.upper() for arg in args]:
+        case [b"STATUS"]:
+            return status_reply(core)
+        case [b"STATUS", b"MEMBERS"]:
+            return status_reply(core, ctx.session.origin)
+        case [b"PAUSE"]:
+            return _change(ctx, Change(ChangeKind.PAUSE))
+        case [b"RESUME"]:
+            return _change(ctx, Change(ChangeKind.RESUME))
+    raise wrong_subcommand(ctx)
+
+
+def _managed(core: Core) -> Core:
+    if not core.is_managed:
+        raise CommandError(_UNMANAGED)
+    return core
+
+
+def _joined(core: Core) -> Core:
+    if core.autopilot.state == "founding":
+        raise CommandError(f"TRYAGAIN This node is not in a founded cluster yet: {core.autopilot.reason}")
+    return _managed(core)
+
+
+def _change(ctx: Context, change: Change) -> Reply:
+    """Sends a change to the coordinator, and blocks the client until the answer. A client that disconnects
+    meanwhile does not withdraw the change.
+    """
+    server, session = ctx.server, ctx.session
+    _joined(core_of(ctx))
+    if server.runner.is_nested():
+        raise CommandError(_NESTED)
+    answers: list[Reply] = []
+    waiter = Waiter(session, ctx.db.index, (), lambda: answers[0] if answers else _UNBLOCKED)
+
+    def done(error: str, _revision: int) -> None:
+        answers.append(ErrorReply(error.encode(errors="replace")) if error else OK)
+        if session.waiting is waiter:
+            server.runner.end_wait(waiter)
+
+    with refusal_as_error():
+        server.host.change_cluster_config(change, done)
+    if answers:
+        return answers[0]
+    server.waiters.add(waiter)
+    return LATER

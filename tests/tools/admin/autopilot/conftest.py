@@ -1,0 +1,36 @@
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import nullcontext
+from types import SimpleNamespace
+from typing import NamedTuple
+
+import pytest
+
+from starling.tools import subcommands
+from starling.tools.admin.autopilot import overview
+from starling.tools.sim.nodes.cluster import SimCluster
+from starling.tools.sim.nodes.process import SimProcess
+
+
+class Result(NamedTuple):
+    code: int
+    out: str
+    err: str
+
+
+@pytest.fixture
+def starling(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[..., Result]:
+    """Runs a command line against a simulated cluster, in virtual time. `meanwhile` is called once it has
+    started.
+    """
+    monkeypatch.setattr(overview, "ThreadPoolExecutor", lambda _: nullcontext(SimpleNamespace(map=map)))
+
+    def run(cluster: SimCluster, line: str, meanwhile: Callable[[], None] = lambda: None) -> Result:
+        codes: list[int] = []
+        SimProcess(cluster, "10.0.9.1", lambda _: codes.append(subcommands.run(line.split())))
+        meanwhile()
+        cluster.until(lambda: bool(codes), 300_000)
+        return Result(codes[0], *capsys.readouterr())
+
+    return run
