@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import accumulate, islice
+from itertools import accumulate, islice, starmap
 from typing import Final, NamedTuple
 
 from prometheus_client import Metric, generate_latest
@@ -20,6 +20,7 @@ from prometheus_client.samples import Sample
 
 from starling.cluster.commands.cluster.nodes import info_fields
 from starling.cluster.commands.server.info import SECTIONS
+from starling.cluster.node.monitoring.autopilot_metrics import autopilot_metrics
 from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
@@ -234,6 +235,7 @@ def _families(server: Server) -> Iterator[MetricFamily]:
         if section == "cluster" and server.core is not None:
             fields |= info_fields(server.core, server.host)
             yield from _gossip(fields)
+            yield from starmap(_family, autopilot_metrics(server.core, fields))
         primary = {name: fields[name] for name in fields if name in ("master_host", "master_port")}
         for field, (name, text) in rows.items():
             if field in fields:

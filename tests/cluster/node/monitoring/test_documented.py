@@ -14,6 +14,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from starling.cluster.node.monitoring.metrics import exposition
 from starling.tools.sim.nodes.cluster import SimCluster
+from tests.support.managed import coordinator_of, stable_cluster
 
 DOCS = Path(__file__).parents[4] / "docs"
 GUIDE = (DOCS / "monitoring.md").read_text()
@@ -23,13 +24,16 @@ NAME = re.compile(r"\b(?:redis|starling)_[a-z_]+")
 
 @cache
 def texts() -> list[str]:
-    """Returns the metrics of a primary and its replica, after enough activity for every metric to appear."""
+    """Returns the metrics of a primary, its replica and a coordinator, after enough activity for every metric
+    to appear.
+    """
     cluster = SimCluster(1, 2, appendonly="yes")
     cluster.form(1)
     cluster.ask("SET", "key", "value")
     cluster.hosts[0].call("LPUSH", "key", "value")
     servers = [host.node.server for host in cluster.hosts]
     cluster.until(lambda: any(each.is_online for each in servers[0].replication.replicas), 10_000)
+    servers.append(coordinator_of(stable_cluster(3)).node.server)
     return [b"".join(exposition(server)).decode() for server in servers]
 
 
