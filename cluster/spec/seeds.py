@@ -47,7 +47,7 @@ def parse_seeds(args: tuple[str, ...]) -> tuple[SeedName, ...]:
 def _parse_seed(entry: str) -> SeedName:
     found = _ENTRY.fullmatch(entry.lower()) if entry.isascii() else None
     name = (found[1] or found[2]) if found else ""
-    host = ip_address_of(name) or ("" if ":" in name else name)
+    host = ip_address_of(name) or ("" if ":" in name or entry.startswith("[") else name)
     if not found or not host:
         raise ValueError(f"seed {entry[:80]!r} must have the form host:port or host:port@bus-port")
     port = int(found[3])

@@ -207,7 +207,7 @@ _LAYOUTS: dict[int, Layout] = {
     29: Layout(
         Meet,
         {"member": _MEMBER, "claim": _CLAIM, "target_host": HOST, "handshake": NODE_ID},
-        added={"cluster_id": OPTIONAL_ID},
+        added={"cluster_id": OPTIONAL_ID, "is_joining": FLAG},
     ),
     30: Layout(
         Welcome,

@@ -302,7 +302,8 @@ class Meet(Message):
 
     `target_host` is the address at which the sender reached the receiver. `handshake` is an id chosen by the
     sender to match the reply, which may come from a different address. `cluster_id` is that of the sender,
-    or the one that a blank sender is willing to take.
+    or the one that a blank sender is willing to take. `is_joining` says that the sender has yet to learn that
+    cluster's layout.
     """
 
     kind: ClassVar[str] = "meet"
@@ -311,6 +312,7 @@ class Meet(Message):
     target_host: str
     handshake: str
     cluster_id: str = ""
+    is_joining: bool = False
 
 
 @value

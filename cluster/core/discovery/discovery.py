@@ -258,8 +258,10 @@ class Discovery:
                 self._candidates.clear()
                 self._membership.join(source, theirs.cluster_id)
         elif state.cluster_id and theirs.cluster_id == state.cluster_id:
-            # The member through which this node joined may have died before it told the others.
-            if isinstance(message, HelloAck) and (not message.is_member or ours.phase is Phase.OCCUPIED):
+            # The member through which this node joined may have died before it told the others. A node
+            # that has heard from a coordinator is known to them, and may have been removed since.
+            is_unknown = isinstance(message, HelloAck) and not (message.is_member or state.config.revision)
+            if is_unknown or ours.phase is Phase.OCCUPIED:
                 self._membership.join(source, state.cluster_id)
         elif state.cluster_id and theirs.cluster_id and (is_seed or is_ours):
             who = f"seed {message.seed}" if is_seed else f"the node at {source.host}"

@@ -140,7 +140,7 @@ class Founding:
     def _note_phase(self, sender: str, phase: Phase) -> None:
         """Draws the conclusions from the phase of another node in this attempt."""
         state = self._state
-        if phase is Phase.COMMITTED:
+        if phase is Phase.COMMITTED and sender in state.founding_seeds:
             self._committed.add(sender)
         if phase is Phase.MEMBER or (state.is_committed and not self._undecided_seeds()):
             self._finish()

@@ -33,7 +33,11 @@ class Removal:
     def receive(self, notice: Removed) -> bool:
         """Starts over if the notice is about this node, and returns whether it is."""
         state = self._state
-        if notice.node_id != state.me.node_id or state.cluster_id not in ("", notice.cluster_id):
+        # A node can be removed before it has learned or saved the cluster id.
+        is_ours = notice.cluster_id == state.cluster_id or (
+            not state.cluster_id and (state.is_blank or notice.sender in state.peers)
+        )
+        if notice.node_id != state.me.node_id or not notice.cluster_id or not is_ours:
             return False
         self.retire(notice.cluster_id)
         return True

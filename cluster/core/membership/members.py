@@ -185,6 +185,7 @@ class Membership:
 
     def _send_meet(self, placeholder: Peer) -> None:
         state, me = self._state, self._state.me
+        cluster_id = self._offered_id if state.is_blank else state.cluster_id
         meet = Meet(
             me.node_id,
             state.current_epoch,
@@ -192,7 +193,8 @@ class Membership:
             me.claim_fact(),
             placeholder.host,
             placeholder.node_id,
-            self._offered_id if state.is_blank else state.cluster_id,
+            cluster_id,
+            is_joining=bool(cluster_id) and not state.primary_ids,
         )
         state.send(placeholder, meet, reliable=True)
 
@@ -239,8 +241,12 @@ class Membership:
         state, theirs = self._state, message.cluster_id
         if state.is_founding or state.retired_id:
             return False
-        if theirs == state.cluster_id or state.is_blank:
+        if theirs == state.cluster_id:
             return True
+        if state.is_blank:
+            # A joiner may reach us in place of a wiped member. We would take the id of a cluster that neither
+            # of us knows, and that may no longer exist.
+            return not (isinstance(message, Meet) and message.is_joining)
         # While a cluster that was formed by hand is getting its id, only some of its members have it.
         return not (theirs and state.cluster_id) and state.member(message.sender) is not None
 
@@ -256,7 +262,9 @@ class Membership:
         placeholder = state.peers.get(message.handshake)
         if placeholder is None or not placeholder.handshake:
             return
-        if state.is_blank and not self._offered_id:
+        if not message.cluster_id and not state.primary_ids:
+            state.remove(placeholder)  # The member that we meant to join has been wiped.
+        elif state.is_blank and not self._offered_id:
             self._offered_id, self._next_meet_ms = message.cluster_id, state.now_ms
         elif message.cluster_id != (self._offered_id if state.is_blank else state.cluster_id):
             self._give_up(placeholder, message.cluster_id)

@@ -58,3 +58,16 @@ def wipe(host: SimHost, **settings: str) -> None:
     host.disk = SimDisk()
     host.settings |= settings
     host.start()
+
+
+def has_logged(host: SimHost, text: str) -> bool:
+    return any(text in line for line in host.world.lines)
+
+
+def remove(cluster: Seeded, host: SimHost) -> None:
+    """Kills a node, and has the others remove it as they do on the coordinator's decision."""
+    host.crash()
+    for other in cluster.alive():
+        member = core(other)
+        member.removed |= {core(host).me.node_id}
+        member._membership.drop_removed()
