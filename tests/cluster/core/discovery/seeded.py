@@ -32,8 +32,9 @@ class Seeded(SimCluster):
     def is_whole(self) -> bool:
         """Returns whether all running nodes serve in one cluster and know each other."""
         cores = [core(host) for host in self.alive()]
-        ids = [each.me.node_id for each in cores]
-        return all(each.is_ok and all(node_id in each.peers for node_id in ids) for each in cores)
+        return all(each.is_ok for each in cores) and all(
+            other.me.node_id in each.peers for each in cores for other in cores
+        )
 
     def until_whole(self) -> None:
         self.until(self.is_whole, LIMIT_MS)
