@@ -25,7 +25,7 @@ from starling.protocol.gossip.usage import (
 
 class Thresholds(NamedTuple):
     """Moves begin when a shard differs from the mean by the share `start`, and end when all are within
-    `stop`. While every shard is below `negligible`, the weights say nothing about how to share the slots.
+    `stop`. While the mean is below `negligible`, the weights say nothing about how to share the slots.
     """
 
     start: float
@@ -33,7 +33,7 @@ class Thresholds(NamedTuple):
     negligible: int
 
 
-THRESHOLDS = {Metric.MEMORY: Thresholds(0.08, 0.03, 256 << 10), Metric.LOAD: Thresholds(0.25, 0.1, IDLE_LOAD)}
+THRESHOLDS = {Metric.MEMORY: Thresholds(0.08, 0.03, 128 << 10), Metric.LOAD: Thresholds(0.25, 0.1, IDLE_LOAD)}
 
 
 class Shard(NamedTuple):

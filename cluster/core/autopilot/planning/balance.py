@@ -62,13 +62,19 @@ def _choose(
             warnings = (f"cluster-balance is {setting} on the coordinator, but not on {other.address}",)
         elif unmeasured := next((each for each in primaries if not _measured([each])), None):
             return Plan(reason=f"{unmeasured.address} is measuring the {setting} of its slots")
-        elif any(each.weights.total >= THRESHOLDS[metric].negligible for each in _measured(primaries)):
+        elif _has_weight(metric, staying, leaving):
             return _by_weight(metric, staying, leaving, balancing, headroom)
     is_wanted = setting == "slots" and (balancing is Balancing.EVENING or by_slots.is_uneven(staying))
     plan = Plan()
     if is_wanted or balancing is Balancing.RESHAPING:
         plan = _by_slots(staying, leaving, balancing, headroom)
     return replace(plan, warnings=warnings + plan.warnings)
+
+
+def _has_weight(metric: Metric, staying: Sequence[Member], leaving: Sequence[Member]) -> bool:
+    """Goes by the mean, which no move changes. Otherwise moves by slots and by weight could alternate."""
+    total = sum(each.weights.total for each in _measured([*staying, *leaving]))
+    return total >= THRESHOLDS[metric].negligible * len(staying)
 
 
 def _measures_other(primary: Member, metric: Metric) -> bool:

@@ -99,6 +99,12 @@ def test_a_few_heavy_slots_never_cause_a_step_that_cannot_help(seed):
         assert not shards.plan.reason
 
 
+@pytest.mark.parametrize("total", range(200_000, 1_500_000, 150_000))
+def test_small_data_is_balanced_by_either_slots_or_memory_but_not_both_in_turn(total):
+    shards = Shards(3, "memory", dict.fromkeys(range(0, 5000, 100), total // 50))
+    assert shards.resize(5).settle() <= 8
+
+
 def test_memory_balancing_starts_at_one_threshold_and_stops_at_a_lower_one():
     shards = Shards(3, "memory", heavier_first(30 * MB, 1.1))
     assert 0.05 < shards.spread() < 0.08
