@@ -54,6 +54,8 @@ class UsageMeter:
         """When `_used_bytes` was read, and the version of the data then."""
         self._unswept = 0
         """The bitmap of the owned slots that no sweep has measured."""
+        self._imported_bytes = 0
+        """What those slots held on their previous owner."""
         self._is_sweeping = False
         self._sweep_due_ms = 0
         self._swept_version: object = None
@@ -63,11 +65,9 @@ class UsageMeter:
         node = self._node
         self._follow_changes()
         keys = len(node.server.databases[0])
-        data_bytes = 0
-        if self._sweeps() and not self._unswept:
-            data_bytes = sum(self.sizes.values())
-        elif keys:
-            data_bytes = max(self._used_bytes - node.replication.stream_bytes(), 0)
+        data_bytes = sum(self.sizes.values()) + self._imported_bytes if self._sweeps() else 0
+        if keys and (self._unswept or not self._sweeps()):
+            data_bytes = max(data_bytes, self._used_bytes - node.replication.stream_bytes())
         maxmemory = node.options.maxmemory
         return Usage(
             keys, data_bytes, self._used_bytes, maxmemory, self._metric, self._weights, self._needed[0]
@@ -119,19 +119,20 @@ class UsageMeter:
         if lost := slotset.without(self._owned, owned):
             for slot in slotset.to_slots(lost):
                 self.sizes.pop(slot, None)
-        if imported := gained & self._imported_slots():
-            self._rests.append((now_ms, imported))
+        self._note_imports(gained, now_ms)
         self._metric, self._owned, self._unswept = metric, owned, (self._unswept | gained) & owned
         self._needed = 0, 0
+        if not self._unswept:
+            self._imported_bytes = 0
         self._count_memory(now_ms)
         self._summarize()
 
-    def _imported_slots(self) -> int:
-        slots = 0
+    def _note_imports(self, gained: int, now_ms: int) -> None:
         for task in self._node.migrations.tasks() if self._node.migrations is not None else ():
-            if not task.is_export and not task.error:
-                slots |= task.slots
-        return slots
+            if not task.is_export and not task.error and task.slots & gained:
+                self._rests.append((now_ms, task.slots & gained))
+                self._imported_bytes += task.memory_bytes if self._sweeps() else 0
+                gained = slotset.without(gained, task.slots)
 
     def _summarize(self) -> None:
         self._weights = None
@@ -188,6 +189,8 @@ class UsageMeter:
             # Other shards report from other moments, so each figure may be off by a sweep's growth each way.
             self._swept_version, self._drift_bytes = version, 2 * abs(growth_bytes)
         self._unswept = slotset.without(self._unswept, slots)
+        if not self._unswept:
+            self._imported_bytes = 0
         self._summarize()
 
     def may_have_keys(self, slot: int) -> bool:

@@ -56,6 +56,8 @@ def test_imported_slots_are_measured_and_rest_for_a_while():
     cluster = Balancing("memory")
     cluster.put(5460, 10_000)
     cluster.begin(Move(Metric.SLOTS, 10, max_bytes=1 << 20))
+    cluster.until(lambda: cluster.target.node.core.me.owned >> 5460 & 1)
+    assert cluster.target_meter.usage().data_bytes > 10_000
     assert cluster.outcome() == ""
     source, target = cluster.meter.usage().weights, cluster.target_meter.usage().weights
     assert (source.slots, source.total, target.slots, target.heaviest_slot) == (5451, 0, 5471, 5460)
