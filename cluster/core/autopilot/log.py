@@ -28,8 +28,10 @@ class CoordinatorLog:
 
     def elected(self, term: int) -> None:
         self._situation = self._logged = ""
-        me = self._state.me.node_id
-        self._emit("notice", f"This node is the coordinator for term {term}", "coordinator", me)
+        me = self._state.me
+        self._emit(
+            "notice", f"{me.client_address} is the coordinator for term {term}", "coordinator", me.node_id
+        )
 
     def config_changed(self, before: ClusterConfig, after: ClusterConfig) -> None:
         if text := config_rules.describe_change(before, after):
