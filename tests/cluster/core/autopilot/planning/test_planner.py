@@ -198,6 +198,17 @@ def test_a_half_emptied_shard_is_finished_although_another_loses_a_member():
     }
 
 
+def test_a_shard_that_has_received_slots_is_not_emptied_whatever_it_reports():
+    model = Model("0 5 | 1 6 | 2 7 | 3 8 | 4 9", Shape(3, 1))
+    for node_id in model.members:
+        model.set(node_id, usage=Usage(keys=9, data_bytes=900))
+    while step := model.plan().step:
+        model.apply(step)
+        model.set(step.peer_id, usage=Usage(keys=1, data_bytes=100))
+        assert step.kind is not StepKind.MOVE or step.node_id in ("0", "1")
+    assert len(model.shards()) == 3
+
+
 def test_no_slots_move_while_a_shard_is_down():
     model = Model("0 4 | 1 5 | 2 6 | 3!! 7!!", Shape(3, 1))
     assert model.run().reason.startswith("all members of the shard of n3 are down")
