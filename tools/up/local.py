@@ -20,8 +20,10 @@ from starling.tools.text_files import read_text
 from starling.tools.up import appendonly
 from starling.tools.up.adoption import adopt, write_first_config
 from starling.tools.up.fork_server import Process
+from starling.tools.up.managed import UNMANAGED, start_managing
 from starling.tools.up.members import Members, find_members
 from starling.tools.up.node_dir import NodeDir, running_nodes
+from starling.tools.up.options import shape_in
 from starling.tools.up.passwords import read_secret
 from starling.tools.up.ports import LAST, require_free
 from starling.tools.up.processes import NODE_COMMAND, start, stop, wait_until_serving
@@ -40,12 +42,15 @@ _TIMEOUT_S = 60.0
 _FAILOVER_TIMEOUTS = 3
 """How many node timeouts `up` waits for a replica to take over from a primary that it cannot start."""
 _NODE_FILES = ("nodes.conf", "nodes.conf.synced", "dump.rdb", "appendonlydir", "redis.conf")
+_NODES_CONF_SUFFIXES = ("", ".lock", ".synced", ".syncing")
+_NAMED_FILES = ("dbfilename", "appenddirname", "aclfile")
+"""The directives that give a node's own files other names."""
 
 
 @dataclass(frozen=True)
 class Layout:
-    """The nodes that a cluster was created with, and the options that it was last started with. They are
-    saved so that the next `up` reuses them.
+    """The size that a cluster was created with or last resized to, and the options that it was last started
+    with. They are saved so that the next `up` reuses them.
     """
 
     port: int
@@ -56,7 +61,7 @@ class Layout:
 
     @property
     def ports(self) -> list[int]:
-        """The nodes' consecutive ports, primaries first."""
+        """The consecutive ports that a new cluster of this size has, primaries first."""
         return list(range(self.port, self.port + self.primaries * (self.replicas + 1)))
 
     def node_dirs(self, folder: Path) -> list[NodeDir]:
@@ -91,12 +96,16 @@ def _checked(layout: Layout) -> Layout:
     return replace(layout, options={name: str(value) for name, value in layout.options.items()})
 
 
-def _write_layout(folder: Path, layout: Layout) -> None:
-    # Make paths inside the directory relative to a node's subdirectory, so that the directory can be moved.
-    options = {
+def _relative_to_nodes(folder: Path, options: Mapping[str, str]) -> dict[str, str]:
+    """Makes paths inside the directory relative to a node's subdirectory, so that it can be moved."""
+    return {
         name: f"../{value.removeprefix(f'{folder}/')}" if value.startswith(f"{folder}/") else value
-        for name, value in layout.options.items()
+        for name, value in options.items()
     }
+
+
+def _write_layout(folder: Path, layout: Layout) -> None:
+    options = _relative_to_nodes(folder, layout.options)
     new = (folder / _LAYOUT).with_suffix(".new")
     new.touch(mode=0o600)  # The options may contain a password.
     new.write_text(json.dumps(asdict(replace(layout, options=options)), indent=2) + "\n")
@@ -142,15 +151,28 @@ class LocalCluster:
         self.absent: list[Member] = []
         self.problem = ""
         self.tls = self._tls_of(self.node_dirs[0])
-        accesses = [self._access_to(node_dir, login) for node_dir in self.node_dirs]
-        self.access = accesses[0]
-        self.clients = {
-            (HOST, node_dir.port): Client((HOST, node_dir.port), access, timeout_s=_TIMEOUT_S)
-            for node_dir, access in zip(self.node_dirs, accesses, strict=True)
-        }
+        self._login = login
+        self.access = self._access_to(self.node_dirs[0])
+        self.clients = {(HOST, node_dir.port): self._connect(node_dir) for node_dir in self.node_dirs}
         self.processes: dict[int, Process] = {}
 
-    def _setting(self, node_dir: NodeDir, name: str) -> str:
+    @property
+    def is_running(self) -> bool:
+        """Whether the cluster exists, and all its members in the directory are running."""
+        return self._previous is not None and all(node_dir.pid() for node_dir in self.node_dirs)
+
+    def changed_options(self) -> list[str]:
+        """Returns the directives that this start would change on a running cluster. That leaves out the shape
+        of a self-managing one, which a resize sets.
+        """
+        saved = self._previous.options if self._previous else {}
+        shape = ("cluster-shards", "cluster-replicas") if shape_in(saved)[0] else ()
+        given = _relative_to_nodes(self.folder, self._explicit)
+        changed = [name for name, value in given.items() if name not in shape and value != saved.get(name)]
+        lacks_secret = self.secret and not self.node_dirs[0].has_secret()
+        return [*changed, *(["cluster-secret"] if lacks_secret else [])]
+
+    def setting(self, node_dir: NodeDir, name: str) -> str:
         """Returns a directive's value for a node, or "" if it is unset. The options given for this start come
         first, then the node's config file, then the options saved in cluster.json.
         """
@@ -158,7 +180,7 @@ class LocalCluster:
         return self._explicit.get(name, kept)
 
     def _nodes_conf(self, node_dir: NodeDir) -> Path:
-        return node_dir.folder / (self._setting(node_dir, "cluster-config-file") or "nodes.conf")
+        return node_dir.folder / (self.setting(node_dir, "cluster-config-file") or "nodes.conf")
 
     def _tls_of(self, node_dir: NodeDir) -> TlsFiles | None:
         """Returns a node's certificate files, or None if the cluster does not use TLS. They are the files
@@ -168,16 +190,19 @@ class LocalCluster:
             return None
         made = tls_files(self.folder)
         return TlsFiles(
-            node_dir.folder / (self._setting(node_dir, "tls-ca-cert-file") or made.ca_file),
-            node_dir.folder / (self._setting(node_dir, "tls-cert-file") or made.certificate),
-            node_dir.folder / (self._setting(node_dir, "tls-key-file") or made.key),
+            node_dir.folder / (self.setting(node_dir, "tls-ca-cert-file") or made.ca_file),
+            node_dir.folder / (self.setting(node_dir, "tls-cert-file") or made.certificate),
+            node_dir.folder / (self.setting(node_dir, "tls-key-file") or made.key),
         )
 
-    def _access_to(self, node_dir: NodeDir, login: tuple[str, ...]) -> Access:
-        password, tls = self._setting(node_dir, "requirepass"), self._tls_of(node_dir)
-        if (file := self._setting(node_dir, "requirepass-file")) and not self._explicit.get("requirepass"):
+    def _access_to(self, node_dir: NodeDir) -> Access:
+        password, tls = self.setting(node_dir, "requirepass"), self._tls_of(node_dir)
+        if (file := self.setting(node_dir, "requirepass-file")) and not self._explicit.get("requirepass"):
             password = read_secret(node_dir.folder / file)
-        return Access(login or ((password,) if password else ()), tls.context() if tls else None)
+        return Access(self._login or ((password,) if password else ()), tls.context() if tls else None)
+
+    def _connect(self, node_dir: NodeDir) -> Client:
+        return Client((HOST, node_dir.port), self._access_to(node_dir), timeout_s=_TIMEOUT_S)
 
     def up(self, *, timeout_s: float = 60.0) -> None:
         """Starts every node that is not running, and waits until the cluster is healthy.
@@ -202,16 +227,19 @@ class LocalCluster:
             require_free(node_dir.port)
         paths = [node_dir.folder / name for node_dir in self.node_dirs for name in _NODE_FILES]
         created = [path for path in (*paths, *map(self._nodes_conf, self.node_dirs)) if not path.exists()]
+        # A self-managing cluster would assign roles while form() does, so it is switched on afterwards.
+        deferred = {name: value for name, value in self.layout.options.items() if name in UNMANAGED}
         try:
             for node_dir in self.node_dirs:
                 # CONFIG REWRITE needs an existing file. The secret goes there, because every user of this
                 # machine can see a process's arguments.
                 node_dir.add_config(*([f"cluster-secret {self.secret}"] if self.secret else []))
-                self.start(node_dir)
+                self.start(node_dir, {name: UNMANAGED[name] for name in deferred})
             for node_dir in self.node_dirs:
                 self.wait_until_serving(node_dir)
             assignments = assign_roles(list(self.clients), self.layout.replicas)
             form(assignments, self.clients, timeout_s=timeout_s, report=self._report)
+            start_managing(self.clients.values(), deferred, timeout_s, self._report)
             self._save_settings(self.node_dirs)
         except BaseException:
             with signals_deferred():
@@ -271,8 +299,8 @@ class LocalCluster:
         wanted = self._explicit.get("appendonly", "").lower()
         is_saved = node_dir.overrides("appendonly")
         before = node_dir.saved("appendonly") if is_saved else previous.options.get("appendonly", "")
-        rdb = node_dir.folder / (self._setting(node_dir, "dbfilename") or "dump.rdb")
-        aof_folder = node_dir.folder / (self._setting(node_dir, "appenddirname") or "appendonlydir")
+        rdb = node_dir.folder / (self.setting(node_dir, "dbfilename") or "dump.rdb")
+        aof_folder = node_dir.folder / (self.setting(node_dir, "appenddirname") or "appendonlydir")
         value = appendonly.value_at_start(wanted, before.lower(), rdb, aof_folder)
         return {} if value == wanted else {"appendonly": value}
 
@@ -281,7 +309,46 @@ class LocalCluster:
             if any(node_dir.overrides(name) for name in self._explicit):
                 # Save the explicit options, or the old config file would override them at the next start.
                 self.client(node_dir).call("CONFIG", "REWRITE")
+        self.save_layout()
+
+    def save_layout(self) -> None:
         _write_layout(self.folder, self.layout)
+
+    def set_size(self, primaries: int, replicas: int) -> None:
+        """Changes the size in `layout`, and gives running nodes the default node timeout for that size."""
+        name = "cluster-node-timeout"
+        before_ms = self.defaults()[name]
+        self.layout = replace(self.layout, primaries=primaries, replicas=replicas)
+        for node_dir in self.node_dirs:
+            if self.defaults()[name] != before_ms and not (
+                name in self.layout.options or node_dir.overrides(name)
+            ):
+                self.client(node_dir).call("CONFIG", "SET", name, self.defaults()[name])
+
+    def add(self, node_dir: NodeDir) -> None:
+        """Counts a node among the members in the directory, unless it is one already."""
+        address = (HOST, node_dir.port)
+        if address not in self.clients:
+            self.node_dirs.append(node_dir)
+            self.clients[address] = self._connect(node_dir)
+            self.members.removed = [each for each in self.members.removed if each != node_dir]
+
+    def discard(self, port: int) -> None:
+        """Stops a node that has left the cluster, and deletes the files that `up` and the node have made."""
+        known = (*self.node_dirs, *self.members.removed, NodeDir(self.folder / str(port), port))
+        node_dir = next(each for each in known if each.port == port)
+        if client := self.clients.pop((HOST, port), None):
+            client.close()
+        self._stop([node_dir])
+        self.processes.pop(port, None)
+        for listed in (self.node_dirs, self.members.removed):
+            listed[:] = [each for each in listed if each != node_dir]
+        named = [self.setting(node_dir, name) for name in _NAMED_FILES]
+        names = {*_NODE_FILES, node_dir.log.name, node_dir.pidfile.name, *named}
+        companions = {self._nodes_conf(node_dir).name + suffix for suffix in _NODES_CONF_SUFFIXES}
+        _delete([path for path in node_dir.folder.glob("*") if path.name in names | companions])
+        with suppress(OSError):  # It stays if the user keeps other files there.
+            node_dir.folder.rmdir()
 
     def _require_cluster_config(self, node_dirs: Sequence[NodeDir]) -> None:
         """Raises AdminError if a node has lost its nodes.conf, without which it would never rejoin."""
@@ -356,8 +423,8 @@ class LocalCluster:
     def _write_delay_s(self) -> float:
         """Returns how long restarted primaries refuse writes: one node timeout, with `cluster-write-acks`."""
         first = self.node_dirs[0]
-        timeout_ms = self._setting(first, "cluster-node-timeout")
-        has_acks = self._setting(first, "cluster-write-acks") not in ("", "0")
+        timeout_ms = self.setting(first, "cluster-node-timeout")
+        has_acks = self.setting(first, "cluster-write-acks") not in ("", "0")
         return int(timeout_ms) / 1000 if has_acks and timeout_ms.isdecimal() else 0
 
     def _absent_members(self) -> list[Member]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -65,15 +66,12 @@ class NodeDir:
         old = Path(self.saved("dir"))
         if old == self.folder or old.name != self.folder.name or len(old.parts) < 3 or not old.is_absolute():
             return
-        prefix, lines = f"{old.parent}/", []
-        for line in self._config_lines():
-            args = _args(line)
-            moved = [
-                f"{self.folder.parent}/{arg.removeprefix(prefix)}" if arg.startswith(prefix) else arg
-                for arg in args
-            ]
-            lines.append(line if moved == args else " ".join(map(quote, moved)))
-        self.configure("\n".join(lines) + "\n")
+        self.configure(_with_paths_moved(self._config_lines(), old.parent, self.folder.parent))
+
+    def config_for(self, other: NodeDir, without: Collection[str]) -> str:
+        """Returns the text of the config file for another node, without the lines for some directives."""
+        lines = [line for line in self._config_lines() if "".join(_args(line)[:1]).lower() not in without]
+        return _with_paths_moved(lines, self.folder, other.folder)
 
     def has_secret(self) -> bool:
         """Whether the config file sets a `cluster-secret`."""
@@ -148,6 +146,16 @@ def _args(line: str) -> list[str]:
     """Returns the arguments on a line of a config file, or nothing for a comment or an invalid line."""
     args = [] if line.lstrip().startswith("#") else split_args(line.encode(errors="surrogateescape"))
     return [arg.decode(errors="surrogateescape") for arg in args or []]
+
+
+def _with_paths_moved(lines: list[str], old: Path, new: Path) -> str:
+    """Returns the text of a config file in which the paths below `old` are below `new`."""
+    prefix, text = f"{old}/", ""
+    for line in lines:
+        args = _args(line)
+        moved = [f"{new}/{arg.removeprefix(prefix)}" if arg.startswith(prefix) else arg for arg in args]
+        text += f"{line if moved == args else ' '.join(map(quote, moved))}\n"
+    return text
 
 
 def _sets(args: list[str], directive: str) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 from pathlib import Path
@@ -17,7 +18,7 @@ _RESERVED = {
     "daemonize": ("no", "use --detach"),
     "cluster-enabled": ("yes", "use `starling node` for a standalone server"),
 }
-_INPUT_FILES = {
+INPUT_FILES = {
     *("requirepass-file", "masterauth-file", "cluster-secret-file", "aclfile", "include", "load-library"),
     *("tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-client-cert-file", "tls-client-key-file"),
 }
@@ -31,7 +32,7 @@ def parse_options(specs: Sequence[str], folder: Path) -> dict[str, str]:
         name = name.strip().lower()
         if not equals or not name:
             raise AdminError(f"'{text}' is not NAME=VALUE")
-        found[name] = _input_file(value, folder) if name in _INPUT_FILES else value
+        found[name] = _input_file(value, folder) if name in INPUT_FILES else value
     return found
 
 
@@ -60,6 +61,20 @@ def with_masterauth(options: Mapping[str, str]) -> dict[str, str]:
         return dict(options)
     pairs = {"requirepass": "masterauth", "requirepass-file": "masterauth-file"}
     return {**options, **{pairs[name]: value for name, value in options.items() if name in pairs}}
+
+
+def shape_in(options: Mapping[str, str]) -> tuple[int | None, int | None]:
+    """Returns the cluster-shards and cluster-replicas of a self-managing cluster, or None for each that the
+    options do not set. Raises AdminError for an invalid value.
+    """
+    for name in ("cluster-shards", "cluster-replicas"):
+        if name in options and not re.fullmatch(r"[0-9]{1,5}", options[name]):
+            raise AdminError(f"{name} must be a number, not '{options[name]}'")
+    if not (shards := int(options.get("cluster-shards", 0))):
+        return None, None
+    if shards < 3:
+        raise AdminError("cluster-shards must be 0 or at least 3")
+    return shards, int(options["cluster-replicas"]) if "cluster-replicas" in options else None
 
 
 def _input_file(value: str, folder: Path) -> str:

@@ -9,7 +9,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import typer
 from rich.table import Table
@@ -25,10 +25,12 @@ from starling.tools.output import out, say
 from starling.tools.up.local import HOST, Layout, LocalCluster, read_layout
 from starling.tools.up.lock import starting
 from starling.tools.up.node_dir import running_nodes
-from starling.tools.up.options import parse_options, require_manageable, with_masterauth
+from starling.tools.up.options import parse_options, require_manageable, shape_in, with_masterauth
 from starling.tools.up.passwords import ignored_variables, is_set, save_variables
 from starling.tools.up.ports import LAST, first_free
 from starling.tools.up.processes import stop
+from starling.tools.up.resize import Resize, autopilot_status, is_resize_wanted
+from starling.tools.up.resize_state import read_resize_state
 from starling.tools.up.signals import interrupted_once
 
 app = typer.Typer()
@@ -37,7 +39,18 @@ _PORT, _PRIMARIES, _REPLICAS = 7000, 3, 1
 _WATCH_S = 0.5
 _FOLDER = Path("starling-cluster")
 
+
+class Size(NamedTuple):
+    """The numbers that the user has asked for, with None for one that was not given."""
+
+    primaries: int | None
+    replicas: int | None
+
+
 Folder = Annotated[Path, typer.Option("--dir", help="Directory that holds the cluster's files.")]
+Tls = Annotated[
+    bool, typer.Option("--tls", help="Accept only TLS connections, using generated certificates.")
+]
 
 
 @app.command()
@@ -60,9 +73,7 @@ def up(
     detach: Annotated[
         bool, typer.Option("--detach", help="Leave the cluster running in the background.")
     ] = False,
-    tls: Annotated[
-        bool, typer.Option("--tls", help="Accept only TLS connections, using generated certificates.")
-    ] = False,
+    tls: Tls = False,
     secret: Annotated[
         bool, typer.Option("--secret", help="Protect the cluster bus with a new random cluster-secret.")
     ] = False,
@@ -79,13 +90,17 @@ def up(
     """Start a cluster on this machine.
 
     If the directory already holds a cluster, its current members are restarted with their data and settings.
+    Another number of primaries or replicas resizes that cluster, whether it is running or not, and keeps its
+    keys.
     """
     with ExitStack() as lock:
         lock.enter_context(starting(folder))
-        layout = _layout(folder, primaries, replicas, port, tls=tls)
         given = parse_options(option or [], folder)
+        size = _wanted_size(read_layout(folder), given, Size(primaries, replicas))
+        layout = _layout(folder, *size, port, tls=tls)
         require_manageable(given, tls=layout.tls)
         explicit = _with_secrets(given, folder, None if user else password, has_secret=secret)
+        explicit = _with_replicas(explicit, layout)
         kept = {name: value for name, value in layout.options.items() if not is_set(name, explicit)}
         layout = replace(layout, options=kept | explicit)
         has_own_login = not (user or password) and is_set("requirepass", layout.options)
@@ -97,7 +112,27 @@ def up(
             explicit=explicit,
             report=_report,
         )
-        _run(cluster, folder, lock.close, detach=detach)
+        _run(cluster, size, folder, lock.close, detach=detach)
+
+
+def _wanted_size(kept: Layout | None, given: dict[str, str], flags: Size) -> Size:
+    """Returns the size that the flags ask for, or else a new cluster-shards or cluster-replicas directive."""
+    old = shape_in(kept.options if kept else {})
+    new = shape_in({**kept.options, **given} if kept else given)
+    numbers = []
+    for name, flag, before, after in zip(Size._fields, flags, old, new, strict=True):
+        if after != before and None not in (flag, after) and flag != after:
+            directive = "cluster-shards" if name == "primaries" else "cluster-replicas"
+            raise AdminError(f"--{name} {flag} contradicts {directive}={after}; give only one of them")
+        numbers.append(after if flag is None and after != before else flag)
+    return Size(*numbers)
+
+
+def _with_replicas(given: dict[str, str], layout: Layout) -> dict[str, str]:
+    """Adds the cluster's number of replicas to options that make it self-managing."""
+    if shape_in(given)[0] and "cluster-replicas" not in layout.options:
+        return {"cluster-replicas": str(layout.replicas), **given}
+    return given
 
 
 def _with_secrets(
@@ -114,13 +149,21 @@ def _with_secrets(
     return with_masterauth(given)
 
 
-def _run(cluster: LocalCluster, folder: Path, unlock: Callable[[], None], *, detach: bool) -> None:
+def _run(
+    cluster: LocalCluster, size: Size, folder: Path, unlock: Callable[[], None], *, detach: bool
+) -> None:
     started_s = time.monotonic()
+    is_new = read_layout(folder) is None
     with interrupted_once():
         is_up = False
         try:
-            cluster.up()
+            if _only_resizes(cluster, size):
+                detach = True  # Whoever started the cluster also stops it.
+            else:
+                cluster.up()
             is_up = True
+            if not is_new and is_resize_wanted(cluster, *size):
+                Resize(cluster, *size, _report).run()
             unlock()  # Another `up` may restart dead nodes while this one watches.
             _show(cluster, time.monotonic() - started_s)
             _show_commands(cluster, folder, detach=detach)
@@ -132,6 +175,20 @@ def _run(cluster: LocalCluster, folder: Path, unlock: Callable[[], None], *, det
                 _report(f"{cluster.down()} nodes stopped")
     if detach and cluster.problem:
         raise typer.Exit(1)
+
+
+def _only_resizes(cluster: LocalCluster, size: Size) -> bool:
+    """Whether the cluster is running and is to be resized. Raises AdminError if it is also to get other
+    options, which running nodes would ignore.
+    """
+    if size == Size(None, None):
+        return False
+    cluster.adopt_running()
+    if not cluster.is_running or not is_resize_wanted(cluster, *size):
+        return False
+    if changed := cluster.changed_options():
+        raise AdminError(f"the cluster is running, so {changed[0]} cannot change: run `starling down` first")
+    return True
 
 
 @app.command()
@@ -169,21 +226,22 @@ def _layout(
     folder: Path, primaries: int | None, replicas: int | None, port: int | None, *, tls: bool
 ) -> Layout:
     """Returns the cluster's settings (ports, node counts, options): those saved in `folder`, or new ones made
-    from the arguments. Raises AdminError if the arguments contradict the saved settings.
+    from the arguments. Raises AdminError if the arguments contradict the saved settings. Another size does
+    not: the saved one changes when a resize is done.
     """
     kept = read_layout(folder)
+    base = kept or Layout(port or _PORT, _PRIMARIES, _REPLICAS, {})
+    replicas = base.replicas if replicas is None else replicas
+    first, primaries = base.port, primaries or base.primaries
+    if (count := primaries * (replicas + 1)) > LAST + 1 - first:
+        raise AdminError(f"{count} nodes are too many: only ports {first} to {LAST} can be used")
     if kept is None:
-        replicas = _REPLICAS if replicas is None else replicas
-        first, primaries = port or _PORT, primaries or _PRIMARIES
-        if (count := primaries * (replicas + 1)) > LAST + 1 - first:
-            raise AdminError(f"{count} nodes are too many: only ports {first} to {LAST} can be used")
         if port is None:
             first, reason = first_free(first, count)
             if reason:
                 say(f"{reason}. Using ports {first} to {first + count - 1} instead")
         return Layout(first, primaries, replicas, {}, tls)
-    explicit = {"primaries": primaries, "replicas": replicas, "port": port, "tls": tls or None}
-    for name, value in explicit.items():
+    for name, value in {"port": port, "tls": tls or None}.items():
         if value is not None and value != getattr(kept, name):
             raise AdminError(
                 f"{folder} has a cluster with --{name} {getattr(kept, name)}, not {value}; use another --dir"
@@ -193,11 +251,13 @@ def _layout(
 
 def _show(cluster: LocalCluster, took_s: float) -> None:
     table = Table("node", "role", "slots", "id", "pid")
-    for node_dir in cluster.node_dirs:
+    status = autopilot_status(cluster)
+    spares = {one.id for one in status.members if one.role == "spare"} if status else set()
+    for node_dir in sorted(cluster.node_dirs, key=lambda each: each.port):
         members = when_loaded(partial(view, cluster.client(node_dir)), _report)
         me, by_id = members[0], {member.id: member for member in members}
         primary = by_id.get(me.primary_id or "")
-        role = f"replica of {show(primary.address)}" if primary else "primary"
+        role = f"replica of {show(primary.address)}" if primary else "spare" if me.id in spares else "primary"
         table.add_row(f"{HOST}:{node_dir.port}", role, show_ranges(me.slots), me.id[:8], str(node_dir.pid()))
     out.print(table)
     for node_dir in cluster.members.removed:
@@ -207,6 +267,8 @@ def _show(cluster: LocalCluster, took_s: float) -> None:
             f"[WARNING] the member {member.title} does not answer, and its nodes.conf is not in "
             f'{cluster.folder}: start it by hand, or see "Replace a dead node" in docs/operations.md'
         )
+    if unfinished := read_resize_state(cluster.folder):
+        say(f"[WARNING] a resize was interrupted; `starling up {unfinished.flags}` finishes it")
     for line in differences(cluster.clients.values()):
         say(line)
     if cluster.problem:

@@ -61,7 +61,7 @@ def test_a_folder_keeps_its_layout(tmp_path: Path, layouts: list[Layout]) -> Non
     assert layouts == [Layout(7100, 3, 0, {"save": "", "appendonly": "yes"})]
 
 
-@pytest.mark.parametrize("args", [["--port", "7000"], ["--primaries", "4"], ["--replicas", "1"]])
+@pytest.mark.parametrize("args", [["--port", "7000"], ["--tls"]])
 def test_options_that_contradict_the_saved_layout_are_rejected(
     tmp_path: Path, layouts: list[Layout], args: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -79,6 +79,17 @@ def test_layout_that_exceeds_the_port_range_is_rejected(
 ) -> None:
     assert main(["up", "--detach", "--dir", str(tmp_path), *args]) != 0
     assert layouts == []
+
+
+def test_cluster_shards_sets_the_size_of_a_new_cluster(
+    tmp_path: Path, layouts: list[Layout], capsys: pytest.CaptureFixture[str]
+) -> None:
+    up = ["up", "--dir", str(tmp_path), "--port", "7100", "--option"]
+    main([*up, "cluster-shards=4", "--replicas", "2"])
+    for args in (["cluster-shards=4", "--primaries", "5"], ["cluster-shards=x"], ["cluster-shards=2"]):
+        main([*up, *args])
+    assert layouts == [Layout(7100, 4, 2, {"cluster-shards": "4", "cluster-replicas": "2"})]
+    assert "--primaries 5 contradicts cluster-shards=4" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("option", ["x", "=1"])

@@ -1,0 +1,37 @@
+"""Turns a local cluster that has just been formed into one that manages itself."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from itertools import chain
+
+from starling.tools.admin.autopilot.status import read_status
+from starling.tools.admin.client import Client, show
+from starling.tools.admin.waiting import wait_until
+
+UNMANAGED = {"cluster-shards": "0", "cluster-seeds": ""}
+"""The directives with which nodes are started until they have their roles. They would otherwise
+find each other and assign roles at the same time.
+"""
+
+
+def start_managing(
+    clients: Collection[Client],
+    directives: Mapping[str, str],
+    timeout_s: float,
+    report: Callable[[str], None] | None = None,
+) -> None:
+    """Sets the directives that UNMANAGED has replaced, and waits until all nodes know the coordinator."""
+    if all(UNMANAGED[name] == value for name, value in directives.items()):
+        return
+    for client in clients:
+        client.call("CONFIG", "SET", *chain(*directives.items()))
+
+    def missing() -> str:
+        for client in clients:
+            status = read_status(client)
+            if status.is_managed and not (status.is_current and status.shape.shards):
+                return f"{show(client.address)} reports {status.summary}"
+        return ""
+
+    wait_until("a coordinator", missing, timeout_s, report)

@@ -1,0 +1,63 @@
+"""Records a resize of a local cluster in resize.json, so that the next `starling up` can finish it."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from starling.tools.admin.client import AdminError
+from starling.tools.text_files import read_text
+from starling.tools.up.ports import LAST
+
+_FILE = "resize.json"
+
+
+@dataclass
+class ResizeState:
+    """The wanted size, and what the nodes themselves cannot show about an interrupted resize.
+
+    - `moves_slots`: the number of shards changes, so the slots are to be spread evenly.
+    - `removes_nodes`: the cluster shrinks, so nodes beyond the wanted size are to be removed.
+    - `joining`: the ports of new nodes that may not be members yet.
+    - `leaving`: the ports of nodes whose removal has begun.
+    """
+
+    primaries: int
+    replicas: int
+    moves_slots: bool = False
+    removes_nodes: bool = False
+    joining: list[int] = field(default_factory=list)
+    leaving: list[int] = field(default_factory=list)
+
+    @property
+    def size(self) -> int:
+        return self.primaries * (self.replicas + 1)
+
+    @property
+    def flags(self) -> str:
+        return f"--primaries {self.primaries} --replicas {self.replicas}"
+
+    def save(self, folder: Path) -> None:
+        new = (folder / _FILE).with_suffix(".new")
+        new.write_text(json.dumps(asdict(self), indent=2) + "\n")
+        new.replace(folder / _FILE)
+
+
+def read_resize_state(folder: Path) -> ResizeState | None:
+    """Returns the unfinished resize, if there is one. Raises AdminError if its file is invalid."""
+    path = folder / _FILE
+    try:
+        state = ResizeState(**json.loads(read_text(path)))
+        numbers = [state.primaries, state.replicas, *state.joining, *state.leaving]
+        if not all(type(each) is int and 0 <= each <= LAST for each in numbers) or not state.primaries:
+            raise ValueError("a number is out of range")
+    except FileNotFoundError:
+        return None
+    except (ValueError, TypeError, RecursionError) as error:
+        raise AdminError(f"{path} cannot be read ({error}); delete it") from error
+    return state
+
+
+def delete_resize_state(folder: Path) -> None:
+    (folder / _FILE).unlink(missing_ok=True)
