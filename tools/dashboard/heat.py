@@ -10,7 +10,7 @@ from contextlib import closing
 from typing import Any, NamedTuple
 
 from starling.tools.admin.client import AdminError, show
-from starling.tools.admin.slot_usage import SlotStats, slot_stats
+from starling.tools.admin.slot_usage import SlotStats, growth, slot_stats
 from starling.tools.admin.slots import SLOT_COUNT
 from starling.tools.admin.topology import Member
 from starling.tools.live.monitor import ClusterMonitor
@@ -39,7 +39,7 @@ class Heat:
         self._monitor = monitor
         self._lock = threading.Lock()
         self._latest: dict[str, tuple[float, dict[str, Any]]] = {}
-        self._cpu_usec: dict[str, tuple[float, Mapping[int, float]]] = {}
+        self._baselines: dict[str, tuple[float, SlotStats]] = {}
 
     def to_json(self, metric: str) -> dict[str, Any]:
         """Returns the metric's sum for each segment of the ring, the slot with the highest value, and
@@ -78,7 +78,7 @@ class Heat:
         if not stats:
             return _Reading({}, "A node lacks or refuses CLUSTER SLOT-STATS.")
         if values := _column(stats, METRICS[metric]):
-            return self._rates(member, values) if metric == "load" else _Reading(values)
+            return self._rates(member, stats) if metric == "load" else _Reading(values)
         if metric == "memory":
             node = self._monitor.of(member)
             per_key = node.number("used_memory") / max(node.keys, 1)
@@ -86,14 +86,13 @@ class Heat:
             return _Reading(estimates, f"Estimated from key counts. To measure it: {_ENABLE}")
         return _Reading({}, f"To measure load, run on each node: {_ENABLE}")
 
-    def _rates(self, member: Member, totals: Mapping[int, float]) -> _Reading:
+    def _rates(self, member: Member, stats: SlotStats) -> _Reading:
         now_s = time.monotonic()
-        before_s, before = self._cpu_usec.get(member.id, (now_s, {}))
-        self._cpu_usec[member.id] = now_s, totals
+        before_s, before = self._baselines.get(member.id, (now_s, {}))
+        self._baselines[member.id] = now_s, stats
         if not 0 < now_s - before_s <= _BASELINE_MAX_S:
             return _Reading({}, "Measuring ...")
-        # A counter starts again at 0 after a restart, CONFIG RESETSTAT or a move of its slot.
-        grown = {slot: max(0, total - before.get(slot, total)) for slot, total in totals.items()}
+        grown = growth(before, stats, METRICS["load"])
         return _Reading({slot: usec / (now_s - before_s) for slot, usec in grown.items()})
 
 

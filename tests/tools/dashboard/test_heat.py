@@ -38,7 +38,7 @@ def test_load_is_the_growth_of_cpu_time_per_second(rig):
     rig.stats = {port: {port: {"cpu-usec": usec}} for port, usec in ((1, 9400), (2, 17000), (3, 10))}
     rig.now_s += 4
     found = rig.read("load")
-    assert (found["segments"][0], found["top"], found["remarks"]) == (2100, {"slot": 2, "value": 2000}, [])
+    assert (found["segments"][0], found["top"], found["remarks"]) == (2102, {"slot": 2, "value": 2000}, [])
 
 
 def test_without_slot_statistics_memory_is_estimated_and_load_is_explained(rig):
