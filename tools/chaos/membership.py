@@ -34,8 +34,13 @@ class Membership:
         shard.
         """
 
+    def _require_unmanaged(self) -> None:
+        if self._cluster.options.managed:
+            raise AdminError("this cluster assigns roles itself: use add-node, remove-node, scale or drain")
+
     def join(self, primary: Node) -> None:
         """Starts a node and runs `starling add-node` to make it a replica."""
+        self._require_unmanaged()
         self.tool.require_idle()
         primary_id = own_view(primary.admin).id
         node = self._cluster.start_node()
@@ -45,6 +50,7 @@ class Membership:
 
     def leave(self) -> None:
         """Runs `starling del-node` on a replica of a shard that has more replicas than it started with."""
+        self._require_unmanaged()
         self.tool.require_idle()
         node = self._spare_replica()
         if node is None:
@@ -59,7 +65,7 @@ class Membership:
     def wipe(self, node: Node) -> None:
         """Restarts a node with an empty directory, so that it has a new id at its old address."""
         others = [other for other in self._cluster.shard_of(node) if other is not node]
-        if not others:
+        if not others and node not in self._cluster.autopilot.spares():
             raise AdminError(f"{node} is the only node of its shard")
         self._wiped[node] = (own_view(node.admin).id, others)
         node.kill()
@@ -80,11 +86,13 @@ class Membership:
         for node, (old_id, shard) in list(self._wiped.items()):
             what = f"a replica to take over from {node}"
             wait_until(what, partial(self._listed_owner, old_id), TIMEOUT_S)
-            self._forget(old_id)
-            # The wiped node may have been its shard's only replica, so writes may fail until it has rejoined.
-            self._cluster.wait_agreed()
-            primary = _primary_among(shard)
-            self._cluster.join(node, primary)
+            if self._cluster.options.managed:
+                self._cluster.join(node, None)  # The autopilot removes its old id, and finds it a shard.
+            else:
+                self._forget(old_id)
+                # The node may have been its shard's only replica, so writes may fail until it has rejoined.
+                self._cluster.wait_agreed()
+                self._cluster.join(node, _primary_among(shard))
             del self._wiped[node]
 
     def _keep_or_drop(self, node: Node) -> None:
@@ -128,6 +136,7 @@ class Membership:
         original size.
         """
         cluster = self._cluster
+        self._require_unmanaged()
         while len(cluster.nodes) > cluster.options.primaries * (cluster.options.replicas + 1):
             cluster.wait_ok()
             views = {node: own_view(node.admin) for node in cluster.nodes}

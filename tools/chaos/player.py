@@ -155,6 +155,14 @@ class Player:
                 self._heal()
             case "kill" | "pause" | "resume" | "restart":
                 getattr(sides[0][0], step.action)()
+            case "scale":
+                cluster.autopilot.scale(int(step.number))
+            case "drain" | "undrain":
+                getattr(cluster.autopilot, step.action)(sides[0][0])
+            case "pause-autopilot" | "resume-autopilot":
+                getattr(cluster.autopilot, step.action.removesuffix("-autopilot"))()
+            case "wait-stable":
+                cluster.autopilot.wait_stable()
             case _:
                 self._operate(step, [node for side in sides for node in side])
 
@@ -232,7 +240,8 @@ class Player:
         other.
         """
         views = {node: own_view(node.admin) for node in self._cluster.nodes if node.is_running}
-        others = {node: len(me.slots) for node, me in views.items() if me.is_primary and node is not source}
+        unfit = [source, *self._cluster.autopilot.spares()]
+        others = {node: len(me.slots) for node, me in views.items() if me.is_primary and node not in unfit}
         return min(others, key=others.__getitem__, default=source)
 
     def _wait(self, seconds: float) -> None:

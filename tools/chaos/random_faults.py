@@ -97,6 +97,31 @@ def _round(random: Random, *, target: str = "", concurrent: str = "") -> list[st
     return [*lines, f"wait {random.uniform(1, 5):.1f}", "heal"]
 
 
+def managed_rounds(random: Random, shards: int) -> Iterator[list[str]]:
+    """Yields random rounds for a self-managing cluster of `shards` shards. Each changes the shape or drains a
+    node, injects faults while the autopilot works, and expects the cluster to become stable after the heal.
+    The cluster needs spares for one more shard.
+    """
+    is_grown = False
+    while True:
+        key = _moving_key(random)
+        nodes = ("autopilot coordinator",) * 2 + (f"primary-of {key}", f"replica-of {key}", "autopilot spare")
+        lines = [random.choice(_NETWORK)] if random.random() < 0.3 else []
+        undo = []
+        if not is_grown and random.random() < 0.4:
+            node = f"node {random.randint(1, shards)}"
+            lines, undo = [*lines, f"drain {node}"], [f"undrain {node}"]
+        else:
+            is_grown = not is_grown
+            lines.append(f"scale {shards + is_grown}")
+        events = [random.choice(_FATAL + _NON_FATAL)]
+        events += [random.choice(_NON_FATAL + _OPERATIONS)] if random.random() < 0.4 else []
+        for event in events:
+            lines.append(f"wait {random.uniform(0, 2):.1f}")
+            lines.append(event.format(random.choice(nodes), key=key, settings=random.choice(_SETTINGS)))
+        yield [*lines, f"wait {random.uniform(1, 6):.1f}", "heal", "wait-stable", *undo]
+
+
 def _moving_key(random: Random) -> str:
     return tag_of(random.choice(MOVING_SLOTS))
 

@@ -123,7 +123,8 @@ class Resharding:
     def _smallest_primary(self, source: Node) -> Node:
         views = {node: own_view(node.admin) for node in self._cluster.nodes if node.is_running}
         writable = [node for node, me in views.items() if me.is_primary and not missing(node.admin)]
-        if others := [node for node in writable if node is not source]:
+        unfit = [source, *self._cluster.autopilot.spares()]
+        if others := [node for node in writable if node not in unfit]:
             return min(others, key=lambda node: len(views[node].slots))
         raise AdminError("no other primary accepts writes")
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from starling.tools.admin.client import AdminError
 from starling.tools.chaos.player import CompletedFailover, Player
-from starling.tools.chaos.scenario import HEAL, RESHARDS, Step
+from starling.tools.chaos.scenario import HEAL, RESHARDS, WAIT_STABLE, Step
 from starling.tools.chaos.workload import Workload
 from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.writes import Writes
@@ -157,6 +157,6 @@ class Run:
         try:
             self._player.play(step, writes)
         except AdminError as error:
-            if step.action == HEAL or not self._is_lenient:
+            if step.action in (HEAL, WAIT_STABLE) or not self._is_lenient:
                 raise AdminError(f"{step.text}: {error}") from error
             self._player.log(f"{step.text} was skipped: {error}")

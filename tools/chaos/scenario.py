@@ -19,15 +19,16 @@ from starling.tools.testing.running import RunningCluster
 from starling.tools.text_files import read_text
 
 HEAL = "heal"
+WAIT_STABLE = "wait-stable"
 SAY = "say"
 """The name of the scenario step that only prints text. It shows the captions of scenarios in Markdown
 files.
 """
-NODES = ("primary-of", "replica-of", "primary", "node", "migration")
+NODES = ("primary-of", "replica-of", "primary", "node", "migration", "autopilot")
 """The keywords with which a scenario step selects a node, as in `kill primary-of KEY`.
 
-A node is selected by a key, by its 1-based position among the primaries or among all nodes, or as the
-`source` or `target` of the last reshard.
+A node is selected by a key, by its 1-based position among the primaries or among all nodes, as the
+`source` or `target` of the last reshard, or as the autopilot's `coordinator` or first `spare`.
 """
 RESHARDS = ("reshard", "key-reshard", "redis-cli-reshard")
 _FORMS = {
@@ -64,9 +65,16 @@ _FORMS = {
     "join": "join NODE",
     "leave": "leave",
     "trim": "trim",
+    "scale": "scale COUNT",
+    "drain": "drain NODE",
+    "undrain": "undrain NODE",
+    "pause-autopilot": "pause-autopilot",
+    "resume-autopilot": "resume-autopilot",
+    WAIT_STABLE: WAIT_STABLE,
     HEAL: HEAL,
 }
 _NUMBERS = ("MILLISECONDS", "FRACTION", "COUNT", "SECONDS")
+_ROLES = {"migration": ("source", "target"), "autopilot": ("coordinator", "spare")}
 _BEFORE_KEY = ("primary-of", "replica-of")
 _QUOTED = r"""(?:"(?:[^"\\]|\\.)*"|'[^']*'|\u201c[^\u201d]*\u201d)"""
 _WORD = re.compile(r"\||[^\s#|]+")
@@ -91,6 +99,12 @@ class Target(NamedTuple):
             if found := cluster.replicas_of(self.name):
                 return found[0]
             raise AdminError(f"no replica of the key {self.name!r} is running")
+        if self.how == "autopilot":
+            if self.name == "coordinator":
+                return cluster.autopilot.coordinator()
+            if found := cluster.autopilot.spares():
+                return found[0]
+            raise AdminError("no spare is running")
         nodes = cluster.primaries() if self.how == "primary" else cluster.nodes
         if int(self.name) > len(nodes):
             raise AdminError(f"there is no {self.how} {self.name}: the cluster has {len(nodes)}")
@@ -190,7 +204,7 @@ def _step(tokens: Sequence[str]) -> Step:
         reason = f"'{' '.join(tokens)}' does not match {_FORMS[action]}"
         if "NODE" in _FORMS[action]:
             reason += ", where NODE is primary-of KEY, replica-of KEY, primary NUMBER or node NUMBER"
-            reason += ", or migration source or migration target"
+            reason += ", or migration source or migration target, or autopilot coordinator or autopilot spare"
         raise ValueError(reason) from error
     return Step(" ".join(tokens), action, number, sides, settings)
 
@@ -218,7 +232,7 @@ def _sides(tokens: Sequence[str]) -> list[list[Target]]:
         name = next(rest, "")
         if token not in NODES or not name or (token in ("primary", "node") and int(name) < 1):
             raise ValueError
-        if token == "migration" and name not in ("source", "target"):
+        if name not in _ROLES.get(token, (name,)):
             raise ValueError
         sides[-1].append(Target(token, _unquoted(name)))
     return sides

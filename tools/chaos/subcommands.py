@@ -21,7 +21,7 @@ from starling.tools.admin.access import login_of, with_access
 from starling.tools.admin.client import Access, AdminError, parse_address
 from starling.tools.admin.replicas import in_sync_replicas
 from starling.tools.chaos.page import read_page
-from starling.tools.chaos.random_faults import conservative_rounds, random_rounds
+from starling.tools.chaos.random_faults import conservative_rounds, managed_rounds, random_rounds
 from starling.tools.chaos.run import Report, Run
 from starling.tools.chaos.scenario import Step, read_scenario, read_scenario_file, rounds_of
 from starling.tools.output import say
@@ -59,6 +59,11 @@ NodeTimeout = Annotated[int, typer.Option(min=1, help="The nodes' cluster-node-t
 Primaries = Annotated[int, typer.Option(min=3, help="Number of primaries in the temporary cluster.")]
 Server = Annotated[str, typer.Option(help="Server program to run instead of Starling, such as redis-server.")]
 
+Managed = Annotated[
+    bool,
+    typer.Option("--managed", help="Start a self-managing cluster, with spares for one more shard."),
+]
+
 
 @app.command()
 @with_access
@@ -77,6 +82,7 @@ def chaos(
     write_acks: WriteAcks = 1,
     node_timeout_ms: NodeTimeout = 1000,
     server: Server = "",
+    managed: Managed = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print only the final report, as JSON.")] = False,
     *,
     access: Access,
@@ -97,6 +103,7 @@ def chaos(
         node_timeout_ms=node_timeout_ms,
         write_acks=write_acks,
         server=server,
+        **(_managed_options(replicas, node_timeout_ms) if managed else {}),
     )
     found = _find(where, access, options, is_random=is_random) if where else None
     log: Callable[[str], None] = (lambda _: None) if as_json else say
@@ -105,11 +112,7 @@ def chaos(
     else:
         seed = SystemRandom().randrange(1_000_000) if seed is None else seed
         minutes = _RANDOM_MINUTES if minutes is None else minutes
-        size = primaries * (replicas + 1)
-        drawn = conservative_rounds(Random(seed)) if found else random_rounds(Random(seed), size)
-        if not found and not has_own_addresses(size):
-            log(NO_NETWORK_FAULTS)
-            drawn = ([line for line in lines if line.split()[0] not in NETWORK_FAULTS] for lines in drawn)
+        drawn = conservative_rounds(Random(seed)) if found else _random_rounds(Random(seed), options, log)
         rounds = (read_scenario(lines) for lines in drawn)
         log(f"random faults with --seed {seed}")
     if minutes is not None:
@@ -118,6 +121,20 @@ def chaos(
     cluster = found or Cluster(folder, options)
     report, is_stopped = _play(folder, cluster, rounds, log, is_lenient=scenario is None)
     _conclude(report, folder, seed, as_json=as_json, is_stopped=is_stopped)
+
+
+def _managed_options(replicas: int, node_timeout_ms: int) -> dict[str, Any]:
+    # Some faults last longer than this delay, so that nodes are also replaced and return after their removal.
+    return {"spares": replicas + 1, "directives": {"cluster-replace-after-ms": 3 * node_timeout_ms}}
+
+
+def _random_rounds(random: Random, options: Options, log: Callable[[str], None]) -> Iterator[list[str]]:
+    size = options.primaries * (options.replicas + 1) + options.spares
+    drawn = managed_rounds(random, options.primaries) if options.managed else random_rounds(random, size)
+    if has_own_addresses(size):
+        return drawn
+    log(NO_NETWORK_FAULTS)
+    return ([line for line in lines if line.split()[0] not in NETWORK_FAULTS] for lines in drawn)
 
 
 def _conclude(report: Report, folder: Path, seed: int | None, *, as_json: bool, is_stopped: bool) -> None:

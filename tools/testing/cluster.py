@@ -7,20 +7,22 @@ import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields, replace
+from functools import partial
 from itertools import count
 from typing import Any, Self
 
 from starling.tools.admin.client import Access, AdminError, ServerError, show
-from starling.tools.admin.form import form, own_view
+from starling.tools.admin.form import form, own_view, view
 from starling.tools.admin.membership import add_node, del_node
-from starling.tools.admin.plan import assign_roles
+from starling.tools.admin.plan import Assignment, assign_roles
 from starling.tools.testing.health import refusal
 from starling.tools.testing.network import Network, has_own_addresses, own_address
-from starling.tools.testing.node import MisuseError, Node
+from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node
 from starling.tools.testing.options import Options
 from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.workspace import Workspace
 from starling.tools.up.local import HOST
+from starling.tools.up.managed import UNMANAGED, start_managing
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, prepare
 from starling.tools.up.tls import tls_files
@@ -68,7 +70,8 @@ class Cluster(RunningCluster):
         super().__init__(access, self.tls.ca_file if self.tls else None)
         self._command: Sequence[str] = shlex.split(self.options.server) or NODE_COMMAND
         self._numbers = count()
-        size = self.options.primaries * (self.options.replicas + 1)
+        self._is_forming = False
+        size = self.options.primaries * (self.options.replicas + 1) + self.options.spares
         self.has_network_faults = has_own_addresses() and has_own_addresses(size)
         """Whether partition(), delay() and drop() work here. They need a loopback address for each node."""
         first = self._unused_ports(size)
@@ -113,11 +116,17 @@ class Cluster(RunningCluster):
             }
         if not options.server and options.replicas:
             found["cluster-write-acks"] = str(options.write_acks)
+        if options.managed:
+            found |= {
+                "cluster-shards": str(options.primaries),
+                "cluster-replicas": str(options.replicas),
+                "cluster-settle-ms": str(options.node_timeout_ms),
+            }
         if self._password:
             found |= {"requirepass": self._password, "masterauth": self._password}
         if self.tls:
             found |= {**self.tls.options(port), "tls-auth-clients": "optional"}
-        return {**found, **options.directives}
+        return {**found, **options.directives, **(UNMANAGED if self._is_forming else {})}
 
     def __enter__(self) -> Self:
         self.start()
@@ -155,20 +164,32 @@ class Cluster(RunningCluster):
         self._is_spent = True
 
     def _start_and_form(self) -> None:
+        options = self.options
+        self._is_forming = options.managed
         for node in self.nodes:
             node.start()
+        self._is_forming = False
         for node in self.nodes:
             node.wait_until_serving()
         clients = {node.admin.address: node.admin for node in self.nodes}
-        form(assign_roles(list(clients), self.options.replicas), clients)
+        seated = len(clients) - options.spares
+        spares = [Assignment(address) for address in list(clients)[seated:]]
+        form([*assign_roles(list(clients)[:seated], options.replicas), *spares], clients)
+        if options.managed:
+            wanted = {**UNMANAGED, **options.directives, "cluster-shards": str(options.primaries)}
+            start_managing(clients.values(), {name: wanted[name] for name in UNMANAGED}, TIMEOUT_S)
+            self.autopilot.wait_idle()
         self.wait_ok()
         self._empty()
 
     def add_node(self, primary: Node | None = None) -> Node:
-        """Starts a node and adds it as a replica of `primary`, or as a primary without slots.
+        """Starts a node and adds it as a replica of `primary`, or as a primary without slots. In a
+        self-managing cluster it becomes a spare.
 
-        Raises ValueError if `primary` is not a running primary.
+        Raises ValueError if `primary` is not a running primary, or is given in a self-managing cluster.
         """
+        if primary and self.options.managed:
+            raise MisuseError("cannot add a replica: this cluster assigns roles itself, so add a spare")
         if primary:
             self._require_primary(primary)
         node = self.start_node()
@@ -195,13 +216,25 @@ class Cluster(RunningCluster):
     def join(self, node: Node, primary: Node | None) -> None:
         """Adds a running, empty node as a replica of `primary`, or as a primary without slots."""
         self.event_log.note(f"add {node.port}" + (f", a replica of {primary.port}" if primary else ""))
-        with self._topology() as cluster:
-            primary_member = cluster.find(show(primary.admin.address)) if primary else None
-            add_node(cluster, node.admin.address, primary_member, lambda _: None)
+        if self.options.managed:
+            self._wait(f"all nodes to know {node}", partial(self._meet, node))
+        else:
+            with self._topology() as cluster:
+                primary_member = cluster.find(show(primary.admin.address)) if primary else None
+                add_node(cluster, node.admin.address, primary_member, lambda _: None)
         self.nodes.append(node)
 
+    def _meet(self, new: Node) -> str:
+        """Introduces a node, which the autopilot may give a role at any moment. Returns what is missing."""
+        me, *known = view(new.admin)
+        if not known:
+            new.admin.call("CLUSTER", "MEET", *self.entry().admin.address)
+        unaware = [node for node in self._reachable() if all(one.id != me.id for one in view(node.admin))]
+        return f"{unaware[0]} does not" if unaware else ""
+
     def remove_node(self, node: Node) -> None:
-        """Removes a node from the cluster and stops it. A primary's slots are moved to the others first.
+        """Removes a node from the cluster and stops it. A primary's slots are moved to the others first. In a
+        self-managing cluster the node is drained, which takes a spare if it is in a shard.
 
         Raises ValueError if the node is not running or is not part of this cluster.
         """
@@ -210,12 +243,23 @@ class Cluster(RunningCluster):
             raise MisuseError(f"{node} is not running, so it cannot be removed")
         self.wait_ok()  # A node rejects the commands of del-node while it loads its primary's data.
         self.event_log.note(f"remove {node.port}")
+        if self.options.managed:
+            self._drain_and_stop(node)
+            return
         if own_view(node.admin).slots:
             self.rebalance(leaving=node)
         with self._topology() as cluster:
             del_node(cluster, cluster.find(show(node.admin.address)), lambda _: None)
         node.end()
         self.nodes.remove(node)
+
+    def _drain_and_stop(self, node: Node) -> None:
+        autopilot, node_id = self.autopilot, own_view(node.admin).id
+        autopilot.drain(node)
+        autopilot.wait_until(f"{node} to be drained", lambda _: node in autopilot.spares(), TIMEOUT_S)
+        node.end()
+        self.nodes.remove(node)
+        autopilot.wait_until(f"{node} to be removed", lambda status: not status.member(node_id), TIMEOUT_S)
 
     def _unserved(self, lost: Node, key: str) -> str:
         reason = super()._unserved(lost, key)
@@ -249,8 +293,24 @@ class Cluster(RunningCluster):
     def _require_first_nodes(self) -> None:
         if self.nodes != self._first_nodes:
             raise AdminError("nodes were added or removed")
+        if self.options.managed:
+            self._restore_shape()
         if (found := len(self._primaries())) != self.options.primaries:
             raise AdminError(f"there are {found} primaries")
+
+    def _restore_shape(self) -> None:
+        """Undoes a test's pause, drains and scaling, and waits for the cluster to follow."""
+        autopilot, options = self.autopilot, self.options
+        status = autopilot.status()
+        for node in self.nodes:
+            if own_view(node.admin).id in status.drained:
+                autopilot.undrain(node)
+        if (status.shape.shards, status.shape.replicas) != (options.primaries, options.replicas):
+            autopilot.scale(options.primaries, options.replicas)
+        if status.paused:
+            autopilot.resume()
+        autopilot.wait_stable(TIMEOUT_S)
+        self.wait_ok()
 
     def _empty(self) -> None:
         self._wait("FLUSHALL to reach all primaries and replicas", self._flush)

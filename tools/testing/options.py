@@ -39,18 +39,41 @@ class Options:
     server: str = field(
         default="", metadata={"help": "server program to run instead of Starling, such as redis-server"}
     )
+    managed: bool = field(
+        default=False, metadata={"help": "let the cluster repair and reshape itself (cluster-shards)"}
+    )
+    spares: int = _number(0, 0, "number of spare nodes; implies managed")
     directives: Mapping[str, Any] = field(default_factory=dict)
     """Additional redis.conf directives for every node. Names and values are stored as redis.conf has them."""
 
     def __post_init__(self) -> None:
-        for option in fields(self):
-            if requirement := _requirement(option, value := getattr(self, option.name)):
-                raise ValueError(f"{option.name} must be {requirement}, not {value!r}")
+        self._check_fields()
+        object.__setattr__(self, "directives", dict(_directive(*each) for each in self.directives.items()))
+        self._take_shape_from_directives()
         if 0 < self.replicas < self.write_acks and not self.server:
             raise ValueError(
                 f"write_acks must be at most {self.replicas}, the number of replicas per primary"
             )
-        object.__setattr__(self, "directives", dict(_directive(*each) for each in self.directives.items()))
+
+    def _check_fields(self) -> None:
+        for option in fields(self):
+            if requirement := _requirement(option, value := getattr(self, option.name)):
+                raise ValueError(f"{option.name} must be {requirement}, not {value!r}")
+
+    def _take_shape_from_directives(self) -> None:
+        """Replaces cluster-shards and cluster-replicas by the options that mean the same."""
+        if self.directives.get("cluster-shards", "0") == "0" and not (self.managed or self.spares):
+            return
+        directives = dict(self.directives)
+        for name, directive in (("primaries", "cluster-shards"), ("replicas", "cluster-replicas")):
+            if (text := directives.pop(directive, None)) is not None:
+                value = int(text) if text.isdecimal() else text
+                if getattr(self, name) not in (value, getattr(Options, name)):
+                    raise ValueError(f"{name} contradicts {directive}; for additional nodes, set spares")
+                object.__setattr__(self, name, value)
+        object.__setattr__(self, "directives", directives)
+        object.__setattr__(self, "managed", True)
+        self._check_fields()
 
 
 def _directive(given: str, value: object) -> tuple[str, str]:

@@ -26,6 +26,7 @@ from starling.tools.admin.replicas import in_sync_replicas, shortage
 from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.timeline import Observation
 from starling.tools.admin.waiting import wait_until, when_loaded
+from starling.tools.testing.autopilot import Autopilot
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.health import (
     NodeView,
@@ -77,6 +78,8 @@ class RunningCluster:
         self._clients: WeakSet[RedisCluster] = WeakSet()
         self._cut_off: set[Node] = set()
         """The nodes that a partition separates from the majority of the primaries."""
+        self.autopilot = Autopilot(self._reachable, access, self.event_log.note)
+        """Inspects and steers a cluster that manages itself."""
 
     @property
     def access(self) -> Access:
@@ -141,7 +144,10 @@ class RunningCluster:
         wait_until(what, explain, timeout_s)
 
     def _primaries(self) -> list[Node]:
-        return [node for node in self._running() if node.admin.call("ROLE")[0] == b"master"]
+        """Returns the running primaries, with or without slots, but not a self-managing cluster's spares."""
+        found = [node for node in self._running() if node.admin.call("ROLE")[0] == b"master"]
+        spares = self.autopilot.spares()
+        return [node for node in found if node not in spares]
 
     def primary_of(self, key: str | bytes) -> Node:
         """Returns the primary that currently serves this key."""
@@ -424,9 +430,12 @@ class RunningCluster:
         """Undoes all faults and waits until the cluster is healthy.
 
         Paused nodes are resumed, dead nodes are restarted, all nodes get their original ports back, and
-        interrupted slot migrations are completed.
+        interrupted slot migrations are completed. A self-managing cluster finishes the steps that it can
+        take.
         """
         self.undo_faults()
+        if self.autopilot.is_on:
+            self.autopilot.wait_idle()
         self.wait_ok()
         self._wait_for_migrations()
         if self.has_open_slots():

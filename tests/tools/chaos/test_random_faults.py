@@ -3,7 +3,7 @@ from __future__ import annotations
 from itertools import islice, product
 from random import Random
 
-from starling.tools.chaos.random_faults import random_rounds
+from starling.tools.chaos.random_faults import managed_rounds, random_rounds
 from starling.tools.chaos.scenario import read_scenario
 
 FATAL = ("kill", "restart", "restart-with", "lose-data", "lose-folder")
@@ -40,3 +40,17 @@ def test_every_operation_is_combined_with_every_fault() -> None:
         actions = {line.split()[0] for line in lines}
         combined.update(product(actions, actions))
     assert combined >= set(product(OPERATIONS, (*FATAL, "pause", "partition")))
+
+
+def test_managed_rounds_are_valid_and_reshape_the_cluster_under_faults() -> None:
+    seen = set()
+    for lines in islice(managed_rounds(Random(7), 3), 200):
+        actions = [step.action for step in read_scenario(lines)]
+        assert sum(action in FATAL for action in actions) <= 1
+        assert actions[actions.index("heal") :] == [
+            "heal",
+            "wait-stable",
+            *["undrain"] * ("drain" in actions),
+        ]
+        seen.update(lines)
+    assert seen >= {"scale 3", "scale 4", "drain node 1", "kill autopilot coordinator"}
