@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import itertools
 import random
 import threading
 import time
 import uuid
+from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from types import TracebackType
 from typing import Self
 
 from redis.cluster import RedisCluster
-from redis.exceptions import RedisError
+from redis.exceptions import RedisClusterException, RedisError
 
 
 @dataclass
@@ -59,6 +61,43 @@ class BackgroundClients:
         self._stopping.set()
         for thread in self._threads:
             thread.join()
+
+
+class Appender(BackgroundClients):
+    """A background client that RPUSHes unique numbers to Redis lists. Unlike with SET, a later write cannot
+    hide a lost one.
+    """
+
+    def __init__(self, cluster, interval_s=0.002):
+        self.acknowledged = defaultdict(list)
+        self.count = 0
+        self.errors = []
+        self._cluster = cluster
+        self._interval_s = interval_s
+        super().__init__(cluster.redis, self._write)
+
+    def _write(self, client):
+        for number in itertools.count():
+            if self._stopping.wait(self._interval_s):
+                break
+            key = f"list:{number % 200}"
+            try:
+                client.rpush(key, number)
+            except (RedisError, RedisClusterException, OSError) as error:
+                self.errors.append(f"{key}: {error}")
+            else:
+                self.acknowledged[key].append(number)
+                self.count += 1
+        client.close()
+
+    def wait_for_writes(self, count=50):
+        due = self.count + count
+        self._cluster.until("more writes", lambda: self.count >= due)
+
+    def lost(self):
+        with self._cluster.redis() as client:
+            stored = {key: set(map(int, client.lrange(key, 0, -1))) for key in self.acknowledged}
+        return [each for key, numbers in self.acknowledged.items() for each in set(numbers) - stored[key]]
 
 
 class Load(BackgroundClients):

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import itertools
 import time
-from collections import defaultdict
 from contextlib import contextmanager, nullcontext
 
 import pytest
-from redis.exceptions import RedisClusterException, RedisError
 
 from starling.tools.admin.form import cluster_info, view
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
-from tests.e2e.load import BackgroundClients
+from tests.e2e.load import Appender
 from tests.support import releases
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
@@ -24,42 +21,6 @@ OPTIONS = {
     "shutdown-on-sigterm": "failover",
     "appendonly": "yes",
 }
-
-
-class Appender(BackgroundClients):
-    """A background client that RPUSHes unique numbers to Redis lists. Unlike with SET, a later write cannot
-    hide a lost one.
-    """
-
-    def __init__(self, cluster):
-        self.acknowledged = defaultdict(list)
-        self.count = 0
-        self.errors = []
-        self._cluster = cluster
-        super().__init__(cluster.redis, self._write)
-
-    def _write(self, client):
-        for number in itertools.count():
-            if self._stopping.wait(0.002):
-                break
-            key = f"list:{number % 200}"
-            try:
-                client.rpush(key, number)
-            except (RedisError, RedisClusterException, OSError) as error:
-                self.errors.append(f"{key}: {error}")
-            else:
-                self.acknowledged[key].append(number)
-                self.count += 1
-        client.close()
-
-    def wait_for_writes(self):
-        due = self.count + 50
-        self._cluster.until("more writes", lambda: self.count >= due)
-
-    def lost(self):
-        with self._cluster.redis() as client:
-            stored = {key: set(map(int, client.lrange(key, 0, -1))) for key in self.acknowledged}
-        return [each for key, numbers in self.acknowledged.items() for each in set(numbers) - stored[key]]
 
 
 class MixedCluster(RunningCluster):
