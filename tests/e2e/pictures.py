@@ -1,6 +1,6 @@
 """Takes the dashboard screenshots for the docs: python -m tests.e2e.pictures [FOLDER].
 
-Ports 7000 to 7005 must be free.
+Ports 7000 to 7009 must be free.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from playwright.sync_api import Page, expect
 from starling.tools.admin.client import show
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load
+from tests.e2e.managed import SeededCluster
 from tests.support.browser import browsing, dashboard, playground
 
 PORT = 7000
@@ -66,6 +67,25 @@ def a_scene(page: Page, file: Path) -> None:
     page.screenshot(path=file)
 
 
+def a_cluster_grows(file: Path) -> None:
+    """Takes a screenshot of a self-managing cluster that has added a shard."""
+    with tempfile.TemporaryDirectory() as data:
+        with patch("tests.e2e.managed.free_port", return_value=PORT):
+            cluster = SeededCluster(Path(data), 10, tls=False)
+        with cluster:
+            status = cluster.wait_for_shape(3, spares=4)
+            cluster.starling(
+                "drain", cluster.address, next(x.id for x in status.members if x.role == "spare")
+            )
+            with dashboard(cluster) as url, browsing(viewport=SIZE) as page, Load(cluster.redis, keys=20_000):
+                page.goto(url)
+                time.sleep(CURVES_S)
+                cluster.starling("scale", cluster.address, "--shards", "4")
+                expect(page.locator(".band")).to_have_count(4, timeout=60_000)
+                time.sleep(SPREADING_S)
+                page.screenshot(path=file)
+
+
 def main(folder: Path) -> None:
     """Takes all screenshots. The one of the reshard uses the dark theme."""
     with playground() as url, browsing(viewport=SIZE) as page:
@@ -86,6 +106,7 @@ def main(folder: Path) -> None:
                 slots_move(cluster, page, folder / "dashboard-slots.png")
         finally:
             cluster.stop()
+    a_cluster_grows(folder / "dashboard-autopilot.png")
     for file in folder.glob("dashboard*.png"):
         # A 256-colour palette cuts the file to a third without a visible change.
         Image.open(file).convert("RGB").quantize(256).save(file, optimize=True)

@@ -116,6 +116,21 @@ def test_slots_without_a_live_primary_are_reported_before_the_nodes_agree() -> N
         expect(page.locator("#state")).to_have_text("All slots are served, but check 17003 (no link)")
 
 
+def test_a_self_managing_cluster_shows_its_autopilot_and_spares_look_healthy() -> None:
+    nodes = [*three_shards(), a_node(6, is_spare=True), a_node(7, is_spare=True, is_drained=True)]
+    texts = {"state": "waiting", "activity": "needs <b>2</b> more nodes", "warnings": ["one zone"]}
+    with fed() as (feed, page):
+        feed.publish({"cluster": {"state": "ok", "tells": True, "nodes": nodes}, "autopilot": None})
+        expect(page.locator(".node.spare .state")).to_have_text(["spare", "drained"])
+        expect(page.locator("#state")).to_have_text("The cluster is ok")
+        expect(page.locator(".node.dead, .node.degraded")).to_have_count(0)
+        expect(page.locator("#autopilot")).to_be_hidden()
+        feed.publish({"autopilot": {**texts, "tone": "warn", "facts": [["coordinator", "17001"]]}})
+        for text in ("waiting", texts["activity"], "one zone", "coordinator17001"):
+            expect(page.locator("#autopilot")).to_contain_text(text)
+        expect(page.locator("#autopilot button")).to_have_count(0)
+
+
 CROSSES_CENTRE = """path => {
   const box = document.getElementById("centre").getBoundingClientRect();
   return Array.from({ length: 100 }, (_, at) => path.getPointAtLength((path.getTotalLength() * at) / 99))

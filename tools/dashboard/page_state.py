@@ -13,9 +13,10 @@ from starling.tools.admin.timeline import describe_event
 from starling.tools.admin.topology import Member
 from starling.tools.dashboard.charts import Charts
 from starling.tools.dashboard.moves import Moves
-from starling.tools.dashboard.names import short_names
 from starling.tools.dashboard.rumors import Rumors
+from starling.tools.live.autopilot import summarize
 from starling.tools.live.monitor import ClusterMonitor, NodeStatus
+from starling.tools.live.names import short_names
 from starling.tools.live.rows import NodeRow, address_sort_key, rows_of
 from starling.tools.play.api import Play
 
@@ -50,8 +51,9 @@ class PageState:
         monitor, rows = self.monitor, rows_of(self.monitor)
         self._charts.add(int(time.time()), rows)
         names = self._names(rows)
-        found = {
+        found: dict[str, Any] = {
             "cluster": self._cluster(rows, names),
+            "autopilot": self._autopilot(rows, names),
             "figures": {row.id: _figures(row) for row in rows},
             "curves": self._charts.to_json(),
             "moves": self._moves.to_json(monitor.events),
@@ -61,6 +63,10 @@ class PageState:
         if self._play is not None:
             found |= {"plays": self._play.describe(), "play": self._play.state()}
         return found
+
+    def _autopilot(self, rows: list[NodeRow], names: Mapping[str, str]) -> dict[str, Any] | None:
+        status = self.monitor.autopilot
+        return summarize(status, rows, names)._asdict() | {"is_paused": status.paused} if status else None
 
     def _names(self, rows: Sequence[NodeRow]) -> dict[str, str]:
         """Returns a label for each node id, including the removed nodes that events still mention."""
@@ -92,6 +98,10 @@ class PageState:
                     "state": row.state,
                     "primary": members[row.id].primary_id,
                     "beside": self._beside(members[row.id], members),
+                    "zone": row.zone,
+                    "is_spare": row.is_spare,
+                    "is_drained": row.is_drained,
+                    "is_coordinator": row.is_coordinator,
                     "slots": ranges(members[row.id].slots),
                 }
                 for row in sorted(rows, key=lambda row: address_sort_key(row.node))
@@ -103,8 +113,12 @@ class PageState:
         """Returns the id of the primary next to which the dashboard draws `member`.
 
         A slot owner gets its own id, and a replica gets its primary's id. If the shard has lost its slots,
-        the result is the node that took them over.
+        the result is the node that took them over. In a self-managing cluster, a live primary without slots
+        leads its own replicas, since it is a shard that is being built or taken apart.
         """
+        primary = members.get(member.primary_id or member.id)
+        if self.monitor.autopilot and primary and primary.is_primary and "fail" not in primary.flags:
+            return primary.id
         own = (member.id, member.primary_id or "")
         successors = (
             event.fields["node"]

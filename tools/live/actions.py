@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import closing
 from typing import NamedTuple
 
 import psutil
@@ -11,6 +12,9 @@ from starling.tools.admin.client import AdminError, show
 from starling.tools.admin.topology import Member
 from starling.tools.live.monitor import ClusterMonitor
 from starling.tools.live.processes import Process, is_paused, paused_process_at
+
+_AGREE_TIMEOUT_S = 10.0
+"""A change to the autopilot is answered only after the primaries have agreed on it."""
 
 
 class Action(NamedTuple):
@@ -74,6 +78,23 @@ def kill(monitor: ClusterMonitor, member: Member) -> Action:
     """
     process = _process(monitor, member)
     return _signal("Kill", "SIGKILL", member, process, process.kill)
+
+
+def toggle_autopilot(monitor: ClusterMonitor, _member: Member) -> Action:
+    """Returns an action that pauses the autopilot, or resumes a paused one, whichever node is selected.
+    Raises AdminError if the cluster does not manage itself.
+    """
+    status = monitor.autopilot
+    entry = next((one for one in monitor.members if status and one.id == status.myself), None)
+    if status is None or entry is None:
+        raise AdminError("this cluster does not manage itself")
+    verb = "Resume" if status.paused else "Pause"
+
+    def run() -> None:
+        with closing(monitor.client(entry)) as client:
+            client.call("CLUSTER", "AUTOPILOT", verb.upper(), timeout_s=_AGREE_TIMEOUT_S)
+
+    return Action(f"{verb} the autopilot?", run)
 
 
 def _process(monitor: ClusterMonitor, member: Member) -> Process:

@@ -8,9 +8,10 @@ import socket
 import threading
 import time
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 
+from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
 from starling.tools.admin.client import (
     Address,
     AdminError,
@@ -67,13 +68,20 @@ class NodeStatus:
         return sum(int(value.split(",")[0].removeprefix("keys=")) for value in databases)
 
 
+def _read_autopilot(node: NodeStatus, client: Client) -> AutopilotStatus | None:
+    if "cluster_autopilot_state" in node.fields:
+        with suppress(ServerError):  # The user may lack the permission.
+            return read_status(client, with_members=True)
+    return None
+
+
 class ClusterMonitor:
     """Polls every node of a cluster in background threads, starting from the node at `entry`.
 
     `members` is the CLUSTER NODES reply of one healthy node, `names` maps node ids to addresses, and `events`
-    merges all nodes' CLUSTER EVENTS logs. Polling is suspended while `is_idle` is set. The `on_poll` callback
-    runs after each successful poll, in that node's thread. Raises AdminError if `entry` does not answer
-    CLUSTER NODES.
+    merges all nodes' CLUSTER EVENTS logs. `autopilot` is that node's CLUSTER AUTOPILOT STATUS, or None unless
+    the cluster manages itself. Polling is suspended while `is_idle` is set. The `on_poll` callback runs after
+    each successful poll, in that node's thread. Raises AdminError if `entry` does not answer CLUSTER NODES.
     """
 
     def __init__(
@@ -94,6 +102,7 @@ class ClusterMonitor:
         self._nodes: dict[Address, NodeStatus] = {}
         self.names: dict[str, str] = {}
         self.events: list[ClusterEvent] = []
+        self.autopilot: AutopilotStatus | None = None
         with closing(connect(self._reference)) as first:
             text = when_loaded(lambda: first.text("CLUSTER", "NODES"), print_error)
             self._update_members(parse_nodes(text, self._reference))
@@ -207,6 +216,7 @@ class ClusterMonitor:
             self._read_events(node, client)
         if node.address == self._reference:
             self._update_members(parse_nodes(client.text("CLUSTER", "NODES"), node.address))
+            self.autopilot = _read_autopilot(node, client)
         self._on_poll(node, client)
 
     def _read_events(self, node: NodeStatus, client: Client) -> None:

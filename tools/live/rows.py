@@ -12,7 +12,8 @@ from starling.tools.live.monitor import ClusterMonitor
 class NodeRow(NamedTuple):
     """The state and metrics of one node. `primary` is set for a replica.
 
-    None marks a number that is unknown or does not apply. The lag is in bytes of the replication stream.
+    None marks a number that is unknown or does not apply. The lag is in bytes of the replication stream. The
+    last three fields are set only in a self-managing cluster.
     """
 
     id: str
@@ -24,6 +25,10 @@ class NodeRow(NamedTuple):
     memory_bytes: int | None
     requests: int | None
     lag_bytes: int | None
+    zone: str = ""
+    is_spare: bool = False
+    is_drained: bool = False
+    is_coordinator: bool = False
 
 
 def address_sort_key(address: Address) -> tuple[list[tuple[int, str]], int]:
@@ -35,7 +40,19 @@ def address_sort_key(address: Address) -> tuple[list[tuple[int, str]], int]:
 def rows_of(monitor: ClusterMonitor) -> list[NodeRow]:
     """Returns the latest state and metrics of each node in the monitored cluster."""
     members = {member.id: member for member in monitor.members}
-    return [_row(monitor, member, members.get(member.primary_id or "")) for member in members.values()]
+    rows = [_row(monitor, member, members.get(member.primary_id or "")) for member in members.values()]
+    if (status := monitor.autopilot) is None:
+        return rows
+    followed = {member.primary_id for member in members.values()}
+    drained = {member.id for member in status.members if member.leaving}
+    return [
+        row._replace(
+            is_spare=row.slots == 0 and row.id not in followed,
+            is_drained=row.id in drained,
+            is_coordinator=row.id == status.coordinator,
+        )
+        for row in rows
+    ]
 
 
 def _row(monitor: ClusterMonitor, member: Member, primary: Member | None) -> NodeRow:
@@ -56,4 +73,5 @@ def _row(monitor: ClusterMonitor, member: Member, primary: Member | None) -> Nod
         memory_bytes=node.number("used_memory") if answers else None,
         requests=node.number("instantaneous_ops_per_sec") if answers else None,
         lag_bytes=lag_bytes,
+        zone=node.fields.get("availability_zone", ""),
     )

@@ -29,6 +29,7 @@ class ActionSpec(NamedTuple):
     valid_states: frozenset[str] = frozenset()
     needs_own_cluster: bool = False
     """Whether the action is available only in a cluster that --play started itself."""
+    needs_autopilot: bool = False
 
     def to_json(self, name: str) -> Action:
         """Returns the name, title, tooltip and arguments from which the browser draws this action's
@@ -88,6 +89,13 @@ ACTIONS = {
         [_number("percent", "%", 5, 100)], ("drop {percent}e-2",), needs_own_cluster=True,
     ),
     "rebalance": ActionSpec("Rebalance", "Spread the slots evenly over all primaries", [], ("rebalance",)),
+    "pause-autopilot": ActionSpec(
+        "Pause", "Start no further steps; failovers still happen", [], ("pause-autopilot",),
+        needs_autopilot=True,
+    ),
+    "resume-autopilot": ActionSpec(
+        "Resume", "Repair and reshape the cluster again", [], ("resume-autopilot",), needs_autopilot=True
+    ),
     "heal": ActionSpec(
         "Heal", "Undo all faults, wait for a healthy cluster, and count lost writes", [], ("heal",)
     ),

@@ -62,10 +62,13 @@ class ClusterPlay:
         self._cluster = cluster
         self._is_own = is_own = isinstance(cluster, Cluster)
         impossible = NETWORK_FAULTS if cluster.network is None else frozenset()
+        is_managed = cluster.autopilot.is_on
         self._actions = {
             name: action
             for name, action in ACTIONS.items()
-            if (is_own or not action.needs_own_cluster) and name not in impossible
+            if (is_own or not action.needs_own_cluster)
+            and (is_managed or not action.needs_autopilot)
+            and name not in impossible
         }
         self._pages = {
             page.name: page

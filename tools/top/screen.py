@@ -18,9 +18,11 @@ from starling.tools.admin.slots import SLOT_COUNT
 from starling.tools.admin.timeline import ClusterEvent, EventFormatter, describe_event
 from starling.tools.admin.topology import Member
 from starling.tools.live import actions
+from starling.tools.live.autopilot import AutopilotSummary, summarize
 from starling.tools.live.monitor import ClusterMonitor
+from starling.tools.live.names import short_names
 from starling.tools.live.rows import NodeRow, rows_of
-from starling.tools.top.table import COLUMNS, Column, ordered, short
+from starling.tools.top.table import COLUMNS, Column, columns_for, ordered, short
 
 _REFRESH_S = 0.5
 _EVENT_WIDTH_MIN = 40
@@ -30,6 +32,9 @@ _WARNING = "bold black on yellow"
 _STATE_WIDTH = 9
 """The width of the node state column. It fits every state, so that the other columns do not shift."""
 _TRANSIENT_STATES = {"PFAIL", "loading", "syncing"}
+_AUTOPILOT_STYLES = {"good": "bold green", "busy": "bold cyan", "warn": _WARNING}
+_WARNINGS_SHOWN = 2
+_DEFAULT_SORT = next(column for column in COLUMNS if column.title == "role")
 _NO_EVENTS = "no events: only Starling nodes record them"
 
 
@@ -60,6 +65,7 @@ class Top(App[None]):
     ENABLE_COMMAND_PALETTE = False
     CSS = """
     #summary { height: 1; padding: 0 1; }
+    #autopilot { height: auto; padding: 0 1; display: none; }
     DataTable { height: auto; max-height: 60%; background: $background; scrollbar-size: 1 1; }
     #events { height: 1fr; padding: 1 1 0 1; }
     """
@@ -68,6 +74,7 @@ class Top(App[None]):
         Binding("p", "ask('pause')", "pause"),
         Binding("w", "ask('wake')", "wake"),
         Binding("k", "ask('kill')", "kill"),
+        Binding("a", "ask('toggle_autopilot')", "autopilot"),
         Binding("s", "sort", "sort"),
         Binding("q", "quit", "quit"),
         Binding("ctrl+c", "quit", show=False, priority=True),
@@ -77,10 +84,13 @@ class Top(App[None]):
         super().__init__()
         self._monitor = monitor
         self._shown: tuple[list[ClusterEvent], Size, bool] | None = None
-        self._sorted_by = next(column for column in COLUMNS if column.title == "role")
+        self._columns: tuple[Column, ...] = COLUMNS
+        self._sorted_by = _DEFAULT_SORT
+        self._autopilot: AutopilotSummary | None = None
 
     def compose(self) -> ComposeResult:
         yield Static(id="summary")
+        yield Static(id="autopilot")
         yield DataTable(cursor_type="row", cell_padding=0)
         yield Static(id="events")
         yield Footer()
@@ -99,7 +109,7 @@ class Top(App[None]):
 
     def _show_columns(self) -> None:
         self._table.clear(columns=True)
-        for column in COLUMNS:
+        for column in self._columns:
             style = "bold underline" if column is self._sorted_by else "dim"
             self._table.add_column(_cell(column, column.title, style), key=column.title)
 
@@ -107,10 +117,30 @@ class Top(App[None]):
         """Redraws the summary line, the node table and the events from the latest polled data."""
         if not self.is_running:  # The timer can fire once more while the widgets are being removed.
             return
-        rows = ordered(rows_of(self._monitor), self._sorted_by)
-        self._show_rows(rows, self._selected_id())
+        rows, selected = rows_of(self._monitor), self._selected_id()
+        if self._columns != (columns := columns_for(rows)):
+            self._columns = columns
+            self._sorted_by = self._sorted_by if self._sorted_by in columns else _DEFAULT_SORT
+            self._show_columns()
+        self._show_rows(ordered(rows, self._sorted_by), selected)
+        self._show_autopilot(rows)
         self.screen_stack[0].query_one("#summary", Static).update(_summary(self._monitor, rows), layout=False)
         self._show_events()
+
+    def _show_autopilot(self, rows: list[NodeRow]) -> None:
+        status = self._monitor.autopilot
+        short_name = short_names([row.node for row in rows])
+        summary = summarize(status, rows, {row.id: short_name[row.node] for row in rows}) if status else None
+        if summary != self._autopilot:
+            self._autopilot = summary
+            pane = self.screen_stack[0].query_one("#autopilot", Static)
+            pane.display = summary is not None
+            pane.update(_autopilot_text(summary) if summary else "")
+            self.refresh_bindings()
+
+    def check_action(self, action: str, parameters: tuple[object, ...]) -> bool:
+        """Hides the autopilot's key in a cluster that does not manage itself."""
+        return (action, parameters) != ("ask", ("toggle_autopilot",)) or self._autopilot is not None
 
     def _show_rows(self, rows: list[NodeRow], selected: str) -> None:
         """Updates the table, and keeps the same node selected even if its row has moved."""
@@ -118,12 +148,12 @@ class Top(App[None]):
         if [row.id for row in rows] != [key.value for key in table.rows]:
             table.clear()
             for row in rows:
-                table.add_row(*(_cell_of(row, column) for column in COLUMNS), key=row.id)
+                table.add_row(*(_cell_of(row, column) for column in self._columns), key=row.id)
             if selected in table.rows:
                 table.move_cursor(row=table.get_row_index(selected))
             return
         for row in rows:
-            for column in COLUMNS:
+            for column in self._columns:
                 cell = _cell_of(row, column)
                 if table.get_cell(row.id, column.title) != cell:
                     table.update_cell(row.id, column.title, cell, update_width=True)
@@ -144,11 +174,11 @@ class Top(App[None]):
 
     def action_sort(self) -> None:
         """Sorts the table by the next column."""
-        self._sort_by(COLUMNS[(COLUMNS.index(self._sorted_by) + 1) % len(COLUMNS)])
+        self._sort_by(self._columns[(self._columns.index(self._sorted_by) + 1) % len(self._columns)])
 
     def on_data_table_header_selected(self, event: DataTable.HeaderSelected) -> None:
         """Sorts the table by the column whose header was clicked."""
-        self._sort_by(COLUMNS[event.column_index])
+        self._sort_by(self._columns[event.column_index])
 
     def _sort_by(self, column: Column) -> None:
         selected = self._selected_id()
@@ -158,7 +188,7 @@ class Top(App[None]):
 
     def action_ask(self, name: str) -> None:
         """Asks for confirmation, and then runs the action `name` on the selected node. `name` is "failover",
-        "pause", "wake" or "kill".
+        "pause", "wake", "kill" or "toggle_autopilot".
         """
         plan: Callable[[ClusterMonitor, Member], actions.Action] = getattr(actions, name)
         selected = self._selected_id()
@@ -212,6 +242,17 @@ def _latest(events: list[ClusterEvent], size: Size, names: Mapping[str, str]) ->
             return Text("\n".join(lines))
         described = described[1:]
     return Text()
+
+
+def _autopilot_text(summary: AutopilotSummary) -> Text:
+    text = Text.assemble("autopilot: ", (summary.state, _AUTOPILOT_STYLES[summary.tone]))
+    text.append(f"   {summary.activity}\n")
+    text.append(Text("   ").join(Text.assemble((f"{label} ", "dim"), fact) for label, fact in summary.facts))
+    for warning in summary.warnings[:_WARNINGS_SHOWN]:
+        text.append(f"\n{warning}", "yellow")
+    if (more := len(summary.warnings) - _WARNINGS_SHOWN) > 0:
+        text.append(f" (and {more} more: see `starling status`)", "dim")
+    return text
 
 
 def _summary(monitor: ClusterMonitor, rows: list[NodeRow]) -> Text:

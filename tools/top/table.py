@@ -36,22 +36,38 @@ def _descending(name: str) -> Callable[[NodeRow], int]:
     return lambda row: -1 * (-1 if getattr(row, name) is None else getattr(row, name))
 
 
+def _role(row: NodeRow) -> str:
+    if row.is_drained:
+        return "drained" if row.is_spare else f"{_role(row._replace(is_drained=False))}, draining"
+    if row.primary:
+        return f"replica of {_short_primary(row)}"
+    return "spare" if row.is_spare else "primary"
+
+
 COLUMNS = (
     Column("node", lambda row: show(row.node), lambda row: address_sort_key(row.node), is_number=False),
     Column("state", lambda row: row.state, lambda row: row.state == "ok", is_number=False),
     Column(
         "role",
-        lambda row: f"replica of {_short_primary(row)}" if row.primary else "primary",
-        # Replicas sort directly below their primary.
-        lambda row: (address_sort_key(row.primary or row.node), row.primary is not None),
+        _role,
+        # Replicas sort directly below their primary, and spares below all shards.
+        lambda row: (row.is_spare, address_sort_key(row.primary or row.node), row.primary is not None),
         is_number=False,
     ),
-    Column("slots", lambda row: "" if row.slots is None else str(row.slots), _descending("slots")),
+    Column(
+        "slots", lambda row: "" if row.slots is None or row.is_spare else str(row.slots), _descending("slots")
+    ),
     Column("keys", lambda row: short(row.keys), _descending("keys")),
     Column("memory", lambda row: short(row.memory_bytes, 1024), _descending("memory_bytes")),
     Column("req/s", lambda row: short(row.requests), _descending("requests")),
     Column("lag", lambda row: short(row.lag_bytes), _descending("lag_bytes")),
 )
+ZONE = Column("zone", lambda row: row.zone, lambda row: row.zone, is_number=False)
+
+
+def columns_for(rows: list[NodeRow]) -> tuple[Column, ...]:
+    """Returns the columns to show. They include the zone only if a node has one."""
+    return (*COLUMNS, ZONE) if any(row.zone for row in rows) else COLUMNS
 
 
 def _short_primary(row: NodeRow) -> str:

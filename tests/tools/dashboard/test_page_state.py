@@ -3,6 +3,7 @@ from __future__ import annotations
 from starling.tools.dashboard.page_state import PageState
 from tests.tools.admin.fake_cluster import HOST
 from tests.tools.live.helpers import four_nodes, wait_for
+from tests.tools.live.managed import ManagedCluster
 
 
 def test_parts_describe_the_cluster() -> None:
@@ -35,6 +36,7 @@ def test_parts_describe_the_cluster() -> None:
     assert found["curves"]["requests"].keys() == {fake.nodes[port].id for port in (1, 2, 3)}
     assert found["events"] == [{"time": 1000, "event": "fail", "seen": 1, "text": "2 is FAIL"}]
     assert found["moves"] == found["rumors"] == []
+    assert found["autopilot"] is None
 
 
 def test_state_is_silent_once_the_last_node_dies() -> None:
@@ -78,3 +80,22 @@ def test_a_node_that_was_removed_earlier_is_named_by_its_address() -> None:
     finally:
         page_state.monitor.stop()
     assert texts == ["9 is FAIL", "9 was removed (CLUSTER FORGET)", "10.0.0.7:1 was removed (CLUSTER FORGET)"]
+
+
+def test_a_self_managing_cluster_has_an_autopilot_part_and_marked_nodes() -> None:
+    fake = ManagedCluster()
+    fake.status |= {"state": "working", "step": {"text": "attach 5 to 3"}}
+    fake.nodes[5].primary_id = fake.nodes[6].id
+    page_state = PageState((HOST, 1), fake.client)
+    try:
+        wait_for(lambda: page_state.parts()["autopilot"] is not None)
+        found = page_state.parts()
+    finally:
+        page_state.monitor.stop()
+    assert (found["autopilot"]["tone"], found["autopilot"]["activity"]) == ("busy", "attach 5 to 3")
+    nodes = found["cluster"]["nodes"]
+    assert [one["name"] for one in nodes if one["is_coordinator"]] == ["2"]
+    assert [one["name"] for one in nodes if one["is_drained"]] == ["4", "6"]
+    # A primary without slots that has a replica is a new shard, and no spare.
+    assert not any(one["is_spare"] for one in nodes)
+    assert nodes[4]["beside"] == nodes[5]["beside"] == fake.nodes[6].id

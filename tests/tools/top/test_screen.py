@@ -16,6 +16,7 @@ from starling.tools.live.monitor import ClusterMonitor
 from starling.tools.top.screen import ConfirmDialog, Top
 from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster
 from tests.tools.live.helpers import four_nodes, monitored
+from tests.tools.live.managed import ManagedCluster
 
 
 def run(fake: FakeCluster, use: Callable[[Top, Pilot[None]], Awaitable[None]]) -> None:
@@ -168,3 +169,30 @@ def test_refresh_after_quitting_does_not_raise() -> None:
             top.refresh_nodes()
 
         asyncio.run(drive())
+
+
+def test_a_self_managing_cluster_shows_its_autopilot_which_a_key_pauses_and_resumes() -> None:
+    fake = ManagedCluster()
+
+    async def use(top: Top, pilot: Pilot[None]) -> None:
+        def shown() -> list[str]:
+            return str(top.query_one("#autopilot", Static).render()).splitlines()
+
+        await until(pilot, lambda: len(shown()) > 1)
+        assert shown() == [
+            "autopilot: waiting   needs 5 more nodes",
+            "shape 4 shards with 1 replica (now 3 shards)   coordinator 2   spares 5   drained 4, 6   "
+            "zones a (3), b (3)",
+            "[b]zone a[/b] has two primaries",
+        ]
+        assert ports(top) == list("142356")
+        assert "replica of 1, draining" in lines(top)[1]
+        assert [line.split()[1:3] for line in lines(top)[-2:]] == [["ok", "spare"], ["ok", "drained"]]
+        assert [line.split()[-1] for line in lines(top)] == list("baabba")
+        for verb, state in (("Pause", "paused"), ("Resume", "stable")):
+            await pilot.press("a")
+            assert question(top) == f"{verb} the autopilot?"
+            await pilot.press("y")
+            await until(pilot, lambda state=state: state in shown()[0])
+
+    run(fake, use)

@@ -16,6 +16,12 @@ const closeButton = () => html("button", { class: "close", "aria-label": "Close"
 const metric = (title, value) => html("div", {}, html("dt", {}, title), html("dd", {}, value));
 const nodeOf = address => cluster.nodes.find(node => node.address === address);
 
+function roleOf(node, primary) {
+  if (primary) return metric("replica of", primary.name);
+  if (node.is_spare) return metric("role", node.is_drained ? "drained" : "spare");
+  return metric("slots", slotsIn(node.slots).toLocaleString("en"));
+}
+
 function showNode(figures) {
   const node = cluster.nodes.find(each => each.id === selection.node);
   if (!node) return close();
@@ -23,12 +29,13 @@ function showNode(figures) {
   const primary = cluster.nodes.find(each => each.id === node.primary);
   const values = [
     metric("state", node.state || "not polled yet"),
-    primary ? metric("replica of", primary.name) : metric("slots", slotsIn(node.slots).toLocaleString("en")),
+    roleOf(node, primary),
     metric("keys", short(found.keys)),
     metric("memory", bytes(found.memory_bytes ?? null)),
     metric("requests/s", short(found.requests)),
   ];
   if (primary) values.push(metric("replication lag", bytes(found.lag_bytes ?? null)));
+  if (node.zone) values.push(metric("zone", node.zone));
   byId("figures").replaceChildren(...values);
 }
 

@@ -1,5 +1,6 @@
 // The page's entry point. It draws the header, with the cluster state and totals, and the event list.
 
+import "./autopilot.js";
 import "./charts.js";
 import "./details.js";
 import "./gossip.js";
@@ -87,6 +88,11 @@ const TONES = {
   promoted: "good",
   "cluster-ok": "good",
   "views-agree": "good",
+  founded: "good",
+  stable: "good",
+  waiting: "warn",
+  "step-failed": "warn",
+  "other-cluster": "bad",
 };
 
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });

@@ -1,7 +1,7 @@
 // The panel that --play adds: guided scenes, manual faults, and the counters of the background writers.
 
 import { byId, html } from "./dom.js";
-import { on } from "./stream.js";
+import { now, on } from "./stream.js";
 
 const token = document.querySelector("meta[name=token]").content;
 const panel = byId("play");
@@ -82,8 +82,21 @@ function control(action, known = {}) {
 
 const isOfNode = action => ["node", "primary"].includes(action.arguments[0]?.kind);
 
+const isOfAutopilot = action => action.name.endsWith("-autopilot");
+
 function showTools() {
-  tools.replaceChildren(...plays.actions.filter(action => !isOfNode(action)).map(action => control(action)));
+  const general = plays.actions.filter(action => !isOfNode(action) && !isOfAutopilot(action));
+  tools.replaceChildren(...general.map(action => control(action)));
+}
+
+/** Puts the button that applies, Pause or Resume, on the autopilot's card. */
+function showAutopilotAction() {
+  const name = now("autopilot")?.is_paused ? "resume-autopilot" : "pause-autopilot";
+  const container = byId("autopilot-actions");
+  const action = plays.actions.find(each => each.name === name);
+  if (!action || container.dataset.action === name) return;
+  container.dataset.action = name;
+  container.replaceChildren(control(action));
 }
 
 let offered = "";
@@ -180,7 +193,10 @@ on("plays", value => {
   );
   shown = "";
   showTools();
+  showAutopilotAction();
 });
+
+on("autopilot", showAutopilotAction);
 
 on("play", value => {
   state = value;

@@ -83,11 +83,20 @@ function drawBands(cluster) {
   put(alarm, "d", arcs(outer + 5, dead));
 }
 
+/** Returns the word below a node's name: its problem, or else its part in a self-managing cluster. */
+function captionOf(node) {
+  if (node.state && node.state !== "ok") return node.state;
+  if (node.is_drained) return node.is_spare ? "drained" : "draining";
+  return node.is_spare ? "spare" : "";
+}
+
 function makeNode(node, radius, role) {
   const size = Math.min(radius * 0.6, (radius * 2.4) / node.name.length);
-  const isOdd = node.state && node.state !== "ok";
+  const caption = captionOf(node);
   const choose = () => publish("selection", { node: node.id });
-  const label = `${node.address}: ${role}, ${node.state}`;
+  const label = [`${node.address}: ${role}`, node.is_coordinator && "coordinator", node.state, node.zone]
+    .filter(Boolean)
+    .join(", ");
   const element = svg(
     "g",
     {
@@ -102,10 +111,11 @@ function makeNode(node, radius, role) {
     },
     svg("title", {}, label),
     svg("circle", { r: (radius - 2.5).toFixed(1), fill: colour(node.id), stroke: colour(node.id) }),
-    svg("text", { "font-size": size.toFixed(1), y: size * (isOdd ? 0.05 : 0.36) }, node.name),
+    svg("text", { "font-size": size.toFixed(1), y: size * (caption ? 0.05 : 0.36) }, node.name),
   );
-  const state = { class: "state", "font-size": size * Math.min(0.75, 4.2 / node.state.length), y: size * 0.9 };
-  if (isOdd) element.append(svg("text", state, node.state));
+  const state = { class: "state", "font-size": size * Math.min(0.75, 4.2 / caption.length), y: size * 0.9 };
+  if (caption) element.append(svg("text", state, caption));
+  if (node.is_coordinator) element.append(svg("text", { class: "star", "font-size": size * 0.8, y: -size * 0.7 }, "★"));
   return element;
 }
 
@@ -114,9 +124,9 @@ function drawNodes(cluster) {
     nodes,
     cluster.nodes.map(node => {
       const { radius } = currentLayout.positions.get(node.id);
-      const role = node.primary ? "replica" : "primary";
+      const role = node.primary ? "replica" : node.is_spare ? "spare" : "primary";
       return {
-        key: [node.id, node.name, role, node.state, radius].join(),
+        key: [node.id, node.name, role, node.state, captionOf(node), node.is_coordinator, node.zone, radius].join(),
         make: () => makeNode(node, radius, role),
       };
     }),

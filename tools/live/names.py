@@ -1,4 +1,4 @@
-"""Shortens node addresses for use as labels on the dashboard."""
+"""Shortens node addresses for use as labels."""
 
 from __future__ import annotations
 

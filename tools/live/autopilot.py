@@ -1,0 +1,62 @@
+"""Describes the autopilot of a self-managing cluster in short texts, for `top` and the dashboard."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from typing import Literal, NamedTuple
+
+from starling.tools.admin.autopilot.status import AutopilotStatus
+from starling.tools.live.rows import NodeRow
+
+_NAMED_MAX = 6
+
+
+class AutopilotSummary(NamedTuple):
+    """`activity` is the current step or the reason for a wait, and `facts` are (label, text) pairs."""
+
+    state: str
+    tone: Literal["good", "warn", "busy"]
+    activity: str
+    warnings: list[str]
+    facts: list[tuple[str, str]]
+
+
+def summarize(status: AutopilotStatus, rows: list[NodeRow], names: Mapping[str, str]) -> AutopilotSummary:
+    """Describes `status`. `names` has a label for each node id."""
+
+    def listed(ids: Iterable[str]) -> str:
+        labels = sorted(names.get(node_id, node_id[:8]) for node_id in ids)
+        more = f" and {len(labels) - _NAMED_MAX} more" if len(labels) > _NAMED_MAX else ""
+        return ", ".join(labels[:_NAMED_MAX]) + more
+
+    spares = [row.id for row in rows if row.is_spare and not row.is_drained and row.state == "ok"]
+    facts = {
+        "shape": _shape(status, sum(bool(row.slots) for row in rows)),
+        "coordinator": listed(filter(None, [status.coordinator])) or "none",
+        "spares": listed(spares) or "none",
+        "drained": listed(row.id for row in rows if row.is_drained),
+        "zones": _zones(rows),
+    }
+    return AutopilotSummary(
+        status.state.replace("-", " "),
+        "good" if status.state == "stable" else "busy" if status.state == "working" else "warn",
+        status.step.text if status.step else status.reason,
+        list(status.warnings),
+        [(label, text) for label, text in facts.items() if text],
+    )
+
+
+def _shape(status: AutopilotStatus, shards: int) -> str:
+    shape = status.shape
+    if not shape.shards:
+        return ""
+    text = f"{shape.shards} shards with {shape.replicas} replica{'' if shape.replicas == 1 else 's'}"
+    text += f", on {shape.nodes} nodes" if shape.nodes else ""
+    return text if shards == shape.shards else f"{text} (now {shards} shards)"
+
+
+def _zones(rows: list[NodeRow]) -> str:
+    """Lists each zone with its number of nodes, or returns "" if no node has a zone."""
+    counts = Counter(row.zone for row in rows if row.zone)
+    return ", ".join(f"{zone} ({count})" for zone, count in sorted(counts.items()))
