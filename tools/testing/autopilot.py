@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 
 from starling.tools.admin.autopilot.control import Control
-
 from starling.tools.admin.autopilot.status import AutopilotStatus, UnsupportedError, read_status
 from starling.tools.admin.client import Access, AdminError, ServerError, UnreachableError
 from starling.tools.admin.waiting import wait_until
