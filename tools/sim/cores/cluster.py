@@ -42,10 +42,12 @@ from starling.cluster.core.effects import (
 from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.peers import Peer
+from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, encoded_bytes
 from starling.protocol.gossip.messages import Message
 from starling.tools.sim.clock import BusyLoop
 from starling.tools.sim.cores import formed
+from starling.tools.sim.cores.autopilot import AutopilotServers
 from starling.tools.sim.cores.migrations import MigrationServers
 from starling.tools.sim.cores.network import CoreNetwork, LinkConditions
 
@@ -157,10 +159,13 @@ class CoreCluster:
         self.trace: list[str] | None = None
         self.events = 0
         self.keeps_disks = True
+        self.zones = 0
+        """The number of availability zones, in which new nodes are placed in turn."""
         self.on_input: Callable[[SimNode], None] | None = None
         self.on_send: Callable[[SimNode, Send], None] | None = None
         self.on_deliver: Callable[[SimNode, Deliver], None] | None = None
         self.migrations = MigrationServers(self)
+        self.autopilot = AutopilotServers(self)
         self._links = 0
         self._heap: list[tuple[int, int, Callable[..., None], tuple[object, ...]]] = []
         self._count = 0
@@ -222,6 +227,8 @@ class CoreCluster:
         settings = copy.copy(self.settings)
         if old is not None:
             settings.announce_hostname = old.core.settings.announce_hostname
+        settings.ordinal = number - 1 if settings.seeds else -1
+        settings.zone = f"zone-{(number - 1) % self.zones + 1}" if self.zones else ""
         core = Core(
             settings, rng, clock.now_ms(self.now_us),
             host="" if saved is not None else host, port=7000, bus_port=formed.BUS_PORT, saved=saved,
@@ -265,6 +272,14 @@ class CoreCluster:
             self.run_admin(name, Replicate(self.id(names[index % primaries]), 0))
         self.run_until(lambda: all(self.core(name).is_ok for name in names) and self.agree(), 10_000)
 
+    def manage(self, shape: Shape, seeds: Sequence[str]) -> None:
+        """Gives all nodes that start from now on the directives of a self-managing cluster. `seeds` are node
+        names.
+        """
+        settings = self.settings
+        settings.shards, settings.replicas = shape.shards, shape.replicas
+        settings.seeds = tuple(f"{name}:7000" for name in seeds)
+
     # Inspection
 
     def core(self, name: str) -> Core:
@@ -282,6 +297,18 @@ class CoreCluster:
         if node is None:
             return "?"
         return node.name if self.nodes[node.name].core.me.node_id == node_id else f"{node.name}'"
+
+    def node_with_id(self, node_id: str | None) -> SimNode | None:
+        """Returns the node that has this id now, whether it runs or not."""
+        known = self.by_id.get(node_id or "")
+        node = self.nodes[known.name] if known is not None else None
+        return node if node is not None and node.core.me.node_id == node_id else None
+
+    def are_linked(self, one: SimNode, other: SimNode) -> bool:
+        """Returns whether both nodes run and can reach each other."""
+        network, now_us = self.network, self.now_us
+        is_cut = network.is_cut(one.name, other.name, now_us) or network.is_cut(other.name, one.name, now_us)
+        return one.is_running and other.is_running and not is_cut
 
     def running(self) -> list[SimNode]:
         return [node for node in self.nodes.values() if node.is_running]
@@ -488,6 +515,8 @@ class CoreCluster:
         else:
             node.link_down_since_ms = node.link_down_since_ms or now_ms
         node.core.execute(now_ms, ReplicationStatus(node.offset, up, node.link_down_since_ms))
+        if node.core.is_managed:
+            node.core.execute(now_ms, self.autopilot.status(node))
 
     def links_changed(self) -> None:
         """Makes replicas refresh their replication status, after connectivity or an offset has changed."""
@@ -512,7 +541,9 @@ class CoreCluster:
         elif isinstance(effect, PauseWrites):
             # A core that pauses writes needs the current replication offset.
             node.links_seen = -1
-        elif isinstance(effect, Trace) and self.trace is not None and effect.level in ("notice", "warning"):
+        elif not isinstance(effect, Trace):
+            self.autopilot.execute(node, effect)
+        elif self.trace is not None and effect.level in ("notice", "warning"):
             self.trace.append(f"{node.name} {effect.text}")
 
     def _resolve(self, node: SimNode, effect: Resolve) -> None:

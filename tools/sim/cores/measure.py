@@ -50,7 +50,7 @@ class Case:
 
     def formed_cluster(self) -> CoreCluster:
         """Creates a healthy simulated cluster with these parameters, whose nodes already know each other."""
-        cluster = self._empty()
+        cluster = self.empty_cluster()
         cluster.load(self.nodes, self.primary_count)
         return cluster
 
@@ -58,10 +58,11 @@ class Case:
         """Creates a simulated cluster that is already partitioned into halves. Returns it and the node names
         of each half.
         """
-        cluster = self._empty()
+        cluster = self.empty_cluster()
         return cluster, cluster.load_partitioned(self.nodes, self.primary_count)
 
-    def _empty(self) -> CoreCluster:
+    def empty_cluster(self) -> CoreCluster:
+        """Creates a simulated cluster with these settings and network conditions, but without nodes."""
         settings = Settings(node_timeout_ms=self.node_timeout_ms, gossip_fanout=self.fanout)
         conditions = LinkConditions(int(self.latency_ms * 1000), int(self.jitter_ms * 1000), self.loss)
         return CoreCluster(self.seed, settings=settings, conditions=conditions)

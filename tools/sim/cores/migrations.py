@@ -116,19 +116,9 @@ class MigrationServers:
                 for record in list(node.core.own_migrations.values()):
                     self._work(node, record)
 
-    def _is_linked(self, one: SimNode, other: SimNode) -> bool:
-        network, now_us = self._cluster.network, self._cluster.now_us
-        is_cut = network.is_cut(one.name, other.name, now_us) or network.is_cut(other.name, one.name, now_us)
-        return one.is_running and other.is_running and not is_cut
-
-    def _node(self, node_id: str | None) -> SimNode | None:
-        known = self._cluster.by_id.get(node_id or "")
-        node = self._cluster.nodes[known.name] if known is not None else None
-        return node if node is not None and node.core.me.node_id == node_id else None
-
     def _replicate(self, replica: SimNode) -> None:
-        primary = self._node(replica.core.me.primary_id)
-        if primary is None or primary.core.me.is_replica or not self._is_linked(primary, replica):
+        primary = self._cluster.node_with_id(replica.core.me.primary_id)
+        if primary is None or primary.core.me.is_replica or not self._cluster.are_linked(primary, replica):
             return
         theirs, core = self.of(primary), primary.core
         if theirs.written != self.of(replica).written:
@@ -163,8 +153,12 @@ class MigrationServers:
             self.of(node).incomplete |= node.core.slots_to_trim(record)
             run(node.name, SlotsTrimmed(key))
         elif record.phase in UNRECORDED or record.phase is Phase.IMPORTING:
-            other = self._node(record.peer_id)
-            theirs = other.core.own_migrations.get(key) if other and self._is_linked(node, other) else None
+            other = self._cluster.node_with_id(record.peer_id)
+            theirs = (
+                other.core.own_migrations.get(key)
+                if other and self._cluster.are_linked(node, other)
+                else None
+            )
             if theirs is None or theirs.phase is Phase.DISCARDING:
                 run(node.name, AbortMigration(key, "the connection was lost"))
             elif record.phase is Phase.COPYING:

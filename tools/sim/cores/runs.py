@@ -6,7 +6,8 @@ import gc
 import math
 from collections.abc import Callable, Iterator, Sequence
 
-from starling.tools.sim.cores import publish, redis_model
+from starling.protocol.gossip.autopilot_state import REPLICAS_MAX, SHARDS_MIN
+from starling.tools.sim.cores import managed, publish, redis_model
 from starling.tools.sim.cores.measure import MEASURES as GOSSIP_MEASURES
 from starling.tools.sim.cores.measure import Case, Outcome
 from starling.tools.sim.parallel import run_jobs
@@ -17,6 +18,7 @@ _SEQUENTIAL_NODES_MIN = 3000
 
 MEASURES: dict[str, Callable[[Case], Outcome]] = {
     **GOSSIP_MEASURES,
+    "autopilot": managed.autopilot,
     "publish": publish.publish,
     "publish-with-dead": publish.publish_with_dead,
     "redis-idle": redis_model.idle,
@@ -33,6 +35,8 @@ def invalid_reason(measure: str, case: Case) -> str:
         return f"{primaries} of {nodes} nodes cannot be primaries"
     if measure == "shards" and not 3 <= primaries <= nodes // 2:
         return "shards needs at least 3 primaries, so that one can fail, and a replica for each"
+    if measure == "autopilot" and not (primaries >= SHARDS_MIN and nodes // primaries - 1 <= REPLICAS_MAX):
+        return f"autopilot needs at least {SHARDS_MIN} primaries, with at most {REPLICAS_MAX} replicas each"
     return ""
 
 

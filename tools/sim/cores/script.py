@@ -33,6 +33,18 @@ Administration:
     set OPTION VALUE             run CONFIG SET on all running nodes
     name NAME HOSTNAME           set cluster-announce-hostname, which resolves to the node's current address
 
+Self-managing clusters:
+
+    manage SHARDS REPLICAS SEED...
+                                 give the nodes that start from now on these directives, with a
+                                 cluster-settle-ms of 1000 and a cluster-replace-after-ms of 5000
+    zones COUNT                  place the nodes that start from now on in so many zones, in turn
+    scale NAME SHARDS REPLICAS [NODES]
+                                 ask a node for another shape; n1 has the ordinal 0
+    drain NAME OTHER             ask a node to drain OTHER
+    stabilize [MS]               run until all running nodes report a stable cluster, for at most MS
+    status NAME                  print the node's autopilot state, its members and the reason for a wait
+
 Node faults:
 
     kill NAME                    kill -9
@@ -77,8 +89,10 @@ from starling.cluster.core.migrations.records import slots_text
 from starling.cluster.spec.option_kinds import OptionError
 from starling.cluster.spec.options import DIRECTIVES
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.autopilot_state import Change, ChangeKind, Shape
 from starling.tools.sim.cores import script_args as parse
 from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.managed import is_stable
 from starling.tools.sim.cores.network import LinkConditions
 from starling.tools.sim.cores.script_args import NodeName, ScriptError
 
@@ -286,6 +300,48 @@ class Script:
     def do_quiet(self) -> None:
         self._log.clear()
         self.printed.clear()
+
+    # Self-managing clusters
+
+    def do_manage(
+        self, shards: parse.Shards, replicas: parse.ShapeReplicas, seed: parse.NewNode, *more: parse.NewNode
+    ) -> None:
+        self.cluster.manage(Shape(shards, replicas), (seed, *more))
+        self.cluster.settings.settle_ms, self.cluster.settings.replace_after_ms = 1000, 5000
+
+    def do_zones(self, count: parse.Nodes) -> None:
+        self.cluster.zones = count
+
+    def do_scale(
+        self, name: NodeName, shards: parse.Shards, replicas: parse.ShapeReplicas, nodes: parse.Nodes = 0
+    ) -> None:
+        self._change(name, Change(ChangeKind.SHAPE, Shape(shards, replicas, nodes)))
+
+    def do_drain(self, name: NodeName, other: NodeName) -> None:
+        self._change(name, Change(ChangeKind.DRAIN, node_id=self.cluster.id(other)))
+
+    def _change(self, name: str, change: Change) -> None:
+        reply = self.cluster.autopilot.change(self.cluster.nodes[name], change)
+        self._print(f"{name}: {reply}")
+
+    def do_stabilize(self, limit_ms: parse.RunMs = 60_000) -> None:
+        cluster = self.cluster
+        if (
+            cluster.run_until(lambda: all(map(is_stable, cluster.running())) and cluster.agree(), limit_ms)
+            is None
+        ):
+            states = {
+                f"{it.core.autopilot.state} {it.core.autopilot.reason}".strip() for it in cluster.running()
+            }
+            raise NotSettled(f"not stable within {limit_ms} ms: {' | '.join(sorted(states))}")
+
+    def do_status(self, name: NodeName) -> None:
+        core = self.cluster.core(name)
+        replicas = sum(peer.is_replica for peer in core.peers.values())
+        counts = f"shards {len(core.primary_ids)}, replicas {replicas}, members {len(core.member_ids)}"
+        self._print(
+            f"{name}: {'; '.join(filter(None, (core.autopilot.state, counts, core.autopilot.reason)))}"
+        )
 
     # Node faults
 

@@ -15,6 +15,7 @@ from functools import partial
 from typing import Annotated, Any, NewType, TypeAlias, TypeVar
 
 from starling.cluster.core.migrations.records import Phase
+from starling.protocol.gossip.autopilot_state import REPLICAS_MAX, SHARDS_MIN
 
 NODES_MAX = 20_000
 PRIMARIES_MAX = 16_384
@@ -101,6 +102,8 @@ Slot = Annotated[int, slot]
 Count = Annotated[int, count]
 Nodes = Annotated[int, integer(1, NODES_MAX)]
 Primaries = Annotated[int, integer(1, PRIMARIES_MAX)]
+Shards = Annotated[int, integer(SHARDS_MIN, PRIMARIES_MAX)]
+ShapeReplicas = Annotated[int, integer(0, REPLICAS_MAX)]
 Replicas = Annotated[int, integer(0, 100)]
 RunMs = Annotated[int, integer(0, _RUN_MS_MAX)]
 PeriodMs = Annotated[int, integer(1, _RUN_MS_MAX)]
