@@ -15,8 +15,13 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.table import Table
 
+from starling.protocol.gossip.autopilot_state import StepKind
 from starling.tools.drawing import require_matplotlib
 from starling.tools.output import out, print_error, say
+from starling.tools.sim.autopilot import kinds as autopilot_kinds
+from starling.tools.sim.autopilot.invariants import TRANSITIONS
+from starling.tools.sim.autopilot.run import DURATION_MS as AUTOPILOT_DURATION_MS
+from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.cores.fault_search import SeedFailure, try_seed
 from starling.tools.sim.cores.goals import GoalResult, goals_at, measure_goals, sizes
 from starling.tools.sim.cores.measure import Case, Outcome, with_seed
@@ -42,6 +47,7 @@ from starling.tools.sim.parallel import run_jobs
 app = typer.Typer()
 
 _Item = TypeVar("_Item")
+_Outcome = TypeVar("_Outcome", bound=HistoryOutcome)
 
 _SEEDS_MAX = 1_000_000
 _DURATION_MS_MAX = 86_400_000
@@ -90,6 +96,23 @@ Duration = Annotated[
     ),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON instead of text.")]
+
+Without = Annotated[
+    list[str] | None,
+    typer.Option(help="Exclude these operations and faults; takes the same names as --only."),
+]
+FaultDuration = Annotated[
+    int, typer.Option(help="The simulated time for which operations and faults go on.", min=1, max=600_000)
+]
+Timeline = Annotated[
+    bool,
+    typer.Option(
+        "--timeline",
+        help="Print a timeline of faults, tool commands, node logs and the operations on the first "
+        "offending key, for each failing seed or when running a single seed.",
+    ),
+]
+Brief = Annotated[bool, typer.Option("--brief", help="Print one line for each failing seed.")]
 
 
 def progress(items: Iterable[_Item], total: int, what: str) -> Iterator[_Item]:
@@ -204,23 +227,10 @@ def history(
             help=f"Use only these operations and faults (comma-separated): {', '.join(history_kinds.NAMES)}."
         ),
     ] = None,
-    without: Annotated[
-        list[str] | None,
-        typer.Option(help="Exclude these operations and faults; takes the same names as --only."),
-    ] = None,
-    duration_ms: Annotated[
-        int,
-        typer.Option(help="The simulated time for which operations and faults go on.", min=1, max=600_000),
-    ] = DURATION_MS,
-    timeline: Annotated[
-        bool,
-        typer.Option(
-            "--timeline",
-            help="Print a timeline of faults, tool commands, node logs and the operations on the first "
-            "offending key, for each failing seed or when running a single seed.",
-        ),
-    ] = False,
-    brief: Annotated[bool, typer.Option("--brief", help="Print one line for each failing seed.")] = False,
+    without: Without = None,
+    duration_ms: FaultDuration = DURATION_MS,
+    timeline: Timeline = False,
+    brief: Brief = False,
     as_json: Json = False,
 ) -> None:
     """Search for lost writes and linearizability violations.
@@ -228,7 +238,8 @@ def history(
     Each seed simulates whole nodes and clients while admin operations and faults run concurrently. Exits with
     1 if any seed fails.
     """
-    kinds = history_kinds.select(_kinds(only, "--only"), _kinds(without, "--without"))
+    known = history_kinds.NAMES
+    kinds = history_kinds.select(_kinds(only, known, "--only"), _kinds(without, known, "--without"))
     work = partial(try_history, acks=acks, kinds=kinds, duration_ms=duration_ms, with_timeline=timeline)
     results = run_jobs(work, range(seed, seed + seeds), workers=workers or None)
     results = _one_line_each(results) if brief and not as_json else progress(results, seeds, "history")
@@ -252,7 +263,65 @@ def history(
     raise typer.Exit(1 if broken else 0)
 
 
-def _one_line_each(outcomes: Iterable[HistoryOutcome]) -> Iterator[HistoryOutcome]:
+@app.command()
+def autopilot(
+    seeds: Seeds = 100,
+    seed: Seed = 1,
+    workers: Workers = 0,
+    only: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Use only these operations and faults (comma-separated): "
+            f"{', '.join(autopilot_kinds.NAMES)}."
+        ),
+    ] = None,
+    without: Without = None,
+    duration_ms: FaultDuration = AUTOPILOT_DURATION_MS,
+    timeline: Timeline = False,
+    brief: Brief = False,
+    as_json: Json = False,
+) -> None:
+    """Search for violated invariants in self-managing clusters.
+
+    Each seed simulates whole nodes that found a cluster, and keep its shape through operations and faults
+    while clients use it. Exits with 1 if any seed fails.
+    """
+    known = autopilot_kinds.NAMES
+    kinds = autopilot_kinds.select(_kinds(only, known, "--only"), _kinds(without, known, "--without"))
+    work = partial(try_autopilot, kinds=kinds, duration_ms=duration_ms, with_timeline=timeline)
+    results = run_jobs(work, range(seed, seed + seeds), workers=workers or None)
+    results = _one_line_each(results) if brief and not as_json else progress(results, seeds, "autopilot")
+    found = sorted(results, key=lambda outcome: outcome.seed)
+    broken = [outcome for outcome in found if outcome.is_broken]
+    steps = sum((Counter(outcome.steps) for outcome in found), Counter[str]())
+    hits = sum((Counter(outcome.hits) for outcome in found), Counter[str]())
+    if as_json:
+        as_dict = [asdict(outcome) for outcome in broken]
+        typer.echo(json.dumps({"seeds": seeds, "steps": steps, "hits": hits, "broken": as_dict}))
+    else:
+        for outcome in found if timeline and seeds == 1 else broken:
+            if not brief:
+                _show_outcome(outcome)
+        _show_coverage(steps, hits)
+        operations = sum(outcome.operations for outcome in found)
+        say(f"{seeds} seeds, {operations} checked client operations; {len(broken)} seeds failed")
+    raise typer.Exit(1 if broken else 0)
+
+
+def _show_coverage(steps: Counter[str], hits: Counter[str]) -> None:
+    table = Table(
+        "step", "count", *TRANSITIONS, title="steps, and faults of the coordinator at each transition"
+    )
+    others = hits.copy()
+    for kind in StepKind:
+        counts = [steps[kind.name], *(others.pop(f"{kind.name} {each}", 0) for each in TRANSITIONS)]
+        table.add_row(kind.name, *map(str, counts))
+    out.print(table)
+    if others:
+        say(f"Other faults: {', '.join(f'{name} {count}' for name, count in sorted(others.items()))}")
+
+
+def _one_line_each(outcomes: Iterable[_Outcome]) -> Iterator[_Outcome]:
     """Passes the simulation results through, printing the seed and the reason of each failed one as it
     arrives.
     """
@@ -262,9 +331,9 @@ def _one_line_each(outcomes: Iterable[HistoryOutcome]) -> Iterator[HistoryOutcom
         yield outcome
 
 
-def _kinds(values: list[str] | None, option: str) -> list[str]:
+def _kinds(values: list[str] | None, known: Collection[str], option: str) -> list[str]:
     names = [name for text in values or () for name in text.split(",")]
-    _reject_unknown(names, history_kinds.NAMES, option)
+    _reject_unknown(names, known, option)
     return names
 
 

@@ -87,7 +87,7 @@ class HistoryClient:
         NX.
         """
 
-    def work(self, process: SimProcess) -> None:
+    def work(self, process: SimProcess, pause_s_max: float = 0.08) -> None:
         """Sends random reads and writes to the test keys until the simulation stops injecting faults."""
         rng = self._random
         while not self._state.is_over:
@@ -98,7 +98,7 @@ class HistoryClient:
             else:
                 key = rng.choice(keys)
                 self._run(process, RELEASE if key in self._tokens else rng.choice(_MIX[type_of(key)]), [key])
-            process.sleep(rng.uniform(0.002, 0.08))
+            process.sleep(rng.uniform(0.002, pause_s_max))
 
     def burst(self, slot: int, process: SimProcess) -> None:
         """Sends requests for one slot without pauses, so that some arrive during its hand-over."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 OPERATIONS = {
     "cli-reshard": "the commands of redis-cli --cluster reshard",
@@ -56,8 +56,9 @@ def select(only: Iterable[str] = (), without: Iterable[str] = ()) -> frozenset[s
     """Returns the names of the faults and admin operations to enable: those in `only` (default: all) minus
     those in `without`. Both also accept the groups in GROUPS.
     """
-    return (_expand(only) or DEFAULT) - _expand(without)
+    return (expand(only, GROUPS) or DEFAULT) - expand(without, GROUPS)
 
 
-def _expand(names: Iterable[str]) -> frozenset[str]:
-    return frozenset(kind for name in names for kind in GROUPS.get(name, (name,)))
+def expand(names: Iterable[str], groups: Mapping[str, Iterable[str]]) -> frozenset[str]:
+    """Replaces the name of each group with its members."""
+    return frozenset(kind for name in names for kind in groups.get(name, (name,)))

@@ -10,6 +10,8 @@ from __future__ import annotations
 import gc
 import random
 import traceback
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
 from starling.protocol.keyslot import key_slot
@@ -95,12 +97,19 @@ def try_history(
     `acks` is the number of replicas that must ack each write. `kinds` names the enabled operations and faults
     (see kinds.py), which go on for `duration_ms`.
     """
-    # Each node has 16384 slot objects. The garbage collector would spend a quarter of the run time scanning
-    # them.
+    with without_gc():
+        return _run(seed, acks, kinds, duration_ms, with_timeline)
+
+
+@contextmanager
+def without_gc() -> Iterator[None]:
+    """Turns the garbage collector off. Each node has 16384 slot objects, and scanning them would take a
+    quarter of the run time.
+    """
     was_enabled = gc.isenabled()
     gc.disable()
     try:
-        return _run(seed, acks, kinds, duration_ms, with_timeline)
+        yield
     finally:
         gc.collect(0)
         if was_enabled:
@@ -146,7 +155,9 @@ def _run(seed: int, acks: int, kinds: frozenset[str], duration_ms: int, with_tim
         # A real node would have crashed, or logged the exception and left its work unfinished.
         state.failures.append(f"exception: {error!r}")
         state.note("CHECK", traceback.format_exc())
-    return _evaluate(state, recovery.keys)
+    names = {id_of(host): host.host for host in cluster.hosts}
+    names |= {node_id: f"former {host}" for node_id, host in state.former_ids.items()}
+    return evaluate(state, recovery.keys, names)
 
 
 def _form(state: RunState, shards: int, rng: random.Random) -> None:
@@ -182,7 +193,10 @@ def _form(state: RunState, shards: int, rng: random.Random) -> None:
         )
 
 
-def _evaluate(state: RunState, unreachable: list[str]) -> Outcome:
+def evaluate(state: RunState, unreachable: list[str], names: Mapping[str, str]) -> Outcome:
+    """Checks the clients' operations. A timeline shows those on the `unreachable` keys too, and has `names`
+    in place of node ids.
+    """
     simulation, operations = state.cluster.simulation, state.operations
     outcome = Outcome(simulation.seed, len(operations), trouble=state.log, trace_hash=simulation.trace_hash())
     outcome.struck_steps = state.struck_steps
@@ -194,7 +208,7 @@ def _evaluate(state: RunState, unreachable: list[str]) -> Outcome:
     if state.timeline is not None:
         violations = [each for found in wrong.values() if (each := first_violation(found)) is not None]
         first = sorted(violations, key=lambda each: each.returned_us)[:1]
-        outcome.timeline = timeline(state, operations, [*(each.key for each in first), *unreachable], first)
+        outcome.timeline = timeline(state, [*(each.key for each in first), *unreachable], first, names)
     return outcome
 
 

@@ -5,10 +5,10 @@ operations on the failing keys, in time order.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Mapping
 
 from starling.tools.sim.clock import START_US
-from starling.tools.sim.history.state import RunState, id_of
+from starling.tools.sim.history.state import RunState
 from starling.tools.sim.linearizability import NEVER_US, Operation
 
 _LOG_LINE = re.compile(r"(\d+) (\S+) \d+:(\w) \d+ \w+ \d+ [\d:.]+ (.*)")
@@ -16,12 +16,12 @@ _NODE_ID = re.compile(r"\b[0-9a-f]{40}\b")
 
 
 def timeline(
-    state: RunState, operations: Iterable[Operation], keys: Collection[str], violations: Collection[Operation]
+    state: RunState, keys: Collection[str], violations: Collection[Operation], names: Mapping[str, str]
 ) -> list[str]:
     """Returns a run's faults, admin commands, node logs and client operations on `keys` as lines in time
     order.
 
-    Each line starts with the elapsed seconds. Node ids are replaced by IP addresses, as in `<10.0.0.1>`.
+    Each line starts with the elapsed seconds. Node ids are replaced by their `names`, as in `<10.0.0.1>`.
     """
     entries = [
         entry
@@ -30,7 +30,7 @@ def timeline(
     ]
     logged = filter(None, map(_LOG_LINE.match, state.cluster.simulation.trace or ()))
     entries += [(int(match[1]) - START_US, f"{match[2]} {match[3]}", match[4]) for match in logged]
-    for each in operations:
+    for each in state.operations:
         if each.key in keys:
             took_ms = (each.returned_us - each.called_us) / 1000
             took = "outcome unknown" if each.returned_us == NEVER_US else f"{took_ms:.1f} ms"
@@ -38,8 +38,7 @@ def timeline(
             entries.append(
                 (each.called_us - START_US, f"client {each.client}", f"{each.summary} ({took}){mark}")
             )
-    names = {id_of(host): f"<{host.host}>" for host in state.cluster.hosts}
-    names |= {node_id: f"<former {host}>" for node_id, host in state.former_ids.items()}
+    shown = {node_id: f"<{name}>" for node_id, name in names.items()}
     entries.sort(key=lambda entry: entry[0])
     lines = (f"{at_us / 1e6:8.4f} {source:<12} {text}" for at_us, source, text in entries)
-    return [_NODE_ID.sub(lambda found: names.get(found[0], found[0][:8]), line) for line in lines]
+    return [_NODE_ID.sub(lambda found: shown.get(found[0], found[0][:8]), line) for line in lines]

@@ -31,9 +31,9 @@ class SimHost:
     node's next start.
     """
 
-    def __init__(self, cluster: SimCluster, host: str) -> None:
+    def __init__(self, cluster: SimCluster, host: str, settings: dict[str, str] | None = None) -> None:
         self.host = host
-        self.settings: dict[str, str] = {}
+        self.settings = settings or {}
         self.disk = SimDisk()
         self.world: SimWorld
         self.node: ServerNode
@@ -43,11 +43,13 @@ class SimHost:
 
     def start(self) -> None:
         """Starts a new node process, which loads the files on this simulated machine's disk."""
-        cluster = self._cluster
-        self._runs += 1
-        self.world = SimWorld(cluster.simulation, cluster.network, self.host, self.disk, self._runs)
-        self.node = ServerNode(self.world, cluster.options(**self.settings))
+        self.world = self._new_world()
+        self.node = ServerNode(self.world, self._cluster.options(**self.settings))
         self.node.start()
+
+    def _new_world(self) -> SimWorld:
+        self._runs += 1
+        return SimWorld(self._cluster.simulation, self._cluster.network, self.host, self.disk, self._runs)
 
     def crash(self) -> None:
         """Kills the node, like kill -9."""

@@ -1,0 +1,157 @@
+"""Checks that a self-managing cluster reaches its shape when the faults have ended, and then stays still."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+
+from starling.cluster.node.monitoring.readiness import why_not_ready
+from starling.protocol.gossip.autopilot_state import Shape
+from starling.tools.sim.autopilot.invariants import Invariants
+from starling.tools.sim.autopilot.machines import Machine
+from starling.tools.sim.autopilot.state import ManagedState
+from starling.tools.sim.autopilot.survival import is_in_sync
+
+LIMIT_MS = 45_000
+_POLL_MS = 100
+_QUIET_MS = 1500
+_STEPS_PER_NODE_MAX = 6
+_FAILURE_DETECTION = ("ping", "pong")
+_IDLE_MESSAGES_MAX = 24
+"""The most messages other than probes that a node may send in the quiet time: reports to the coordinator, and
+greetings to and from the seeds. It does not depend on the number of nodes.
+"""
+
+
+class GaveUp(Exception):
+    """The run cannot go on. The reason has been recorded as a violated invariant."""
+
+
+class Convergence:
+    """Waits for the cluster, and starts the machines that it lacks, as an administrator would."""
+
+    def __init__(self, state: ManagedState, invariants: Invariants) -> None:
+        self._state = state
+        self._invariants = invariants
+        self._waits_for_reason = state.random("convergence").random() < 0.3
+
+    def wait(self, problem: Callable[[], str]) -> None:
+        """Runs the simulation until `problem` returns "". Raises GaveUp if that takes too long."""
+        state = self._state
+        end_ms = state.now_ms + LIMIT_MS
+        while text := problem():
+            if state.now_ms > end_ms:
+                state.violated(11, f"{text}; the autopilot says {self._status()}")
+            if state.failures:
+                raise GaveUp
+            self._add_missing_machines()
+            state.fleet.simulation.run_for(_POLL_MS)
+
+    def _status(self) -> str:
+        machine = self._state.coordinator() or self._state.machines()[0]
+        return f"'{machine.core.autopilot.state}: {machine.core.autopilot.reason}'"
+
+    def _add_missing_machines(self) -> None:
+        state = self._state
+        shape = state.config().shape if state.config().revision else state.setup.shape
+        if len(state.usable()) < shape.size and (not self._waits_for_reason or "more node" in self._status()):
+            ordinal = state.free_ordinal()
+            if not 0 < shape.nodes <= ordinal:
+                state.add_machine(ordinal)
+
+    def not_founded(self) -> str:
+        return "" if self._state.config().revision else "no cluster is founded"
+
+    @staticmethod
+    def not_ready(machine: Machine, old_process: object) -> str:
+        """Describes why a rolling restart must still wait for this node, as its readiness probe would."""
+        if machine.world is old_process:
+            return f"{machine.name} has not restarted"
+        reason = why_not_ready(machine.node.server)
+        return reason and f"{machine.name} is not ready: {reason}"
+
+    def unsettled(self) -> str:
+        """Describes how the cluster differs from its shape, unless the coordinator gives a valid reason."""
+        state = self._state
+        coordinator, running = state.coordinator(), state.running()
+        if coordinator is None:
+            return "there is no coordinator"
+        core = coordinator.core
+        for machine in state.machines():
+            if not (machine.is_up and machine.is_member and machine.node_id in core.member_ids):
+                return f"{machine.name} is not a member"
+            if machine.core.view_hash != core.view_hash or not machine.core.is_ok:
+                return f"{machine.name} has another view than the coordinator, or cluster_state:fail"
+            if machine.core.autopilot.state != core.autopilot.state or machine.core.config != core.config:
+                return f"{machine.name} has another status than the coordinator"
+        if core.autopilot.record.step is not None:
+            return "a step is open"
+        if core.autopilot.state == "waiting" and state.setup.maxmemory and "memory" in core.autopilot.reason:
+            return ""
+        dead = len(core.member_ids) - len(running)
+        if 3 * dead > len(core.member_ids) and core.autopilot.state == "waiting":
+            return self._misshapen(coordinator)  # So many failures may be a partition, so nobody is removed.
+        if dead:
+            return "a dead member is not removed"
+        return self._misshapen(coordinator) or (
+            "" if core.autopilot.state == "stable" else "it is not stable"
+        )
+
+    def _misshapen(self, coordinator: Machine) -> str:
+        state, shape = self._state, coordinator.core.config.shape
+        shards = self.shards()
+        if len(shards) != shape.shards:
+            return f"there are {len(shards)} shards instead of {shape.shards}"
+        usable = state.usable()
+        for primary, *replicas in shards:
+            if len(replicas) != shape.replicas or not all(is_in_sync(each, primary) for each in replicas):
+                return f"{primary.name} does not have exactly {shape.replicas} replicas, all in sync"
+            if leaving := [each.name for each in (primary, *replicas) if each not in usable]:
+                return f"{leaving[0]} is not drained"
+            is_in_one_zone = replicas and all(each.zone == primary.zone for each in replicas)
+            if is_in_one_zone and state.setup.zones > 1 and not coordinator.core.autopilot.warnings:
+                return f"the shard of {primary.name} is in one zone, and there is no warning"
+        for machine in state.running():
+            is_spare = all(machine not in shard for shard in shards)
+            if is_spare and (machine.core.me.is_replica or machine.data_bytes()):
+                return f"{machine.name} is in no shard, but is not an empty spare"
+        return ""
+
+    def shards(self) -> list[list[Machine]]:
+        """Returns each running primary that has slots, followed by its running replicas."""
+        running = self._state.running()
+        return [
+            [primary, *(each for each in running if each.core.me.primary_id == primary.node_id)]
+            for primary in running
+            if primary.core.me.owned
+        ]
+
+    def check_outcome(self, wanted: Shape | None, steps_before: int) -> None:
+        """Checks the settled cluster. It took `steps_before` steps during the faults."""
+        state, invariants = self._state, self._invariants
+        config = state.config()
+        if wanted is not None and (config.shape.shards, config.shape.replicas) != (
+            wanted.shards,
+            wanted.replicas,
+        ):
+            state.violated(11, f"the cluster accepted {wanted}, but has {config.shape}")
+        if (count := len(invariants.steps) - steps_before) > _STEPS_PER_NODE_MAX * len(state.machines()):
+            state.violated(11, f"the cluster took {count} steps after the faults")
+        for machine in state.running():
+            if set(invariants.latest.config.removed).intersection(machine.core.member_ids):
+                state.violated(8, f"{machine.name} lists a removed node")
+        self._check_quiet()
+
+    def _check_quiet(self) -> None:
+        state, steps = self._state, self._invariants.steps
+        count = len(steps)
+        before = {each: Counter(each.core.messages_sent) for each in state.running()}
+        state.fleet.simulation.run_for(_QUIET_MS)
+        if len(steps) > count:
+            state.violated(11, f"the settled cluster takes another step: {steps[count].reason}")
+            return
+        for machine, earlier in before.items():
+            sent = Counter(machine.core.messages_sent) - earlier
+            others = {kind: number for kind, number in sent.items() if kind not in _FAILURE_DETECTION}
+            if sum(others.values()) > _IDLE_MESSAGES_MAX and not machine.core.autopilot.is_coordinator:
+                state.violated(12, f"{machine.name} sends {others} in {_QUIET_MS} ms of idle time")

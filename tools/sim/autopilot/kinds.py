@@ -1,0 +1,45 @@
+"""The kinds of operations and faults that `starling sim autopilot` draws from."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from starling.tools.sim.history.kinds import expand
+
+OPERATIONS = {
+    "scale": "starling scale to one shard more or fewer",
+    "scale-nodes": "starling scale --nodes --wait-drained, after which the surplus machines stop",
+    "replicas": "starling scale to one replica more or fewer",
+    "drain": "starling drain, which may be undone",
+    "pause-autopilot": "starling pause and starling resume",
+    "add-machine": "another machine starts with the same directives",
+    "directives": "all nodes get another cluster-shards, one after the other",
+    "rolling-restart": "nodes restart one after the other, with no fault meanwhile",
+    "memory": "unevenly spread data, with maxmemory and cluster-balance memory",
+}
+FAULTS = {
+    "crash": "kill -9 and a restart, perhaps after the node has been removed",
+    "power-cut": "a crash also loses what was not fsynced",
+    "wipe": "a node restarts with an empty folder, and so with a new node id",
+    "machine-loss": "a machine never comes back",
+    "partition": "some nodes are cut off from the others",
+    "pause": "SIGSTOP and SIGCONT",
+    "bad-network": "lost datagrams and long delays",
+    "wiped-seeds": "two of the three seeds are wiped, and cut off together with enough blank nodes to found",
+    "new-address": "a node restarts at another IP address",
+    "stale-dns": "a name resolves to nothing or to its old address for a while",
+    "other-cluster": "a node swaps addresses with a node of a second cluster",
+    "zone-loss": "a whole zone is cut off, crashes or is lost for good",
+    "sigterm": "several nodes, or all, get SIGTERM at once",
+    "stalled-move": "the source of a slot migration cannot reach the target, so that the step is cancelled",
+    "founding": "faults also strike while the cluster is founded",
+    "transitions": "faults are aimed at the coordinator and the participants at each transition of a step",
+}
+GROUPS = {"all": (*OPERATIONS, *FAULTS), "operations": tuple(OPERATIONS), "faults": tuple(FAULTS)}
+NAMES = (*GROUPS, *OPERATIONS, *FAULTS)
+DEFAULT = frozenset(GROUPS["all"])
+
+
+def select(only: Iterable[str] = (), without: Iterable[str] = ()) -> frozenset[str]:
+    """Returns the kinds in `only` (default: all) minus those in `without`. Both also accept GROUPS."""
+    return (expand(only, GROUPS) or DEFAULT) - expand(without, GROUPS)

@@ -1,0 +1,165 @@
+"""The simulated administrator, who runs the code of `starling scale`, `drain` and `pause`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import replace
+
+from starling.protocol.gossip.autopilot_state import SHARDS_MIN, Shape
+from starling.tools.admin.autopilot.control import Control
+from starling.tools.admin.client import AdminError
+from starling.tools.admin.waiting import WaitTimeoutError
+from starling.tools.sim.autopilot.state import ManagedState
+from starling.tools.sim.history.state import ADMIN_HOST
+from starling.tools.sim.nodes.cluster import PORT
+from starling.tools.sim.nodes.process import SimProcess
+
+_TIMEOUT_S = 60
+_NODES_MAX = 10
+"""No shape needs more nodes than this, because the run time grows with their number."""
+
+Operation = Callable[[SimProcess, Control], None]
+
+
+class Administrator:
+    """Runs operations one after the other until the faults end.
+
+    `wanted` is the shape that the cluster has last accepted, or None if that is not known.
+    """
+
+    def __init__(self, state: ManagedState) -> None:
+        self.wanted: Shape | None = state.setup.shape
+        self._state = state
+        self._random = state.random("operations")
+        self._process: SimProcess | None = None
+        self._has_changed_directives = False
+        weighted: dict[str, tuple[int, Operation]] = {
+            "scale": (4, self._scale),
+            "scale-nodes": (3, self._scale_nodes),
+            "replicas": (2, self._change_replicas),
+            "drain": (4, self._drain),
+            "pause-autopilot": (1, self._pause),
+            "add-machine": (1, self._add_machine),
+            "directives": (1, self._change_directives),
+        }
+        self._choices = [
+            (kind, operation)
+            for kind, (weight, operation) in weighted.items()
+            if kind in state.kinds
+            for _ in range(weight)
+        ]
+
+    @property
+    def is_busy(self) -> bool:
+        return self._process is not None and self._process.alive
+
+    def start(self) -> None:
+        if self._choices:
+            self._process = SimProcess(self._state.fleet, ADMIN_HOST, self._work)
+
+    def _work(self, process: SimProcess) -> None:
+        state, rng = self._state, self._random
+        process.sleep(rng.uniform(0, 0.5))
+        while not state.is_over:
+            kind, operation = rng.choice(self._choices)
+            entry = rng.choice([each for each in state.running() if each.is_member] or state.machines())
+            with closing(Control((entry.host, PORT), timeout_s=_TIMEOUT_S)) as control:
+                try:
+                    operation(process, control)
+                except WaitTimeoutError as error:
+                    self.wanted = None
+                    state.note("ADMIN", f"{kind}: {error}")
+                except AdminError as error:
+                    state.note("ADMIN", f"{kind} is refused: {error}")
+            for _ in range(rng.choice((0, 1, 10, 20, 30))):
+                process.sleep(0 if state.is_over else 0.1)
+            process.sleep(0.01)
+
+    def _set_shape(self, control: Control, shape: Shape) -> None:
+        state = self._state
+        if shape.size > _NODES_MAX or shape.replicas < state.fleet.write_acks:
+            return
+        state.note("ADMIN", f"scale to {shape}")
+        has_machines_first = self._random.random() < 0.5
+        if has_machines_first:
+            self._add_machines_for(shape)
+        control.scale(shape.shards, shape.replicas, shape.nodes)
+        self.wanted = shape
+        state.note("ADMIN", "the shape is agreed")
+        if self._random.random() < 0.8:
+            self._add_machines_for(shape)
+
+    def _add_machines_for(self, shape: Shape) -> None:
+        state = self._state
+        for _ in range(shape.size - len(state.usable())):
+            state.add_machine(state.free_ordinal())
+
+    def _scale(self, _: SimProcess, control: Control) -> None:
+        shape = self._state.config().shape
+        shards = shape.shards + 1 if shape.shards == SHARDS_MIN else self._random.choice((3, 3, 3, 4, 5))
+        self._set_shape(control, Shape(shards, shape.replicas))
+
+    def _change_replicas(self, _: SimProcess, control: Control) -> None:
+        shape = self._state.config().shape
+        self._set_shape(control, Shape(shape.shards, 2 if shape.replicas == 1 else 1))
+
+    def _scale_nodes(self, _: SimProcess, control: Control) -> None:
+        """Shrinks the cluster as a Helm upgrade does. The surplus machines stop when the tool returns."""
+        state = self._state
+        config = state.config()
+        shape = Shape(SHARDS_MIN, config.shape.replicas)
+        if config.drained or max(state.setup.seeds) >= shape.size or state.setup.maxmemory:
+            return
+        state.note("ADMIN", f"scale to {shape} on {shape.size} nodes")
+        control.scale(shape.shards, shape.replicas, shape.size)
+        self.wanted = replace(shape, nodes=shape.size)
+        control.wait_drained()
+        for machine in state.machines():
+            if machine.ordinal >= shape.size:
+                state.note("ADMIN", f"{machine.name} is deleted")
+                machine.crash()
+                state.retire(machine)
+
+    def _drain(self, process: SimProcess, control: Control) -> None:
+        state, rng = self._state, self._random
+        members = [each for each in state.usable() if each.is_member]
+        if state.config().shape.nodes or state.config().drained or not members:
+            return
+        machine = rng.choice(members)
+        node_id = machine.node_id
+        state.note("ADMIN", f"drain {machine.name}")
+        control.drain(node_id)
+        self._add_machines_for(state.config().shape)
+        if rng.random() < 0.4:
+            process.sleep(rng.choice((0.0, 0.3, 1.5)))
+            state.note("ADMIN", f"undrain {machine.name}")
+            control.undrain(node_id)
+
+    def _pause(self, process: SimProcess, control: Control) -> None:
+        self._state.note("ADMIN", "pause")
+        control.pause()
+        process.sleep(self._random.uniform(0, 1.5))
+        self._state.note("ADMIN", "resume")
+        control.resume()
+
+    def _add_machine(self, *_: object) -> None:
+        if len(self._state.machines()) < _NODES_MAX:
+            self._state.add_machine(self._state.free_ordinal())
+
+    def _change_directives(self, process: SimProcess, _: Control) -> None:
+        state, setup = self._state, self._state.setup
+        shape = replace(setup.shape, shards=SHARDS_MIN + (setup.shape.shards == SHARDS_MIN))
+        if self._has_changed_directives or setup.maxmemory or shape.size > _NODES_MAX:
+            return
+        self._has_changed_directives = True
+        state.note("ADMIN", f"cluster-shards becomes {shape.shards}")
+        setup.shape = self.wanted = shape
+        for machine in state.machines():
+            machine.settings["cluster_shards"] = str(shape.shards)
+            state.fleet.send(machine.host, "CONFIG", "SET", "cluster-shards", str(shape.shards))
+            process.sleep(self._random.uniform(0, 0.1))
+        # A later `starling scale` would race with the directives.
+        while replace(state.config().shape, nodes=0) != shape:
+            process.sleep(0.1)
+        self._add_machines_for(shape)

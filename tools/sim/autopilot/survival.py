@@ -1,0 +1,103 @@
+"""Decides which faults a self-managing cluster can be expected to survive.
+
+No system survives the loss of every copy of a write, or the loss of a majority of its voters for good.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from starling.tools.sim.autopilot.machines import Machine
+from starling.tools.sim.autopilot.state import ManagedState
+from starling.tools.sim.history.redundancy import is_redundant, is_replaceable
+
+
+def may_disturb(state: ManagedState) -> bool:
+    """Returns whether a fault may start now. After a voter has lost its disk, none may until it has been
+    replaced, because a second loss could leave no majority.
+    """
+    if state.is_over or state.is_protected:
+        return False
+    return not any(state.lost.intersection(each.core.primary_ids) for each in _clustered(state))
+
+
+def may_crash(state: ManagedState, machine: Machine) -> bool:
+    """Returns whether the node may lose the data that it has only in memory."""
+    if not machine.is_up:
+        return False
+    return state.any_crash or _holds_nothing(state, machine) or is_redundant(state, machine)
+
+
+def may_lose(state: ManagedState, machines: Collection[Machine]) -> bool:
+    """Returns whether these nodes may all lose their disks now."""
+    if not all(each.is_up for each in machines) or not _keeps_a_seed(state, machines):
+        return False
+    clustered = _clustered(state)
+    if not all(each.is_member for each in clustered):
+        # The founding may become final at any moment, so only one loss at a time is certain to be survivable.
+        is_first = not any(state.lost.intersection(each.core.member_ids) for each in clustered)
+        return is_first and len(machines) == 1 and state.setup.shape.replicas > 0 and _is_calm(state)
+    needed = [each for each in machines if not _holds_nothing(state, each)]
+    if not all(is_replaceable(state, each) and _has_successor(state, each, machines) for each in needed):
+        return False
+    # A primary without slots may be just about to get its first.
+    voters = sum(not each.core.me.is_replica for each in needed)
+    return not voters or (
+        _is_calm(state) and all(2 * voters < len(each.core.primary_ids) for each in clustered)
+    )
+
+
+def is_in_sync(replica: Machine, primary: Machine) -> bool:
+    """Returns whether `replica` has finished its sync with `primary` and is connected to it."""
+    ours, core = replica.node.replication, replica.core
+    return (
+        replica.world.alive
+        and core.me.primary_id == primary.node_id
+        and ours.link_up
+        and not ours.is_behind
+        and ours.id == primary.node.replication.id
+    )
+
+
+def _clustered(state: ManagedState) -> list[Machine]:
+    return [each for each in state.machines() if each.core.cluster_id and each.node_id not in state.lost]
+
+
+def _holds_nothing(state: ManagedState, machine: Machine) -> bool:
+    core = machine.core
+    if not any(each.is_member for each in state.machines()):
+        return True
+    has_shard = core.me.is_replica or core.me.owned or core.own_migrations
+    return not has_shard and not state.replicas_of(machine)
+
+
+def _has_successor(state: ManagedState, machine: Machine, lost: Collection[Machine]) -> bool:
+    primary = state.by_id(machine.core.me.primary_id) or machine
+    if primary not in lost:
+        return True
+    in_sync = primary.core.agreed_in_sync if state.fleet.write_acks and primary.core.me.owned else None
+    return any(
+        each not in lost and is_in_sync(each, primary) and (in_sync is None or each.node_id in in_sync)
+        for each in state.running()
+    )
+
+
+def _keeps_a_seed(state: ManagedState, lost: Collection[Machine]) -> bool:
+    """Returns whether a seed keeps its disk. Otherwise the seeds would be free to found another cluster."""
+    seeds = [each for each in state.machines() if each.ordinal in state.setup.seeds and each not in lost]
+    return not _clustered(state) or any(each in seeds for each in _clustered(state))
+
+
+def _is_calm(state: ManagedState) -> bool:
+    """Returns whether all voters run and reach each other, and no failover is under way."""
+    if state.partitions or state.paused or state.fleet.network.conditions.loss:
+        return False
+    views = {each.core.primary_ids for each in _clustered(state) if each.is_up}
+    voters = [state.by_id(node_id) for view in views for node_id in view]
+    return len(views) <= 1 and all(
+        each is not None
+        and each.is_up
+        and not each.core.me.is_replica
+        and not (each.core.failing_primaries or each.core.is_comparing_data or each.core.is_failing_over)
+        for each in voters
+    )
