@@ -9,7 +9,7 @@ import pytest
 
 from tests.hosts.network import PORT, STARLING, Host, Network
 
-PAGE = Path(__file__).parents[2] / "docs" / "operations.md"
+PAGE = Path(__file__).parents[2] / "docs" / "manual-operations.md"
 
 
 def three(network: Network, *, named: bool = False) -> None:

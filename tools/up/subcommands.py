@@ -265,7 +265,7 @@ def _show(cluster: LocalCluster, took_s: float) -> None:
     for member in cluster.absent:
         say(
             f"[WARNING] the member {member.title} does not answer, and its nodes.conf is not in "
-            f'{cluster.folder}: start it by hand, or see "Replace a dead node" in docs/operations.md'
+            f'{cluster.folder}: start it by hand, or see "Replace a dead node" in docs/manual-operations.md'
         )
     if unfinished := read_resize_state(cluster.folder):
         say(f"[WARNING] a resize was interrupted; `starling up {unfinished.flags}` finishes it")
