@@ -152,3 +152,10 @@ def test_without_matplotlib_nothing_is_run(monkeypatch: pytest.MonkeyPatch, tmp_
 @pytest.mark.parametrize(("value", "text"), [(None, "never"), (1234.5, "1,234"), (2.0, "2"), (0.333, "0.33")])
 def test_figures_are_formatted_for_reading(value: float | None, text: str) -> None:
     assert format_figure(value) == text
+
+
+def test_autopilot_prints_the_steps_and_a_timeline() -> None:
+    text = run("autopilot", "--seeds", "1", "--only", "add-machine", "--duration-ms", "1", "--timeline")
+    assert "is founded" in text
+    assert "ATTACH" in text
+    assert "0 seeds failed" in text

@@ -61,7 +61,7 @@ def _new_state(seed: int, kinds: frozenset[str]) -> ManagedState:
     acks = int(rng.random() < 0.85)
     shape = Shape(*rng.choice(((3, 1), (3, 1), (3, 1), (3, 1), (4, 1), (4, 1), (3, 2 * acks))))
     spares = rng.choice((0, 1, 1, 2) if shape.size < 8 else (0, 0, 1))
-    has_memory = "memory" in kinds and acks and rng.random() < 0.15
+    has_memory = "memory" in kinds and acks and (rng.random() < 0.15 or len(kinds) == 1)
     setup = Setup(
         shape,
         spares,
@@ -99,7 +99,9 @@ class _Run:
         self._has_other_cluster = self._draws("other-cluster", 0.1)
 
     def _draws(self, kind: str, probability: float) -> bool:
-        return self._random.random() < probability and kind in self._state.kinds
+        """Returns whether this run has a kind of fault. One that is selected alone is in every run."""
+        kinds = self._state.kinds
+        return (self._random.random() < probability and kind in kinds) or kinds == {kind}
 
     def run(self) -> ManagedOutcome:
         state, invariants = self._state, self._invariants

@@ -1,0 +1,70 @@
+"""Tests that `starling sim autopilot` passes, and that it detects rules which are broken on purpose."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from starling.cluster.core.autopilot.steps import OpenStep
+from starling.cluster.core.autopilot.voters import Voters
+from starling.cluster.core.discovery.seeds import Seeds
+from starling.cluster.node.autopilot.host import AutopilotHost
+from starling.protocol.gossip.autopilot_state import StepKind
+from starling.tools.sim.autopilot.kinds import DEFAULT, select
+from starling.tools.sim.autopilot.run import try_autopilot
+
+
+def is_violated(invariant, *kinds, duration_ms=2000):
+    """Searches seeds until one violates the invariant. Most do, so the search is short."""
+    outcomes = (try_autopilot(seed, select(kinds), duration_ms=duration_ms) for seed in range(1, 31))
+    return any(f"invariant {invariant}:" in each.reason for each in outcomes)
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_the_invariants_hold(seed):
+    assert try_autopilot(seed).reason == ""
+
+
+def test_a_second_cluster_is_found_when_a_majority_of_the_seeds_may_found(monkeypatch):
+    problem = Seeds.problem
+    monkeypatch.setattr(
+        Seeds, "problem", lambda self: "" if len(self.founding_seeds()) >= 2 else problem(self)
+    )
+    assert is_violated(1, "wiped-seeds", duration_ms=6000)
+
+
+def test_overlapping_steps_are_found_when_the_coordinator_does_not_wait_for_a_move(monkeypatch):
+    advance = OpenStep.advance
+
+    def close_once_started(self, *, is_cancelled):
+        if self.step.kind is StepKind.MOVE and self._result(self.step.node_id) is not None:
+            return ""
+        return advance(self, is_cancelled=is_cancelled)
+
+    monkeypatch.setattr(OpenStep, "advance", close_once_started)
+    assert is_violated(3, "scale")
+
+
+def test_a_record_that_only_the_coordinator_has_stored_is_found(monkeypatch):
+    monkeypatch.setattr(Voters, "is_majority", lambda _self, _answers: True)
+    assert is_violated(4, "scale")
+
+
+def test_a_released_node_that_keeps_its_keys_is_found(monkeypatch):
+    monkeypatch.setattr(AutopilotHost, "delete_obsolete_data", lambda _self: None)
+    assert is_violated(8, "drain")
+
+
+def test_trace_is_the_same_in_another_process_and_with_a_timeline():
+    code = "from starling.tools.sim.autopilot.run import try_autopilot; print(try_autopilot(2).trace_hash)"
+    environment = os.environ | {"PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(sys.path)}
+    printed = subprocess.check_output([sys.executable, "-c", code], env=environment, text=True)
+    assert try_autopilot(2, with_timeline=True).trace_hash == printed.strip()
+
+
+def test_kinds_are_selected_by_name_and_by_group():
+    assert select() == DEFAULT
+    assert select(["faults"], ["wipe"]) == select(without=["operations", "wipe"])
