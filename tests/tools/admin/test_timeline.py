@@ -149,3 +149,14 @@ def test_each_attempt_of_a_migration_is_one_event_and_no_slot_move() -> None:
     assert (
         describe_event(events[0], NAMES) == "10.0.0.2:7000 started to import slots 0-4 (from 10.0.0.1:7000)"
     )
+
+
+def test_the_coordinators_events_are_never_merged_and_show_addresses() -> None:
+    node_id = "ab" * 20
+    lines = [(1, "stable", "Stable"), (2, "config", f"Node {node_id} is drained"), (3, "stable", "Stable")]
+    observations = [
+        Observation("a", at_ms, {"time": at_ms, "epoch": 7, "event": kind, "text": text})
+        for at_ms, kind, text in lines
+    ]
+    texts = [describe_event(event, {node_id: "h:1"}) for event in Timeline().add(observations)]
+    assert texts == ["Stable", "Node h:1 is drained", "Stable"]

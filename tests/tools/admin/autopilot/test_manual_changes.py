@@ -43,16 +43,16 @@ def test_a_cluster_that_does_not_balance_itself_may_be_resharded(starling) -> No
     assert starling(cluster, f"reshard {FIRST} --to {FIRST} --slots 2 --yes").code == 0
 
 
-def test_fix_gives_the_slots_of_a_lost_shard_to_the_other_shards(starling) -> None:
-    cluster = stable_cluster(6, cluster_shards="4")
+def test_fix_does_not_turn_a_spare_into_a_shard(starling) -> None:
+    cluster = stable_cluster(4)
     coordinator = coordinator_of(cluster)
     coordinator.call("CLUSTER", "AUTOPILOT", "PAUSE")
-    lost = next(host for host in cluster.hosts if core_of(host).me.owned and host is not coordinator)
-    lost.crash()
-    cluster.until(lambda: all(core_of(host).members_fail() for host in cluster.alive()), 10_000)
-    fixed = starling(cluster, f"fix {coordinator.host}:{PORT} --with-unreachable-primaries")
+    slot = str(core_of(coordinator).slot_ranges(id_of(coordinator))[0][0])
+    for host in cluster.hosts:
+        host.call("CLUSTER", "DELSLOTS", slot)
+    fixed = starling(cluster, f"fix {FIRST}")
     assert fixed.code == 0, fixed
-    assert core_of(coordinator).size() == 3
+    assert (core_of(coordinator).size(), core_of(coordinator).slots_assigned()) == (3, 16384)
 
 
 def test_create_leaves_nodes_with_seeds_alone(starling) -> None:
