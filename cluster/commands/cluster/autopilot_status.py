@@ -98,6 +98,7 @@ def _members_reply(core: Core, origin: ClientOrigin) -> Reply:
             b"port": client_addresses.port(settings, peer, origin),
             b"hostname": peer.hostname.encode(),
             b"role": _role(peer, peer.node_id in with_replicas).encode(),
+            b"shard": core.shard_id(peer).encode(),
             b"primary": (peer.primary_id or "").encode(),
             b"slots": peer.owned.bit_count(),
             b"health": _health(peer),

@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 
 from starling.tools.admin.autopilot.status import AutopilotStatus, parse_status, read_status
 from starling.tools.admin.client import (
@@ -34,6 +35,7 @@ NODE_TIMEOUT_S = 3.0
 _CHANGE_TIMEOUT_S = 8.0
 """A node answers a change within 5 s, if only with TRYAGAIN."""
 _POLL_S = 0.2
+_REACTION_S = 2.0
 _FALLBACKS_MAX = 16
 _REPEAT_AFTER_S = 30.0
 """A progress line is not printed again for this long, even if other lines come in between."""
@@ -92,6 +94,16 @@ class Control:
         """Returns the status with the members, from a node that knows the coordinator."""
         self._until("the cluster", lambda: self._read(with_members=True).is_managed, is_brief=True)
         return self.status
+
+    def first_reaction(self) -> str:
+        """Returns what the coordinator does or waits for after our change, or "" if that is not known soon."""
+        end_s = clock_s() + _REACTION_S
+        with suppress(AdminError):
+            while clock_s() < end_s:
+                if self._is_current() and (self.status.is_stable or _progress_line(self.status)):
+                    break
+                sleep_unless(lambda: False, _POLL_S)
+        return _progress_line(self.status)
 
     def wait_stable(self) -> None:
         """Waits until the cluster has its shape and nothing is left to do."""
@@ -188,7 +200,9 @@ class Control:
             else:
                 limit_s, since_s = PATIENCE_S, begun_s if is_brief else self._answered_s
             if clock_s() - since_s >= limit_s:
-                reason = line or "the coordinator has not looked at the change yet"
+                reason = line or (
+                    self.status.state if self.status.is_current else "the coordinator is planning"
+                )
                 raise WaitTimeoutError(f"timed out after {limit_s:g} s waiting for {what} ({reason})")
             self._progress(line)
             sleep_unless(lambda: False, _POLL_S)
@@ -204,4 +218,4 @@ class Control:
 def _progress_line(status: AutopilotStatus) -> str:
     if status.state == "paused" and status.step is None:
         return "paused: nothing changes until `starling resume`"
-    return status.summary if status.is_current and status.state != "stable" else ""
+    return status.summary if status.is_current and (status.step or status.reason) else ""

@@ -83,7 +83,11 @@ def describe_shape(shape: Shape) -> str:
 def overview_lines(status: AutopilotStatus) -> list[str]:
     """Returns the summary, followed by a table of the members."""
     summary = [f"{name + ':':<13}{text}" for name, text in _summary(status) if text]
-    return [*summary, "", *_aligned(list(_rows(status)))]
+    return [*summary, "", *_aligned(list(_rows(status)))] if _has_cluster(status) else summary
+
+
+def _has_cluster(status: AutopilotStatus) -> bool:
+    return len(status.members) > (1 if status.state == "founding" else 0)
 
 
 def _summary(status: AutopilotStatus) -> Iterator[tuple[str, str]]:
@@ -92,7 +96,10 @@ def _summary(status: AutopilotStatus) -> Iterator[tuple[str, str]]:
     yield "Reason", status.reason
     if status.shape.shards:
         yield "Wanted", describe_shape(status.shape)
-    yield "Actual", _actual(status)
+    if _has_cluster(status):
+        yield "Actual", _actual(status)
+    elif me := status.member(status.myself):
+        yield "This node", f"{me.name} ({me.id[:8]})" + (f", zone {me.zone}" if me.zone else "")
     if status.cluster_state != "ok":
         yield "Clients", "not served (cluster_state:fail)"
     if coordinator := status.member(status.coordinator):
@@ -128,9 +135,12 @@ def _rows(status: AutopilotStatus) -> Iterator[tuple[str, ...]]:
     members = sorted(status.members, key=lambda each: (len(each.name), each.name, each.id))
     primaries = [each for each in members if each.role == "primary"]
     ids = {each.id for each in primaries}
+    successors = {each.shard: each.id for each in primaries if each.shard}
     by_primary: dict[str, list[MemberStatus]] = defaultdict(list)
     for member in members:
-        if member.role != "primary":
+        if member.role == "spare" and member.health == "fail" and member.shard in successors:
+            by_primary[successors[member.shard]].append(replace(member, role="ex-primary"))
+        elif member.role != "primary":
             by_primary[member.primary if member.primary in ids else ""].append(member)
     for number, primary in enumerate(sorted(primaries, key=lambda each: not each.slots), 1):
         yield _row(str(number), primary)

@@ -32,6 +32,7 @@ class StepStatus:
 class MemberStatus:
     """One member. `role` is primary, replica or spare, and `health` is ok, loading, pfail or fail.
 
+    A primary that was replaced while it was down is a spare with its successor's `shard` id.
     `leaving` says that the member is drained, by its id or its ordinal. Only the coordinator knows the fields
     from `zone` on for all members; elsewhere they are None.
     """
@@ -42,6 +43,7 @@ class MemberStatus:
     hostname: str = ""
     role: str = "spare"
     primary: str = ""
+    shard: str = ""
     slots: int = 0
     health: str = "ok"
     leaving: bool = False

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from dataclasses import replace
 from typing import Annotated
 
 import typer
@@ -12,6 +13,7 @@ import typer
 from starling.tools.admin.access import with_access
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.autopilot.overview import describe_shape, overview_lines, read_overview
+from starling.tools.admin.autopilot.status import AutopilotStatus
 from starling.tools.admin.client import Access, AdminError, Client, parse_address
 from starling.tools.admin.subcommands import EntryNode
 from starling.tools.output import print_error, say
@@ -53,11 +55,18 @@ def _control(
             print_error("starling: interrupted. The cluster carries on with any change that it has accepted")
             raise typer.Exit(130) from None
         if as_json:
-            _print_status(control.client, access, as_json=True)
+            _print_status(_final_status(control, access), as_json=True)
 
 
-def _print_status(client: Client, access: Access, *, as_json: bool) -> None:
-    found = read_overview(client, access)
+def _final_status(control: Control, access: Access) -> AutopilotStatus:
+    """The command has succeeded by now, even if its node has just stopped."""
+    try:
+        return read_overview(control.client, access)
+    except AdminError:
+        return control.status
+
+
+def _print_status(found: AutopilotStatus, *, as_json: bool) -> None:
     for line in [json.dumps(found.as_json())] if as_json else overview_lines(found):
         say(line)
 
@@ -84,12 +93,12 @@ def status(
         if timeout is not None:
             raise AdminError("--timeout requires --wait")
         with closing(Client(parse_address(where), access)) as client:
-            _print_status(client, access, as_json=as_json)
+            _print_status(read_overview(client, access), as_json=as_json)
         return
     with _control(where, access, timeout, as_json, may_be_starting=True) as control:
         control.wait_stable()
         if not as_json:
-            _print_status(control.client, access, as_json=False)
+            _print_status(_final_status(control, access), as_json=False)
 
 
 @app.command()
@@ -128,7 +137,7 @@ def scale(
     if wait and wait_drained:
         raise AdminError("--wait and --wait-drained are mutually exclusive")
     with _control(where, access, timeout, as_json) as control:
-        control.scale(shards, replicas, nodes)
+        _set_shape(control, given)
         _conclude(f"The wanted shape is {describe_shape(control.status.shape)}", as_json)
         if wait:
             control.wait_stable()
@@ -144,10 +153,22 @@ def scale(
             _conclude(_what_next(control, where), as_json)
 
 
+def _set_shape(control: Control, given: dict[str, int | None]) -> None:
+    try:
+        control.scale(**given)
+    except AdminError as error:
+        changed = {name: value for name, value in given.items() if value is not None}
+        shape = replace(control.status.shape, **changed)
+        if "nodes" not in changed and 0 < shape.nodes < shape.size:
+            raise AdminError(f"{error}. An earlier --nodes set that limit, and --nodes 0 lifts it") from error
+        raise
+
+
 def _what_next(control: Control, where: str) -> str:
-    if control.status.paused:
-        return "[WARNING] The autopilot is paused: nothing changes until `starling resume`"
-    return f"[OK] Accepted. `starling status {where}` shows the progress"
+    reaction = control.first_reaction()
+    return (
+        f"[OK] Accepted{f' ({reaction})' if reaction else ''}. `starling status {where}` shows the progress"
+    )
 
 
 @app.command()

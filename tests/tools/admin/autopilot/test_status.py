@@ -20,11 +20,20 @@ STATUS = AutopilotStatus(
     shape=Shape(3, 1),
     shards=1,
     members=(
-        MemberStatus(D, "10.0.0.2", 7000, health="fail"),
+        MemberStatus(D, "10.0.0.2", 7000, shard=D, health="fail"),
         MemberStatus(C, "10.0.0.3", 7000, leaving=True, zone="z2"),
         MemberStatus(B, "10.0.0.2", 7000, role="replica", primary=A, zone="z1", in_sync=False),
         MemberStatus(
-            A, "10.0.0.1", 7000, "s-0.svc", "primary", slots=16384, zone="z1", keys=1200, data_bytes=2048
+            A,
+            "10.0.0.1",
+            7000,
+            "s-0.svc",
+            "primary",
+            shard=D,
+            slots=16384,
+            zone="z1",
+            keys=1200,
+            data_bytes=2048,
         ),
     ),
 )
@@ -53,11 +62,11 @@ def test_the_overview_groups_the_members_by_shard() -> None:
         "Coordinator: s-0.svc:7000 (aaaaaaaa), term 2",
         "Warning:     one zone holds a whole shard",
         "",
-        "shard  node           id        role     zone  slots   keys  memory  state",
-        "1      s-0.svc:7000   aaaaaaaa  primary  z1    16384  1,200  2.0 kB  ok",
-        "       10.0.0.2:7000  bbbbbbbb  replica  z1                          syncing",
-        "-      10.0.0.2:7000  dddddddd  spare                                FAIL",
-        "-      10.0.0.3:7000  cccccccc  spare    z2                          ok, drained",
+        "shard  node           id        role        zone  slots   keys  memory  state",
+        "1      s-0.svc:7000   aaaaaaaa  primary     z1    16384  1,200  2.0 kB  ok",
+        "       10.0.0.2:7000  bbbbbbbb  replica     z1                          syncing",
+        "       10.0.0.2:7000  dddddddd  ex-primary                              FAIL",
+        "-      10.0.0.3:7000  cccccccc  spare       z2                          ok, drained",
     ]
 
 

@@ -85,6 +85,7 @@ def test_wait_drained_returns_when_the_high_ordinals_are_empty(starling) -> None
     )
     assert starling(cluster, f"scale {FIRST} --shards 3 --nodes 3 --wait-drained").code == 0
     assert not core_of(cluster.hosts[3]).me.owned
+    assert "--nodes 0 lifts it" in starling(cluster, f"scale {FIRST} --shards 4").err
     assert "stays drained" in starling(cluster, f"drain {FIRST} 10.0.0.4 --undo").err
     assert starling(cluster, f"scale {FIRST} --shards 6 --nodes 6 --wait-drained --timeout 10").code == 0
 
@@ -113,6 +114,7 @@ def test_a_paused_cluster_accepts_a_shape_but_waits_for_resume(starling) -> None
 
 def test_a_refusal_ends_the_command_at_once(starling) -> None:
     cluster = stable_cluster(3)
+    assert "needs 2 more nodes" in starling(cluster, f"scale {FIRST} --shards 5").out
     for options, reason in (("--shards 2", "no majority"), ("--shards 5 --nodes 4", "5 nodes")):
         refused = starling(cluster, f"scale {FIRST} {options} --wait --timeout 1000")
         assert refused.code == 1
