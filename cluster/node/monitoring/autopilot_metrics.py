@@ -38,10 +38,11 @@ def autopilot_metrics(core: Core, info: Mapping[str, object]) -> Iterator[tuple[
     found: list[tuple[str, str, Values]] = [
         ("state", "1 for the state that the autopilot is in", states),
         ("info", "Always 1; the labels give the current step and the reason for a wait", texts),
-        *((name, text, [({}, int(fields[name]))]) for name, text in _GAUGES.items()),
         ("is_coordinator", "1 if this node is the coordinator", [({}, autopilot.is_coordinator)]),
         ("is_spare", "1 if this node is in no shard", [({}, fields["role"] == "spare")]),
         ("steps_total", "Steps that this node has ended as the coordinator", steps),
     ]
+    for name, text in _GAUGES.items():
+        found.append((name, text, [({}, int(fields[name]))]))
     for name, text, values in found:
         yield f"starling_autopilot_{name}", text, values

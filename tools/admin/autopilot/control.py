@@ -96,7 +96,7 @@ class Control:
         return self.status
 
     def first_reaction(self) -> str:
-        """Returns what the coordinator does or waits for after our change, or "" if that is not known soon."""
+        """Returns what the coordinator does or waits for after our change, or "" if it is slow to say."""
         end_s = clock_s() + _REACTION_S
         with suppress(AdminError):
             while clock_s() < end_s:
