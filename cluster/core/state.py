@@ -103,8 +103,6 @@ class State:
         self.failing: dict[str, Peer] = {}
         self.failing_primaries: set[str] = set()
         self.failed_primaries: set[str] = set()
-        self.member_ids = base.ids
-        self.primary_ids = base.primary_ids
         self.replica_index = ReplicaIndex(base)
         self.changes = 0
         self.current_epoch = base.current_epoch
@@ -148,8 +146,8 @@ class State:
         for node_id in base.failing_ids:
             self.failure_flags_changed(self.peers[node_id])
         self.rehash(me)
-        self._members_changed(with_id(self.member_ids, me.node_id))
-        self._primaries_changed(self.primary_ids)
+        self._members_changed(with_id(base.ids, me.node_id))
+        self._primaries_changed(base.primary_ids)
 
     @property
     def view_hash(self) -> int:

@@ -111,7 +111,7 @@ class Discovery:
         if state.me.node_id in state.removed:
             member = next((peer for peer in state.members if not peer.failing), None)
             self._removal.retire(state.cluster_id)
-            self._notifier = member and Address(member.host, member.bus_port)
+            self._notifier = Address(member.host, member.bus_port) if member else None
         due_ms = self.deadline_ms()
         if due_ms is None or state.now_ms < due_ms:
             return

@@ -182,10 +182,12 @@ class Founding:
         state = self._state
         self._rounds += 1
         self._find_gone()
+        # The seeds have had no time to answer in the first rounds of an attempt.
+        problem = self._seeds.problem() if self._rounds > FRESH_ROUNDS else ""
         if state.is_committed:
             if not self._undecided_seeds():
                 self._finish()
-            return self._seeds.problem() or "waits for all seeds to confirm the founding"
+            return problem or "waits for all seeds to confirm the founding"
         if self._is_founder:
             return self._supervise()
         founder_id = state.founding_seeds[0]
@@ -193,7 +195,7 @@ class Founding:
             self._abandon("its founder has given it up or lost its disk")
         founder = self._answers.get(founder_id)
         reason = founder.reason if founder is not None and self._seeds.is_fresh(founder) else ""
-        return reason or self._seeds.problem() or "waits for the seeds to finish founding the cluster"
+        return reason or problem or "waits for the seeds to finish founding the cluster"
 
     def _find_gone(self) -> None:
         if self._rounds <= FRESH_ROUNDS or self._seeds.problem():
