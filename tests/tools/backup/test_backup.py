@@ -89,7 +89,7 @@ def test_a_cluster_is_copied_from_its_replicas_and_described_in_the_manifest(nod
         data, primary = (folder / shard["file"]).read_bytes(), primaries[shard["node_id"]]
         assert (shard["bytes"], shard["sha256"]) == (len(data), hashlib.sha256(data).hexdigest())
         assert (shard["keys"], shard["source_role"]) == (primary.admin.call("DBSIZE"), "replica")
-        assert shard["source"] == at(nodes.shard_of(primary)[1].port)
+        assert [shard["source"]] == [at(node.port) for node in nodes.shard_of(primary) if node is not primary]
         assert {s for a, b in shard["slots"] for s in range(a, b + 1)} == view(primary.admin)[0].slots
     assert {path.stat().st_mode & 0o777 for path in folder.iterdir()} == {0o600}
     assert folder.stat().st_mode & 0o777 == 0o700
