@@ -26,7 +26,7 @@ def completed(change: Change, config: ClusterConfig) -> Change:
 
 
 def with_change(config: ClusterConfig, change: Change, directives: Iterable[Shape]) -> ClusterConfig:
-    """Applies a change. `directives` are the shapes that the members' directives ask for now."""
+    """Applies a change. `directives` are the shapes that the members' directives now ask for."""
     match change.kind:
         case ChangeKind.SHAPE if change.shape != config.shape:
             configured = tuple(dict.fromkeys((*directives, *config.configured)))[:SHAPES_MAX]
