@@ -104,6 +104,13 @@ class Scale:
             shards = _without(shards, stuck)
         return Plan(reason=reason, warnings=tuple(warnings))
 
+    def moves_once_steady(self) -> bool:
+        """Returns whether only the uncertainty of the weights keeps moves from starting."""
+        if not self._uncertainty:
+            return False
+        shards = [Shard(primary, replace(weights, uncertainty=0)) for primary, weights in self._shards]
+        return Scale(self._metric, shards, 0, self._headroom).even_out(Balancing.IDLE).step is not None
+
     def _limit(self, source: Shard, target: Shard, level: int) -> int:
         """Returns the greatest weight whose move would be an improvement."""
         weights = source.weights

@@ -115,6 +115,8 @@ def _by_weight(
         plan = scale.empty(max(sources, key=lambda each: each.weights.total))
         return plan if plan.step else by_slots.empty_shards(staying, leaving, headroom)
     plan = scale.even_out(balancing)
+    if plan.step is None and metric is Metric.MEMORY and scale.moves_once_steady():
+        plan = replace(plan, reason="the data is changing too fast to compare the memory of the shards")
     new = [each for each in staying if not each.slots]
     if plan.step is None and new:
         # All the weight is in slots that cannot usefully move, but the shape needs this shard.

@@ -114,6 +114,15 @@ def test_memory_balancing_starts_at_one_threshold_and_stops_at_a_lower_one():
     assert shards.spread() <= 0.03
 
 
+def test_uneven_shards_whose_data_is_changing_are_not_reported_as_stable():
+    shards = Shards(3, "memory", heavier_first(30 * MB, 2))
+    shards.uncertainty = 10 * MB
+    assert shards.settle() == 0
+    assert shards.plan.reason.startswith("the data is changing too fast")
+    shards.sizes = heavier_first(30 * MB, 1.1)
+    assert (shards.settle(), shards.plan.reason) == (0, "")
+
+
 def test_load_has_wider_thresholds_which_its_noise_widens_further():
     assert Shards(3, "load", loads=heavier_first(BUSY, 1.3)).settle() == 0
     shards = Shards(3, "load", loads=heavier_first(BUSY, 2))
