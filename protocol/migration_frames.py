@@ -26,6 +26,8 @@ class FrameKind(IntEnum):
     PING = 6
     FAILED = 7
     """The source has given up. The payload is the reason."""
+    ALL_LIBRARIES = 8
+    """The LIBRARY frames that follow are all that the source has. Only a self-managing cluster sends this."""
 
 
 class Frame(NamedTuple):

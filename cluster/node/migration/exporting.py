@@ -207,6 +207,8 @@ class Export(Job):
         self._frames_bytes += frame.size_bytes
 
     def _queue_libraries(self) -> None:
+        if self._core.is_managed:
+            self._queue(Frame(FrameKind.ALL_LIBRARIES))
         for library in self._server.scripting.libraries.by_name.values():
             if library.functions:
                 self._queue(Frame(FrameKind.LIBRARY, library.code))

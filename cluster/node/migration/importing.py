@@ -170,6 +170,9 @@ class Import(Job):
                     raise CommandRefused("The source sent an invalid frame")
                 task.total_keys, task.memory_bytes = frame.keys, int(frame.payload)
                 check_memory_for(self._server, self._node.engine_host.migrations.tasks())
+            case FrameKind.ALL_LIBRARIES if not self._core.me.owned and len(self._core.migrations) == 1:
+                # Clients send FUNCTION DELETE only to primaries with slots, so a spare's libraries are stale.
+                self._writer.flush_libraries()
             case FrameKind.LIBRARY:
                 self._writer.load_library(frame.payload)
             case FrameKind.SNAPSHOT_END:

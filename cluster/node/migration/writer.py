@@ -59,6 +59,10 @@ class ImportWriter:
         if code not in self._server.scripting.libraries.codes():
             self.apply(encode_command([b"FUNCTION", b"LOAD", b"REPLACE", code]))
 
+    def flush_libraries(self) -> None:
+        if self._server.scripting.libraries.codes():
+            self.apply(encode_command([b"FUNCTION", b"FLUSH"]))
+
     def _propagate(self, data: bytes) -> None:
         try:
             self._server.replication.feed(data, 0)
