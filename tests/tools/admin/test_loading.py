@@ -90,6 +90,8 @@ def test_tools_wait_for_a_real_node(
     with closing(Client((HOST, port))) as client:
         client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
         client.call("DEBUG", "POPULATE", 100)
+    # The first call imports the subcommands, which can take longer than the node's load.
+    main(["call", where, "PING"])
     for tool in tools:
         node.process.terminate()
         node.end()
