@@ -129,7 +129,7 @@ class CoreDriver:
         """
         self._held: deque[Send] = deque(maxlen=HELD_MESSAGES_MAX)
         self._will_retry_save = False
-        self._is_busy = self._has_deferred = False
+        self._is_busy = self._has_deferred = self._is_loading = False
         self._deferred_messages: list[tuple[Address, Message]] = []
         self._deferred_effects: list[Effect] = []
         self._handlers: dict[type[Effect], Callable[..., None]] = {
@@ -157,6 +157,19 @@ class CoreDriver:
         """False while nodes.conf is out of date because it could not be written."""
         return self._unsaved is None
 
+    def wait_for_data(self) -> None:
+        """Stops the timers and postpones role changes until data_loaded() is called, at startup.
+
+        A replica's full sync would otherwise cancel the load, and the node would never finish starting. The
+        node also ignores the bus meanwhile, so its probes would find every member dead.
+        """
+        self._is_loading = True
+
+    def data_loaded(self) -> None:
+        self._is_loading = False
+        self._has_deferred = bool(self._deferred_effects)
+        self.tick()
+
     def receive(self, source: Address, message: Message) -> None:
         """Passes a bus message to the gossip and failover state machine. While a slow command is running,
         messages other than failure detection probes and acks are queued until it ends.
@@ -182,7 +195,7 @@ class CoreDriver:
         failed over. All other cluster work is deferred; see keepalive.py. The `poll_bus` callback must pass
         incoming messages to receive() and send queued ones.
         """
-        if self._settling or self._stopped:
+        if self._settling or self._stopped or self._is_loading:
             return
         if not self._has_deferred:
             self._has_deferred = True
@@ -267,7 +280,7 @@ class CoreDriver:
             self._timer.cancel()
 
     def _execute(self, effect: Effect) -> None:
-        if self._is_busy and not isinstance(effect, _EFFECTS_WHILE_BUSY):
+        if (self._is_busy or self._is_loading) and not isinstance(effect, _EFFECTS_WHILE_BUSY):
             self._deferred_effects.append(effect)
         elif not self._stopped:  # A failed Persist stops the node, and a Send after it must not go out.
             try:
@@ -277,7 +290,7 @@ class CoreDriver:
                 self._world.report_error(f"a cluster effect ({type(effect).__name__})", error)
 
     def _set_timer(self) -> None:
-        due_ms = None if self._stopped else self._core.deadline_ms()
+        due_ms = None if self._stopped or self._is_loading else self._core.deadline_ms()
         self._wake_at(None if due_ms is None else max(due_ms, self._resumes_ms))
 
     def _wake_at(self, due_ms: int | None) -> None:

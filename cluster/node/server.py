@@ -201,6 +201,7 @@ class ServerNode:
             raise StartError(f"Failed listening on port {self.bus_port} (cluster), aborting.") from error
         self.bus = bus
         self.driver = CoreDriver(self.world, self.core, bus, self.core_host, self.options.cluster_config_file)
+        self.driver.wait_for_data()
 
     def _started(self, on_loaded: Callable[[], None], error: LoadError | None) -> None:
         """Completes startup after the data has been loaded, or has failed to load."""
@@ -219,7 +220,7 @@ class ServerNode:
             self.core.execute(self.world.now_ms(), KeysLoaded(self.server.databases[0].filled_slots()))
             self.core.execute(self.world.now_ms(), DataLoaded(describe_data(self.server)))
             self._loaded_changes = self.server.dirty, self.rdb.last_save_ms
-            self.driver.tick()
+            self.driver.data_loaded()
             self.core_host.serving_changed()
             self.write_acks.tick(self.world.now_ms())
         elif self.options.replicaof is not None:
