@@ -149,7 +149,7 @@ class Discovery:
 
     def _set_reason(self, reason: str) -> None:
         # Most reasons pass within a round, and are not worth a log line.
-        if reason == self._reason and reason != self._logged:
+        if reason and reason == self._reason and reason != self._logged:
             self._logged = reason
             self._state.trace("notice", f"Not in a cluster yet: {reason}")
         self._reason = reason

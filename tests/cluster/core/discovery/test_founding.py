@@ -72,7 +72,7 @@ def test_founding_finishes_after_a_fault(
 
 
 def test_a_commit_that_only_the_wiped_founder_knew_of_is_voided() -> None:
-    cluster = Seeded()
+    cluster = Seeded(cluster_write_acks="1")
     cluster.until(lambda: MOMENTS["founder committed"](cluster), LIMIT_MS)
     first = founder(cluster)
     attempt, former_ids = core(first).cluster_id, {core(host).me.node_id for host in cluster.hosts}
@@ -84,6 +84,7 @@ def test_a_commit_that_only_the_wiped_founder_knew_of_is_voided() -> None:
     cluster.until_whole()
     assert attempt not in cluster.founded_ids()
     assert former_ids.isdisjoint(core(first).member_ids)
+    assert all(former_ids.isdisjoint(core(host).sync_records) for host in cluster.hosts)
 
 
 def test_two_wiped_seeds_do_not_found_again_behind_a_partition() -> None:
