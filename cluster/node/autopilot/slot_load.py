@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Sequence
 
 from starling.protocol.gossip import slotset
@@ -44,7 +45,7 @@ class SlotLoad:
         if gained := slotset.without(owned, self._owned):
             self._gained_at = self._samples
             self._new_slots.update(dict.fromkeys(slotset.to_slots(gained), self._samples))
-        self._owned, self._counters, self._sampled_ms = owned, counters[:], now_ms
+        self._owned, self._counters, self._sampled_ms = owned, _copy(counters), now_ms
 
     def sample(self, counters: Sequence[int], now_ms: int, period_ms: int) -> bool:
         """Takes a sample if `period_ms` has passed since the last one, and returns whether it did."""
@@ -52,11 +53,12 @@ class SlotLoad:
         if elapsed_ms < period_ms:
             return False
         self._samples += 1
+        counters = _copy(counters)
         surprise = self._update(counters, elapsed_ms) if self.averages or counters != self._counters else 0
         self.deviation += (abs(surprise) - self.deviation) // SAMPLES_PER_WINDOW
         if self._samples - self._gained_at >= SAMPLES_PER_WINDOW:
             self._new_slots.clear()
-        self._counters, self._sampled_ms = counters[:], now_ms
+        self._counters, self._sampled_ms = counters, now_ms
         return True
 
     def _update(self, counters: Sequence[int], elapsed_ms: int) -> int:
@@ -74,3 +76,8 @@ class SlotLoad:
                     averages[slot] = average
         self.averages = averages
         return surprise
+
+
+def _copy(counters: Sequence[int]) -> Sequence[int]:
+    """The compiled build's counters are a memoryview, whose slices would go on changing."""
+    return array("q", counters)

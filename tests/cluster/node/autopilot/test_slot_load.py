@@ -9,7 +9,7 @@ class Watched:
     """Watches slots 0 and 1 of three, and takes a sample each second."""
 
     def __init__(self):
-        self.counters, self.now_ms, self.load = [0, 0, 0], 0, SlotLoad()
+        self.counters, self.now_ms, self.load = memoryview(bytearray(24)).cast("q"), 0, SlotLoad()
         self.load.own(0b011, self.counters, 0)
 
     def run(self, seconds, *loads):
