@@ -166,7 +166,8 @@ class LocalCluster:
         of a self-managing one, which a resize sets.
         """
         saved = self._previous.options if self._previous else {}
-        shape = ("cluster-shards", "cluster-replicas") if shape_in(saved)[0] else ()
+        stays_managed = shape_in(saved)[0] and shape_in(self.layout.options)[0]
+        shape = ("cluster-shards", "cluster-replicas") if stays_managed else ()
         given = _relative_to_nodes(self.folder, self._explicit)
         changed = [name for name, value in given.items() if name not in shape and value != saved.get(name)]
         lacks_secret = self.secret and not self.node_dirs[0].has_secret()

@@ -51,13 +51,21 @@ def is_resize_wanted(local: LocalCluster, primaries: int | None, replicas: int |
     """Whether the numbers that were given ask for a change to a running cluster.
 
     The numbers of the last `up` ask for none, so that repeating a command keeps the nodes that were added or
-    removed by hand.
+    removed by hand. A self-managing cluster does get the nodes that its shape lacks.
     """
     if primaries is None and replicas is None:
         return False
-    shards, each = _current_size(local)
-    is_same = primaries in (None, shards) and replicas in (None, each)
-    return not is_same or read_resize_state(local.folder) is not None
+    if read_resize_state(local.folder) is not None:
+        return True
+    status = autopilot_status(local)
+    if status is not None and _usable_nodes(status) < status.shape.size:
+        return True
+    sizes = {_current_size(local), (local.layout.primaries, local.layout.replicas)}
+    return any(primaries not in (None, shards) or replicas not in (None, each) for shards, each in sizes)
+
+
+def _usable_nodes(status: AutopilotStatus) -> int:
+    return sum(one.health != "fail" and not one.leaving for one in status.members)
 
 
 def _current_size(local: LocalCluster) -> tuple[int, int]:
@@ -138,9 +146,8 @@ class Resize:
         """Provides the nodes and sets the shape. The nodes that a smaller shape frees remain as spares."""
         local, state = self._local, self._state
         self._add_nodes(0)
-        status = autopilot_status(local)
-        members = status.members if status else ()
-        self._add_nodes(state.size - sum(one.health != "fail" and not one.leaving for one in members))
+        status = read_status(local.client(local.node_dirs[0]), with_members=True)
+        self._add_nodes(state.size - _usable_nodes(status))
         entry = (HOST, local.node_dirs[0].port)
         with closing(Control(entry, local.access, timeout_s=_DATA_TIMEOUT_S, report=self._report)) as control:
             control.scale(shards=state.primaries, replicas=state.replicas)

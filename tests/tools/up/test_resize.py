@@ -122,6 +122,7 @@ def test_a_self_managing_cluster_gets_new_nodes_and_a_new_shape(tmp_path, run):
     up = ("up", "--detach", "--dir", folder, *managed, *QUICK)
     run(*up, "--port", port, "--replicas", 0)
     write(port)
+    run("scale", f"{HOST}:{port}", "--shards", 4)
     run(*up, "--primaries", 4)
     assert_size(port, 4, 0)
     run("down", "--dir", folder)
