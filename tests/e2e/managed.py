@@ -13,6 +13,8 @@ from starling.tools.up.ports import free_port
 from tests.e2e.cluster import RunningCluster
 
 TIMEOUT_S = 180.0
+POLL_S = 0.2
+"""Asking all nodes for their members more often would cost more CPU time than the steps do."""
 OPTIONS = {"cluster-write-acks": "1", "cluster-node-timeout": "2000", "repl-diskless-sync-delay": "0"}
 
 
@@ -48,6 +50,7 @@ class ManagedView:
         seen = []
 
         def missing():
+            time.sleep(POLL_S if seen else 0)
             seen[:] = [status := self.status()]
             is_there = status.coordinator and status.coordinator == status.myself and holds(status)
             members = [(one.port, one.role, one.slots, one.health) for one in status.members]
@@ -97,6 +100,6 @@ def phase(name, writer=None):
     yield
     took = f"{name}: {time.monotonic() - started_s:.1f} s"
     if writer:
-        writer.wait_for_writes()
+        writer.wait_for_writes(20)
         took += f", {writer.count - before[0]} writes acknowledged, {len(writer.errors) - before[1]} refused"
     print(took)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.admin.form import view
+from starling.tools.cli import main
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Appender
@@ -17,11 +18,13 @@ from tests.support import releases
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(900)]
 
-INTERVAL_S = 0.01
+INTERVAL_S = 0.02
 
 
 def run(cluster, subcommand, *args):
-    return cluster.starling(subcommand, cluster.address, *args, timeout_s=TIMEOUT_S)
+    """Runs a subcommand in this process, which saves a second of CPU time."""
+    tls = cluster.local.tls.cli_args() if cluster.local.tls else []
+    assert main([subcommand, cluster.address, *args, *tls, "--timeout", str(TIMEOUT_S)]) == 0
 
 
 def slots_by_shard(cluster):
@@ -41,7 +44,7 @@ def test_ten_nodes_form_grow_shrink_and_replace_a_killed_node(tmp_path, by_tls):
             founded = cluster.wait_for_shape(3, spares=4)
             cluster.wait_until_ok()
         with Appender(cluster, INTERVAL_S) as writer:
-            writer.wait_for_writes(200)
+            writer.wait_for_writes(100)
             for shards in (5, 3):
                 with phase(f"scale to {shards} shards", writer):
                     run(cluster, "scale", "--shards", str(shards), "--wait")
