@@ -57,7 +57,8 @@ def test_ten_nodes_form_grow_shrink_and_replace_a_killed_node(tmp_path, by_tls):
         assert status.member(killed.id) is None
         assert status.cluster_id == founded.cluster_id != ""
         assert writer.lost() == []
-        assert sum(one.keys for one in status.members if one.role == "spare") == 0
+        for spare in (one for one in status.members if one.role == "spare"):
+            assert "keys=" not in cluster.client(spare.port).text("INFO", "keyspace")
 
 
 def test_pause_drain_and_a_rolling_restart(tmp_path, by_tls):
