@@ -1,4 +1,4 @@
-# A cluster of three primaries and three replicas. docs/containers.md is the manual.
+# A cluster of three primaries and three replicas, which forms and repairs itself. docs/containers.md is the manual.
 #
 #   export STARLING_PASSWORD=...
 #   docker compose up --build --detach
@@ -42,23 +42,32 @@ x-node: &node
       shift 2
       exec starling node --dir /data --appendonly yes --shutdown-on-sigterm failover --metrics-port 9121 \
         --cluster-enabled yes --cluster-node-timeout 5000 --cluster-announce-hostname $$name --port $$port \
-        --cluster-external-port 6379 --cluster-announce-client-port $$published_port \
+        --cluster-seeds "node1:7000 node2:7001 node3:7002" --cluster-shards 3 --cluster-replicas 1 \
+        --cluster-settle-ms 2000 --cluster-external-port 6379 --cluster-announce-client-port $$published_port \
         --cluster-announce-client-ipv4 ${STARLING_PUBLISH_IP:-127.0.0.1} "$$@"
-  # /live answers while a node loads its data too. Bash asks it at a fraction of the cost of starting Python.
+  # A node is "starting" until it has loaded its data and the cluster is up. From then on it only has to answer,
+  # so that other nodes' failures do not make it unhealthy. Bash costs a fraction of starting Python.
   healthcheck:
     test:
       - CMD
       - bash
       - -ec
       - |
-        exec 3<>/dev/tcp/127.0.0.1/9121
-        printf 'GET /live HTTP/1.0\r\n\r\n' >&3
-        read -r _ status _ <&3
-        [ "$$status" = 200 ]
+        expect() {
+          exec 3<>/dev/tcp/127.0.0.1/9121
+          printf 'GET %s HTTP/1.0\r\n\r\n' "$$1" >&3
+          grep -q "$$2" <&3
+        }
+        if [ ! -e /tmp/started ]; then
+          expect /ready '^HTTP/1.1 200'
+          expect /metrics '^redis_cluster_state 1'
+          touch /tmp/started
+        fi
+        expect /live '^HTTP/1.1 200'
     interval: 5s
     timeout: 30s
     retries: 6
-    start_period: 5m
+    start_period: 1h
 
 services:
   node1:
@@ -93,19 +102,18 @@ services:
     ports: ["${STARLING_PUBLISH_IP:-127.0.0.1}:${STARLING_PORT_PREFIX:-700}5:6379"]
     volumes: [data6:/data]
 
-  # Waits for the nodes, forms the cluster unless it exists, and exits once the cluster is up.
-  create:
-    <<: *container
-    command: create --ensure --replicas 1 node1:7000 node2:7001 node3:7002 node4:7003 node5:7004 node6:7005
-    depends_on: [node1, node2, node3, node4, node5, node6]
-
   # An idle container for the tools: docker compose exec admin starling top node1:7000
-  # It starts after `create`, so `docker compose up --detach` returns only when the cluster is up.
+  # It waits for healthy nodes, so `docker compose up --detach` returns only when the cluster is up.
   admin:
     <<: *container
     entrypoint: [sleep, infinity]
     depends_on:
-      create: {condition: service_completed_successfully}
+      node1: &healthy {condition: service_healthy}
+      node2: *healthy
+      node3: *healthy
+      node4: *healthy
+      node5: *healthy
+      node6: *healthy
 
 networks:
   flock:

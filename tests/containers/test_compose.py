@@ -19,7 +19,7 @@ from tests.containers.project import COMPOSE_FILE, NODES, Project, free_port_pre
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("containers")]
 
 PASSWORD = "s3cr3t with \"double\" and 'single' quotes, $HOME, `id` and \\n"
-SERVICES = (*NODES, "create", "admin")
+SERVICES = (*NODES, "admin")
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +28,8 @@ def started(engine):
     project = Project(engine, PASSWORD, "" if isinstance(engine, SandboxEngine) else free_port_prefix())
     try:
         project.first_output = project.compose("up", "--build", "--detach", check=False)
-        assert project.cli("node1", "SET b 1") == "OK", project.first_output + project.compose("logs", "-n20")
+        replies = [project.cli(node, "SET b 1") for node in NODES]
+        assert replies.count("OK") == 1, project.first_output + project.compose("logs", "-n20")
         yield project
     finally:
         project.remove()
@@ -96,13 +97,16 @@ def test_admin_tools_reshard_through_the_published_ports(project):
     )
     first, second = (project.cli(node, "CLUSTER MYID") for node in (source, target))
 
+    project.run(place(*starling, "status", entry, "--wait"))
+    project.run(place(*starling, "pause", entry))
     project.run(place(*starling, "reshard", entry, f"--from={first}", f"--to={second}", "--slots=2", "--yes"))
     assert project.cli(target, "GET {06S}") == "moved"
     back = ("--cluster-from", second, "--cluster-to", first, "--cluster-slots", "2", "--cluster-yes")
     project.run(place("redis-cli", "--cluster", "reshard", entry, *back))
     assert project.cli(source, "GET {06S}") == "moved"
+    project.run(place(*starling, "resume", entry))
     check = place(*starling, "check", entry)
-    wait_for("a clean check", lambda: project.run(check, check=False).count("[OK]") == 2)
+    wait_for("a clean check", lambda: project.run(check, check=False).count("[OK]") == 3)
 
 
 def test_the_admin_container_runs_the_tools_and_the_image_has_the_course(project):
@@ -174,12 +178,20 @@ def test_a_primary_that_crashes_and_restarts_before_a_failover_keeps_its_keys(pr
         project.cli(node, "CONFIG SET cluster-node-timeout 5000")
 
 
-def test_restart_keeps_the_keys_and_create_succeeds(project):
+def test_a_node_whose_volume_is_lost_replaces_its_former_self(project):
+    project.write("lost")
+    old_id = project.cli("node1", "CLUSTER MYID")
+    project.compose("rm", "--stop", "--force", "node1")
+    project.docker("volume", "rm", f"{project.name}_data1")
+    project.compose("up", "--detach")
+    wait_for("the old id to be removed", lambda: old_id not in project.cli("node2", "CLUSTER NODES"))
+    project.wait_until_healthy()
+    assert project.count("lost") == KEYS
+
+
+def test_restart_keeps_the_keys(project):
     project.write("restart")
-    before = project.inspect("create")["State"]["StartedAt"]
     project.compose("restart")
-    assert project.inspect("create")["State"]["StartedAt"] != before
-    assert project.exit_code("create") == 0
     project.wait_until_healthy()
     assert project.count("restart") == KEYS
 
@@ -197,7 +209,7 @@ def test_down_and_up_keep_the_keys_although_the_addresses_change(project):
     assert project.redis_py(project.in_container, "get", "down")["found"] == KEYS
 
 
-def test_after_all_nodes_are_killed_a_slow_load_is_healthy_and_up_waits_for_it(project, shared):
+def test_after_all_nodes_are_killed_up_waits_for_a_slow_load(project, shared):
     slow = project.primary()
     fill = "for i = 1, 20000 do redis.call('SET', KEYS[1] .. i, i) end"
     # The node owns one of these hash tags. key-load-delay can be lifted only while the AOF's base file loads.
@@ -212,7 +224,8 @@ def test_after_all_nodes_are_killed_a_slow_load_is_healthy_and_up_waits_for_it(p
     with ThreadPoolExecutor(1) as pool:
         up = pool.submit(project.compose, "up", "--detach", files=[COMPOSE_FILE, override])
         wait_for("the load", lambda: "LOADING" in project.cli(slow, "DBSIZE"))
-        wait_for("the health check", lambda: project.inspect(slow)["State"]["Health"]["Status"] == "healthy")
+        wait_for("a health check", lambda: project.inspect(slow)["State"]["Health"]["Log"])
+        assert project.inspect(slow)["State"]["Health"]["Status"] == "starting"
         assert not up.done()
         replies = project.cli(slow, "DBSIZE", "CONFIG SET key-load-delay 0").split()
         assert (replies[0], replies[-1]) == ("LOADING", "OK")
@@ -222,18 +235,13 @@ def test_after_all_nodes_are_killed_a_slow_load_is_healthy_and_up_waits_for_it(p
 
 def test_up_finishes_a_first_start_that_was_interrupted(project):
     project.compose("down", "--volumes", "--timeout=0")
-    project.compose("up", "--detach", *NODES)
-    wait_for("the nodes", lambda: all(project.cli(node, "PING") == "PONG" for node in NODES))
-    # These are the commands that `create` starts with. tests/tools/admin/test_ensure.py tries every cut-off.
-    for index, slots in enumerate(("0 5460", "5461 10922", "10923 16383")):
-        assert project.cli(NODES[index], f"CLUSTER ADDSLOTSRANGE {slots}") == "OK"
-    for epoch, node in enumerate(NODES, 1):
-        assert project.cli(node, f"CLUSTER SET-CONFIG-EPOCH {epoch}") == "OK"
-    project.cli("node1", f"CLUSTER MEET {address_of(project, 'node2')} 7001")
-    wait_for("the handshake", lambda: "0-5460" in project.cli("node2", "CLUSTER NODES"))
+    project.compose("up", "--detach", *NODES[:4])
+    wait_for(
+        "the seeds to meet", lambda: "needs 2 more nodes" in project.cli("node1", "CLUSTER AUTOPILOT STATUS")
+    )
     project.compose("kill")
     project.compose("down")
 
     project.compose("up", "--detach")
     project.write("finished")
-    assert [project.cli(node, "ROLE").split()[0] for node in NODES] == ["master"] * 3 + ["slave"] * 3
+    assert sorted(project.cli(node, "ROLE").split()[0] for node in NODES) == ["master"] * 3 + ["slave"] * 3

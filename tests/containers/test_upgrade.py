@@ -48,10 +48,12 @@ def test_the_volumes_of_the_previous_image_keep_their_keys(engine, shared):
         assert project.run(cli, stdin=writes).split().count("OK") == KEYS
         previous_image = project.inspect("node1")["Image"]
 
-        project.compose("up", "--build", "--detach")
+        project.compose("up", "--build", "--detach", "--remove-orphans")
         project.docker("image", "rm", previous_image, check=False)
         project.wait_until_healthy()
         assert project.count("old") == KEYS
+        # The cluster that `starling create` formed now manages itself.
+        assert "stable" in project.compose("exec", "admin", "starling", "status", "node1:7000", "--wait")
 
         # The old snapshot must not replace the AOF at later starts.
         project.write("new")

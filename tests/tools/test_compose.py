@@ -18,7 +18,7 @@ def test_nodes_keep_their_names_ports_and_volumes_and_are_published_to_this_mach
         assert SERVICES[name]["ports"] == [f"${{STARLING_PUBLISH_IP:-127.0.0.1}}:{published}:6379"]
         assert SERVICES[name]["volumes"] == [f"data{index + 1}:/data"]
         addresses.append(f"{name}:{port}")
-    assert SERVICES["create"]["command"].split()[-6:] == addresses
+    assert f'--cluster-seeds "{" ".join(addresses[:3])}"' in SERVICES["node1"]["entrypoint"][-1]
 
 
 def test_every_service_requires_a_password():
