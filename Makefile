@@ -48,9 +48,10 @@ $(STARLING_PEERS)/%:
 test: $(STAMP)
 	$(BIN)/python -m pytest -n $(WORKERS) --dist loadgroup $(TESTS)
 
-# Builds the image and runs docker-compose.yml, on this machine's Docker engine or in a sandbox.
+# Builds the image, runs docker-compose.yml on this machine's Docker engine or in a sandbox, and runs the Helm
+# chart on a Kubernetes in a sandbox. Both mostly wait, so they run side by side.
 test-containers: $(STAMP)
-	$(BIN)/python -m pytest tests/containers
+	$(BIN)/python -m pytest -n 2 --dist loadgroup tests/containers
 
 # A long comparison with a real redis-server: 200,000 requests per command family and 100,000 corrupt payloads.
 # The seed is new each time and is printed at the end. STARLING_PARITY_SEED=... repeats a run.

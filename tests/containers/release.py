@@ -83,7 +83,7 @@ class Release:
     def shards(self) -> list[list[str]]:
         """Returns the pods of each shard that owns slots, with the primary first and without failed nodes."""
         rows = [line.split() for line in self.cli(f"{NAME}-0", "CLUSTER", "NODES").splitlines()]
-        live = [row for row in rows if len(row) >= 8 and "fail" not in row[2]]
+        live = [row for row in rows if len(row) >= 8 and "fail" not in row[2].split(",")]
         pods = {row[0]: row[1].partition(",")[2].partition(".")[0] for row in live}
         owners = [row[0] for row in live if len(row) > 8]
         return [[pods[owner], *(pods[row[0]] for row in live if row[3] == owner)] for owner in owners]
@@ -121,12 +121,6 @@ class Release:
 
     def diagnosis(self) -> str:
         """Returns the state of the pods and the end of their logs."""
-        logs = (
-            "logs",
-            "--selector=app.kubernetes.io/name=starling",
-            "--prefix",
-            "--tail=40",
-            "--ignore-errors",
-        )
-        commands = (("get", "pods,pvc,jobs", "--output=wide"), ("events", "--types=Warning"), logs)
-        return "\n".join(self.kubectl(*command, check=False) for command in commands)
+        pods = self.kubectl("get", "pods,pvc,jobs", "--output=wide")
+        options = ("--selector=app.kubernetes.io/name=starling", "--prefix", "--tail=40", "--ignore-errors")
+        return "\n".join([pods, self.kubectl("logs", *options, check=False)])

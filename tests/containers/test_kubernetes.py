@@ -1,0 +1,193 @@
+"""Installs the Helm chart on a real Kubernetes and operates it under a writer, as docs/kubernetes.md
+describes.
+
+The tests share one release, and each leaves it with three shards.
+"""
+
+from __future__ import annotations
+
+import os
+from datetime import UTC, datetime
+from itertools import chain
+
+import pytest
+
+from starling.tools.up.certificates import CertificateAuthority
+from tests.containers.engine import run, wait_for
+from tests.containers.release import NAME, TIMEOUT_S, WAIT, Release
+
+pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("kubernetes")]
+
+long = pytest.mark.skipif(
+    os.environ.get("STARLING_KUBERNETES_ALL") != "1", reason="set STARLING_KUBERNETES_ALL=1 to run it"
+)
+
+
+@pytest.fixture(scope="module")
+def installed(kubernetes):
+    release = Release(kubernetes, "shop")
+    try:
+        release.notes = release.install()
+        release.first_shards = release.shards()
+    except AssertionError:
+        print(release.diagnosis())
+        raise
+    return release
+
+
+@pytest.fixture(scope="module")
+def report(installed):
+    with installed.writing() as next_report:
+        next_report()
+        yield next_report
+
+
+@pytest.fixture
+def release(installed, report):
+    """The shared release. A failed test shows the pods and the end of their logs."""
+    yield installed
+    print(installed.diagnosis())
+
+
+def has_shape(release, shards):
+    """Returns whether each of these many shards has two of the lowest pods."""
+    found = release.shards()
+    expected = sorted(f"{NAME}-{ordinal}" for ordinal in range(2 * shards))
+    return [len(pods) for pods in found] == [2] * shards and sorted(chain(*found)) == expected
+
+
+def wait_until_recovered(release):
+    """Waits for a cluster of six ready pods that has forgotten all other nodes."""
+    release.kubectl("rollout", "status", f"statefulset/{NAME}", f"--timeout={TIMEOUT_S}s")
+    wait_for(
+        "three complete shards",
+        lambda: (
+            has_shape(release, 3) and "cluster_known_nodes:6" in release.cli(f"{NAME}-0", "CLUSTER", "INFO")
+        ),
+    )
+
+
+def assert_nothing_is_lost(report):
+    result = report()
+    print(result)
+    assert result["lost"] == []
+
+
+def test_install_returns_a_complete_cluster_and_its_notes_work(release, report):
+    assert [len(pods) for pods in release.first_shards] == [2, 2, 2]
+    commands = [line for line in release.notes.splitlines() if line.startswith("  kubectl ")]
+    password, status = (run(release.kubernetes.inside("sh", "-c", command)) for command in commands)
+    assert password == release.password
+    assert "stable" in status
+    assert "availability_zone:zone-a" in release.cli(f"{NAME}-0", "INFO", "server")
+    assert_nothing_is_lost(report)
+
+
+def test_pods_are_restricted_and_secrets_are_on_no_command_line(release):
+    assert "violates PodSecurity" in release.kubectl("run", "privileged", "--image=none", check=False)
+    assert "No such file" in release.exec("ls", "/var/run/secrets/kubernetes.io", check=False)
+    assert "NOAUTH" in release.exec(
+        "bash", "-c", "exec 3<>/dev/tcp/localhost/6379; echo PING >&3; head -n 1 <&3"
+    )
+    secret = release.cli(f"{NAME}-0", "CONFIG", "GET", "cluster-secret").split()[1]
+    assert len(secret) == len(release.password) == 40
+    visible = run(release.kubernetes.inside("ps", "-eww", "-o", "args")) + str(release.get("pods,configmaps"))
+    assert "starling" in visible
+    assert release.password not in visible
+    assert secret not in visible
+
+
+def test_scaling_to_five_shards_and_back_restarts_no_pod(release, report):
+    pods, secret = release.pods(), release.get("secret", NAME)["data"]
+    release.upgrade("shards=5")
+    assert has_shape(release, 5)
+    assert_nothing_is_lost(report)
+    release.upgrade("shards=3")
+    assert has_shape(release, 3)
+    assert_nothing_is_lost(report)
+    assert (release.pods(), release.get("secret", NAME)["data"]) == (pods, secret)
+    wait_until_recovered(release)
+
+
+@long
+def test_rollbacks_reshape_and_reuse_the_volumes_of_removed_pods(release, report):
+    release.upgrade("shards=4")
+    for shards in (3, 4, 3):
+        release.helm("rollback", NAME, *WAIT)
+        assert has_shape(release, shards)
+        assert_nothing_is_lost(report)
+    wait_until_recovered(release)
+
+
+def test_a_rolling_upgrade_replaces_every_pod_and_keeps_the_shards(release, report):
+    pods, shards = release.pods(), release.shards()
+    release.upgrade("config.slowlog-max-len=77")
+    assert not release.pods().items() & pods.items()
+    assert {release.cli(pod, "CONFIG", "GET", "slowlog-max-len") for pod in pods} == {"slowlog-max-len\n77"}
+    assert sorted(map(sorted, release.shards())) == sorted(map(sorted, shards))
+    assert_nothing_is_lost(report)
+
+
+def test_a_primary_that_is_deleted_with_its_volume_is_replaced(release, report):
+    # Pod 0 is the first seed, which must not found a second cluster.
+    victim = f"{NAME}-0"
+
+    def is_promoted():
+        release.exec("starling", "failover", "localhost:6379", pod=victim, check=False)
+        return release.cli(victim, "ROLE").startswith("master")
+
+    wait_for("the failover", is_promoted)
+    old_id = release.cli(victim, "CLUSTER", "MYID")
+    release.kubectl("delete", f"pvc/data-{victim}", f"pod/{victim}")
+    wait_until_recovered(release)
+    assert old_id not in release.cli(victim, "CLUSTER", "NODES")
+    assert_nothing_is_lost(report)
+
+
+def test_all_pods_are_deleted_at_once_and_return_at_new_addresses(release, report):
+    pods = release.pods()
+    release.kubectl("delete", "pods", *pods)
+    wait_until_recovered(release)
+    assert not release.pods().items() & pods.items()
+    assert_nothing_is_lost(report)
+
+
+@long
+def test_without_volumes_a_rolling_upgrade_keeps_the_data(kubernetes):
+    release = Release(kubernetes, "diskless")
+    try:
+        release.install("--set=persistence.enabled=false")
+        with release.writing() as report:
+            report()
+            release.upgrade("config.slowlog-max-len=77")
+            wait_until_recovered(release)
+            assert_nothing_is_lost(report)
+    finally:
+        print(release.diagnosis())
+        release.helm("uninstall", NAME)
+
+
+@long
+def test_with_tls_a_client_verifies_the_host_names_and_scaling_works(kubernetes, tmp_path):
+    release = Release(kubernetes, "tls")
+    ca = CertificateAuthority(tmp_path, datetime.now(UTC))
+    host = f"{NAME}.tls.svc.cluster.local"
+    identity = ca.issue("node", (host, f"*.{NAME}-nodes.tls.svc.cluster.local"))
+    files = {"ca.crt": ca.file, "tls.crt": identity.certificate, "tls.key": identity.key}
+    release.create_secret("certificate", {key: file.read_text() for key, file in files.items()})
+    release.create_secret("mine", {"password": "two words $HOME", "cluster-secret": "0123456789abcdef"})
+    client = f"""
+import redis
+cluster = redis.RedisCluster({host!r}, 6379, password="two words $HOME", ssl=True, ssl_check_hostname=True,
+    ssl_ca_certs="/tls/ca.crt", ssl_certfile="/tls/tls.crt", ssl_keyfile="/tls/tls.key")
+print([cluster.incr(key) for key in "abc"], len(cluster.get_primaries()))
+"""
+    try:
+        tls = "tls.enabled=true,tls.authClients=true,tls.existingSecret=certificate"
+        release.install(f"--set={tls},auth.existingSecret=mine")
+        assert release.exec("python", "-c", client) == "[1, 1, 1] 3"
+        release.upgrade("shards=4")
+        assert release.exec("python", "-c", client) == "[2, 2, 2] 4"
+    finally:
+        print(release.diagnosis())
+        release.helm("uninstall", NAME)
