@@ -171,7 +171,8 @@ def test_the_pause_ends_by_itself_and_no_backup_is_left_if_the_tool_dies(redis_n
 
 
 def test_the_pause_waits_for_a_running_snapshot(redis_nodes, starling, tmp_path, monkeypatch):
-    primary, replica = redis_nodes.shard_of(redis_nodes.primaries()[0])
+    primary = redis_nodes.primaries()[0]
+    [replica] = [node for node in redis_nodes.shard_of(primary) if node is not primary]
     primary.admin.call_all([("SET", key_of(primary), "old"), ("WAIT", 1, 0)])
     replica.admin.call_all([("CONFIG", "SET", "rdb-key-save-delay", 700_000), ("BGSAVE",)])
     replica.admin.call("CONFIG", "SET", "rdb-key-save-delay", 0)
@@ -240,7 +241,8 @@ def test_a_disconnected_replica_is_not_backed_up(server, starling, tmp_path):
 
 def test_a_dead_replica_is_passed_over_and_a_dead_primary_needs_partial(redis_nodes, starling, tmp_path):
     fill(ports(redis_nodes), commands(60))
-    primary, replica = redis_nodes.shard_of(redis_nodes.primaries()[0])
+    primary = redis_nodes.primaries()[0]
+    [replica] = [node for node in redis_nodes.shard_of(primary) if node is not primary]
     where, lost = at(redis_nodes.primaries()[1].port), primary.admin.call("DBSIZE")
     replica.kill()
     assert "Backed up 60 keys" in starling("backup", where, tmp_path / "whole")
@@ -278,7 +280,8 @@ def test_an_open_slot_is_refused_and_a_slot_that_moves_causes_a_retry(nodes, sta
 
 
 def test_a_failover_while_the_snapshots_start_causes_a_retry(starling_nodes, starling, tmp_path, monkeypatch):
-    primary, replica = starling_nodes.shard_of(starling_nodes.primaries()[0])
+    primary = starling_nodes.primaries()[0]
+    [replica] = [node for node in starling_nodes.shard_of(primary) if node is not primary]
     key = key_of(primary)
 
     def fail_over():

@@ -296,7 +296,8 @@ def test_moved_and_ask_redirects_are_followed(nodes, starling, tmp_path, monkeyp
 
 
 def test_writes_that_a_failover_loses_are_repeated(source, starling_nodes, starling, monkeypatch):
-    primary, replica = starling_nodes.shard_of(starling_nodes.primaries()[0])
+    primary = starling_nodes.primaries()[0]
+    [replica] = [node for node in starling_nodes.shard_of(primary) if node is not primary]
 
     def lose_the_primary():
         primary.kill()
