@@ -1,0 +1,267 @@
+"""Passes each bus message and command to the component of the cluster state machine that handles it."""
+
+from __future__ import annotations
+
+from starling.cluster.core.admin_commands import (
+    AddSlots,
+    AdminCommand,
+    BumpEpoch,
+    CommandRefused,
+    DataLoaded,
+    DataSetAside,
+    DelSlots,
+    FailoverCommand,
+    FlushSlots,
+    Forget,
+    HandOver,
+    HostnameResolved,
+    KeysLoaded,
+    MarksChanged,
+    MarksLoaded,
+    MarksReplicated,
+    Meet,
+    MigrationCommand,
+    ProposeInSync,
+    Publish,
+    ReplicaReported,
+    Replicate,
+    ReplicationStatus,
+    Reset,
+    SaveConfig,
+    SeedResolved,
+    SetConfigEpoch,
+    SetSlotImporting,
+    SetSlotMigrating,
+    SetSlotNode,
+    SetSlotStable,
+)
+from starling.cluster.core.autopilot.io import AutopilotCommand
+from starling.cluster.core.components import Components
+from starling.cluster.core.peers import Peer
+from starling.protocol.gossip import messages as bus
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.autopilot_messages import AutopilotMessage
+from starling.protocol.position import Content
+
+
+class Dispatch(Components):
+    """The routing tables of Core."""
+
+    # Bus messages
+
+    def _receive_from(self, peer: Peer, message: bus.Message) -> None:
+        match message:
+            case bus.Probe():
+                self._receive_probe(peer, message)
+            case bus.Ack():
+                self._prober.receive_ack(peer, message)
+            case bus.ProbeRequest():
+                self._prober.receive_request(peer, message)
+            case bus.IndirectAck():
+                self._prober.receive_indirect_ack(peer, message)
+            case bus.Rumors(rumors=()):
+                self._capabilities.receive_query(peer, message)
+            case bus.RumorAcks(acks=()):
+                self._capabilities.receive_answer(peer, message)
+            case bus.Rumors():
+                self._gossip.receive_rumors(peer, message)
+            case bus.RumorAcks():
+                self._gossip.receive_acks(peer, message)
+            case bus.FailureReports():
+                self._suspicion.receive_reports(peer, message)
+            case bus.VoteRequest():
+                self._election.receive_request(peer, message)
+            case bus.Vote():
+                self._election.receive_vote(peer, message)
+                self._in_sync.receive_vote(peer, message)
+            case bus.InSync():
+                self._records.receive(peer, message)
+            case bus.InSyncAck():
+                self._in_sync.receive_ack(peer, message)
+            case bus.RestartedWithoutData():
+                self._restart.receive_take_over_request(peer)
+            case bus.RestartedWithoutDataAck():
+                self._restart.receive_answer(peer, message)
+            case bus.VoteRefused():
+                self._election.receive_refusal(peer, message)
+                self._in_sync.receive_refusal(message)
+            case bus.ElectionEnded():
+                self._records.withdraw(peer, message)
+            case bus.Update():
+                self._merge(message.claim, peer)
+            case bus.ViewRequest():
+                self._anti_entropy.receive_request(peer, message)
+            case bus.View():
+                self._anti_entropy.receive_view(peer, message)
+            case bus.TakeOverRequest():
+                self._manual.receive_take_over_request(peer)
+            case bus.PauseRequest():
+                self._manual.receive_pause_request(peer)
+            case bus.PausedOffset():
+                self._manual.receive_offset(peer, message)
+            case bus.Published():
+                self._publishing.receive(peer, message)
+            case bus.PublishAck():
+                self._publishing.receive_ack(peer, message)
+            case bus.ShardPublished():
+                self._publishing.receive_sharded(message)
+            case AutopilotMessage():
+                self.autopilot.receive(message)
+            case _:
+                self._receive_migration(peer, message)
+
+    def _receive_migration(self, peer: Peer, message: bus.Message) -> None:
+        match message:
+            case bus.SlotsHandedOver():
+                self._slots.receive_handed_over(peer, message)
+            case bus.StillMigrating():
+                self._slot_failover.receive_still_migrating(peer, message)
+            case bus.EpochRequest():
+                self._merge(message.claim, peer)
+                self._grants.receive_request(peer, message)
+            case bus.EpochGrant():
+                self._grants.receive_grant(peer, message)
+                self._atomic.grants.receive_grant(peer, message)
+            case bus.MigrationStatus():
+                self._merge(message.claim, peer)
+                self._atomic.receive_status(peer, message)
+            case bus.OwnerCheck():
+                self._merge(message.claim, peer)
+                self._atomic.target.receive_check(peer, message)
+            case bus.OwnerConfirmed():
+                self._atomic.target.receive_confirmation(peer, message)
+
+    def _receive_probe(self, peer: Peer, message: bus.Probe) -> None:
+        successor = self._records.slotless_successor(peer)
+        stale = peer.stale() or successor is not None or self._election.voted_to_replace(peer)
+        if peer.stale():
+            self._send_current_owners(peer)
+        if successor is not None:
+            self.send(peer, bus.Update(self.me.node_id, self.current_epoch, successor.claim_fact()))
+        if not stale:
+            peer.confirmed_ms = self.now_ms
+        if message.accused:
+            self._suspicion.answer_accuser(peer, message.accused)
+        doubted = self._records.doubts_primary_of(peer) if peer.is_replica else self._records.doubted()
+        self._prober.receive_probe(peer, message, stale=stale, doubted=doubted)
+        self._capabilities.probed_by(peer, message)
+        self._compare(peer, message.view)
+
+    def _send_current_owners(self, peer: Peer) -> None:
+        """Corrects a member that still claims slots it has lost, by sending it the slots and config epochs of
+        their current owners.
+        """
+        lost = slotset.without(peer.claims, peer.owned)
+        for node_id in sorted(self.owners.among(lost)):
+            owner = self.peers[node_id]
+            if owner is not peer:
+                self.send(peer, bus.Update(self.me.node_id, self.current_epoch, owner.claim_fact()))
+
+    # Commands
+
+    def _execute(self, command: AdminCommand) -> str:
+        match command:
+            case ReplicationStatus():
+                self._update_replication_status(command)
+            case Meet():
+                self._membership.meet(command)
+            case Forget():
+                self._membership.forget(command.node_id)
+            case Reset():
+                self._reset(command)
+            case Replicate():
+                self._replicate(command)
+            case DataLoaded():
+                self._atomic.inherit_replicated()
+                self._restart.data_loaded(command.data)
+                self._roles.set_loading(command.data.content is not Content.KEYS)
+            case ReplicaReported():
+                self._restart.replica_reported(command)
+            case FailoverCommand(mode="TAKEOVER") if self.is_comparing_data and not self.me.is_replica:
+                self._restart.keep_loaded_data()
+            case FailoverCommand():
+                self._manual.start(command.mode)
+            case HandOver():
+                self._manual.hand_over(command)
+            case BumpEpoch():
+                return self._epochs.bump()
+            case SetConfigEpoch():
+                self._epochs.assign(command.epoch)
+            case SaveConfig():
+                self.save(durable=True)
+            case ProposeInSync():
+                self._in_sync.propose(command.members)
+            case HostnameResolved():
+                self._addresses.hostname_resolved(command.node_id, command.hosts)
+            case SeedResolved() | DataSetAside():
+                self.discovery.execute(command)
+            case Publish():
+                self._publishing.publish(command)
+            case _ if isinstance(command, AutopilotCommand):
+                self.autopilot.execute(command)
+            case _:
+                self._execute_slot_command(command)
+        return "OK"
+
+    def _execute_slot_command(self, command: AdminCommand) -> None:
+        match command:
+            case AddSlots():
+                self._slots.add(command.slots)
+            case DelSlots():
+                self._slots.delete(command.slots)
+            case FlushSlots():
+                self._slots.flush()
+            case SetSlotMigrating():
+                self._migration.migrating(command)
+            case SetSlotImporting():
+                self._migration.importing(command)
+            case SetSlotStable():
+                self._migration.stable(command)
+            case SetSlotNode():
+                self._migration.node(command)
+            case KeysLoaded() if not (self.retired_id or self.autopilot_saved.is_released):
+                self._atomic.trim_outdated(command.slots)
+                self._migration.keys_loaded(command)
+            case MarksLoaded():
+                self._slot_failover.marks_loaded()
+                self._atomic.inherit_replicated()
+            case MarksReplicated():
+                self._slot_claims.replicated(command.slots)
+            case MarksChanged() if (primary := self.primary()) is not None:
+                self._atomic.outdated.marks_changed()
+                self._merge_replicated_claims(command, primary)
+            case _ if isinstance(command, MigrationCommand):
+                self._atomic.execute(command)
+
+    def _merge_replicated_claims(self, command: MarksChanged, primary: Peer) -> None:
+        # The new owners come first, so that the slots never seem to be without one.
+        for claim in filter(None, (*command.owners, command.claim)):
+            self._merge(claim, primary)
+        if command.owners:
+            # The deletion of the keys follows, and after a power loss we must not take their slots over.
+            self.save(durable=True)
+
+    def _replicate(self, command: Replicate) -> None:
+        primary = self.peers.get(command.node_id)
+        if primary is None or primary.handshake:
+            raise CommandRefused(f"ERR Unknown node {command.node_id}")
+        if primary is self.me:
+            raise CommandRefused("ERR Can't replicate myself")
+        if primary.is_replica:
+            raise CommandRefused("ERR I can only replicate a master, not a replica.")
+        if not self.me.is_replica and (self.me.owned or command.keys):
+            raise CommandRefused("ERR To set a master the node must be empty and without assigned slots.")
+        self._roles.replicate(primary)
+
+    def _update_replication_status(self, command: ReplicationStatus) -> None:
+        self.offset = self.me.replication_offset = command.offset
+        silent_ms = self.now_ms - command.fresh_ms if command.fresh_ms else 0
+        self.data_age_ms = silent_ms - command.ping_period_ms
+        self.syncing = command.syncing or command.void
+        self.synced = (self.synced or command.link_up) and not command.void
+        self.primary_is_comparing = command.primary_is_comparing
+        self.status_number += 1
+        self.diverged, self.has_keys = command.diverged, command.has_keys
+        # A founding cluster has no data to lack, and is spared a rumor from each of its replicas.
+        if (command.link_up or command.void or command.diverged) and not self.is_founding:
+            self._roles.set_loading(command.void or command.diverged)
