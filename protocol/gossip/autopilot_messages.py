@@ -116,8 +116,7 @@ class Condition:
     - `claim_version`: the version of its role and slots, which shows whether the coordinator's view is
       current.
     - `shape`, `zone`: its directives. `ordinal` is its cluster-ordinal plus 1.
-    - `is_busy`: it is shutting down, deleting its data, or comparing it after a restart.
-    - `attached_step`, `in_sync`, `is_migrating`: as in the planner's Member.
+    - `busy_with`, `attached_step`, `in_sync`, `is_migrating`: as in the planner's Member.
     """
 
     stored_term: int
@@ -127,7 +126,7 @@ class Condition:
     shape: Shape
     zone: str
     ordinal: int
-    is_busy: bool
+    busy_with: str
     attached_step: int
     in_sync: tuple[str, ...]
     is_migrating: bool
@@ -207,7 +206,7 @@ _CONDITION = record(
         "shape": SHAPE,
         "zone": TEXT,
         "ordinal": U32,
-        "is_busy": FLAG,
+        "busy_with": TEXT,
         "attached_step": VERSION,
         "in_sync": _NODE_IDS,
         "is_migrating": FLAG,

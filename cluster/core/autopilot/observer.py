@@ -99,10 +99,11 @@ class Observer:
         if report is None:
             return member
         condition = report.condition
-        is_up = not (peer.failing or condition.is_busy) and self._is_current(peer)
+        is_up = not (peer.failing or condition.busy_with) and self._is_current(peer)
         return replace(
             member,
             liveness=Liveness.UP if is_up else member.liveness,
+            busy_with="" if peer.failing else condition.busy_with,
             zone=condition.zone,
             ordinal=condition.ordinal - 1,
             attached_step=condition.attached_step,
@@ -110,8 +111,3 @@ class Observer:
             is_migrating=condition.is_migrating,
             usage=report.usage,
         )
-
-
-def machine_of(peer: Peer) -> str:
-    """Returns the name that stays the same when a node is started again with an empty disk."""
-    return f"{peer.hostname or peer.host}:{peer.port_for(by_tls=False)}"

@@ -91,7 +91,6 @@ class Reporter:
     def _condition(self) -> Condition:
         state, saved, participant = self._state, self._state.autopilot_saved, self._participant
         has_open_slots = bool(state.own_migrations or state.migrating or state.importing)
-        is_deleting = saved.is_released and participant.status.usage.keys > 0
         return Condition(
             stored_term=saved.record.term,
             stored_number=saved.record.number,
@@ -100,9 +99,17 @@ class Reporter:
             shape=state.settings.shape,
             zone=state.settings.zone,
             ordinal=state.settings.ordinal + 1,
-            is_busy=participant.status.is_stopping or state.is_comparing_data or is_deleting,
+            busy_with=self._busy_with(),
             attached_step=saved.attached_step,
             in_sync=participant.in_sync(),
             is_migrating=has_open_slots or participant.status.is_migrating,
             step=participant.result,
         )
+
+    def _busy_with(self) -> str:
+        status = self._participant.status
+        if status.is_stopping:
+            return "shut down"
+        if self._state.is_comparing_data:
+            return "compare its data with its replicas after a restart; see its log"
+        return "delete its data" if self._state.autopilot_saved.is_released and status.usage.keys else ""

@@ -15,7 +15,7 @@ class Liveness(Enum):
     UP = auto()
     """The member has reported since the last step, and our view of its role is current."""
     UNSURE = auto()
-    """The member is PFAIL, is shutting down, or has not reported yet."""
+    """The member is PFAIL, is busy, or has not reported yet."""
     DOWN = auto()
     """The member is FAIL."""
 
@@ -39,6 +39,7 @@ class Member:
     - `attached_step`: the number of the step that last made it a replica, or 0.
     - `in_sync`: a primary's replicas that have all its data and could replace it.
     - `is_migrating`: it takes part in a slot migration of either kind, or is deleting the keys of one.
+    - `busy_with`: what it must do before it can take part in a step, such as "shut down", or "".
     """
 
     node_id: str
@@ -57,6 +58,7 @@ class Member:
     in_sync: tuple[str, ...] = ()
     is_migrating: bool = False
     usage: Usage = NO_USAGE
+    busy_with: str = ""
 
 
 @value

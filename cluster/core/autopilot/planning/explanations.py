@@ -55,7 +55,7 @@ def absences(survey: Survey) -> Iterator[str]:
 
 def silence(survey: Survey) -> str:
     silent = (each for each in survey.snapshot.members if not is_up(each) and not is_down(each))
-    return next((f"waiting for {each.address} to respond" for each in silent), "")
+    return next((f"waiting for {each.address} to {each.busy_with or 'respond'}" for each in silent), "")
 
 
 def migration(survey: Survey) -> str:
