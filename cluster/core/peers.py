@@ -128,6 +128,11 @@ class Peer:
         """The host:port that clients connect to. It has the TLS port only if there is no plain one."""
         return f"{self.host}:{self.port_for(by_tls=False)}"
 
+    @property
+    def machine(self) -> str:
+        """The name that stays the same when a node returns with an empty disk, and so with a new id."""
+        return f"{self.hostname or self.host}:{self.port_for(by_tls=False)}"
+
     def port_for(self, *, by_tls: bool) -> int:
         """Returns the client port for TLS or for plain TCP, or the other port if the member has only that."""
         return self.tls_port or self.port if by_tls else self.port or self.tls_port

@@ -10,7 +10,6 @@ from starling.cluster.core.autopilot.coordinator import Coordinator
 from starling.cluster.core.autopilot.election import CoordinatorElection
 from starling.cluster.core.autopilot.io import AutopilotCommand, ChangeConfig, MoveEnded, NodeStatus
 from starling.cluster.core.autopilot.log import CoordinatorLog
-from starling.cluster.core.autopilot.observer import machine_of
 from starling.cluster.core.autopilot.participant import Participant
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.autopilot.saved import SavedAutopilot
@@ -276,6 +275,6 @@ class Autopilot:
             replicas = [state.peers[each] for each in state.replica_index.of(primary.node_id)]
             if config.shape.replicas and all(each.failed for each in replicas):
                 return True
-            if any(machine_of(each) == machine_of(me) and not each.failed for each in (primary, *replicas)):
+            if any(each.machine == me.machine and not each.failed for each in (primary, *replicas)):
                 return True
         return False

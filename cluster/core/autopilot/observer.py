@@ -87,7 +87,7 @@ class Observer:
         member = Member(
             peer.node_id,
             address=peer.client_address,
-            machine=machine_of(peer),
+            machine=peer.machine,
             shard_id=state.shard_id(peer),
             primary_id=(peer.primary_id or "") if peer.is_replica else "",
             slots=peer.owned.bit_count(),

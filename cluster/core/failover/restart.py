@@ -7,7 +7,8 @@ asks it to start a forced failover. Otherwise the primary serves.
 
 With cluster-write-acks, the primary has saved a list of in-sync replicas, which hold every acknowledged
 write. A report from one of them that has not restarted is decisive. If all have restarted, the primary waits
-for all of them, however long that takes. Without cluster-write-acks it waits for one node timeout.
+for all of them, however long that takes, unless it learns that a disk is lost. Without cluster-write-acks it
+waits for one node timeout.
 
 A replica that reports only after the primary began to serve still takes over, as long as no client has
 written since the restart.
@@ -84,7 +85,25 @@ class Restart:
 
     def _in_sync_ids(self) -> set[str]:
         members = (self._state.member(each) for each in self._in_sync.holders())
-        return {peer.node_id for peer in members if peer is not None and not self._has_left(peer)}
+        known = (peer for peer in members if peer is not None)
+        return {peer.node_id for peer in known if not (self._has_left(peer) or self._has_lost_its_disk(peer))}
+
+    def _has_lost_its_disk(self, peer: Peer) -> bool:
+        """Returns whether a new node runs in place of a dead in-sync replica of a self-managing cluster.
+        Waiting for that replica cannot bring any write back.
+
+        An IP address may just have passed to another machine, so without a hostname the replica gets
+        cluster-replace-after-ms to return.
+        """
+        state = self._state
+        delay_ms = 0 if peer.hostname else state.settings.replace_after_ms
+        if not state.is_managed or not peer.failed or state.now_ms - peer.failed_since_ms < delay_ms:
+            return False
+        return any(
+            other.machine == peer.machine and other.pong_received_ms > self._started_ms and not other.failing
+            for other in state.members
+            if other is not peer
+        )
 
     def _has_left(self, peer: Peer) -> bool:
         """Returns whether an in-sync replica was reset or moved to another shard. This restarted primary need

@@ -8,6 +8,7 @@ from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import Change, ChangeKind, Shape, StepKind
 from starling.tools.sim.nodes.cluster import PORT
+from starling.tools.sim.nodes.world import SimDisk
 from tests.cluster.node.autopilot.managed import Managed
 
 
@@ -184,3 +185,24 @@ def test_a_spare_is_not_ready_while_a_shard_needs_it():
     cluster.until(is_ready, 10_000)
     assert spare.node.core.me.is_replica
     assert spare.node.replication.link_up
+
+
+@pytest.mark.parametrize("hostname", ["pod-3", ""])
+def test_a_restarted_primary_stops_waiting_for_a_replica_whose_disk_is_lost(hostname):
+    cluster = Managed(cluster_replace_after_ms="8000", appendfsync="always")
+    primary, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster.configure("cluster-announce-hostname", hostname, [replica])
+    cluster.run(500)
+    primary.crash()
+    replica.crash()
+    primary.start()
+    cluster.run(4000)
+    assert "compare its data" in cluster.coordinator().node.core.autopilot.reason
+
+    replica.disk = SimDisk()
+    replica.start()
+    cluster.hosts[1].call("CLUSTER", "MEET", replica.host, str(PORT))
+    cluster.run(3000)
+    assert primary.node.core.is_comparing_data == (not hostname)
+    cluster.until(lambda: cluster.layout() == [1] * 3 and cluster.is_stable(), 30_000)
+    cluster.assert_keys_kept()
