@@ -33,6 +33,8 @@ class Membership:
         """Maps each node that was restarted with an empty directory to its old id and the other nodes of its
         shard.
         """
+        self._order: list[Node] = []
+        """The cluster's nodes before the first of those restarts."""
 
     def _require_unmanaged(self) -> None:
         if self._cluster.options.managed:
@@ -67,6 +69,7 @@ class Membership:
         others = [other for other in self._cluster.shard_of(node) if other is not node]
         if not others and node not in self._cluster.autopilot.spares():
             raise AdminError(f"{node} is the only node of its shard")
+        self._order = self._order if self._wiped else list(self._cluster.nodes)
         self._wiped[node] = (own_view(node.admin).id, others)
         node.kill()
         node.clear()
@@ -88,6 +91,9 @@ class Membership:
             wait_until(what, partial(self._listed_owner, old_id), TIMEOUT_S)
             if self._cluster.options.managed:
                 self._cluster.join(node, None)  # The autopilot removes its old id, and finds it a shard.
+                # Keep the numbering, so that `undrain node 2` still means the node of `drain node 2`.
+                positions = {each: index for index, each in enumerate(self._order)}
+                self._cluster.nodes.sort(key=lambda each: positions.get(each, len(positions)))
             else:
                 self._forget(old_id)
                 # The node may have been its shard's only replica, so writes may fail until it has rejoined.

@@ -36,7 +36,7 @@ def test_an_unmanaged_cluster_has_no_autopilot_to_steer(starling_cluster):
 
 def test_a_scenario_scales_under_faults_and_reset_restores_the_shape(cluster):
     nodes = list(cluster.nodes)
-    steps = ["scale 4", "kill autopilot coordinator", "wait-failover", "heal", "wait-stable"]
+    steps = ["scale 4", "lose-folder autopilot coordinator", "heal", "wait-stable"]
     steps += ["pause-autopilot", "move-slots 5 primary 1"]
     run = Run(cluster, lambda _: None, is_lenient=False)
     run.play(rounds_of(read_scenario(steps)))
