@@ -176,12 +176,21 @@ class Slots:
         yet.
 
         The old owner's release may arrive before the new owner's claim, and clients would be refused while
-        the slots are unassigned. The caller recomputes the slot owners.
+        the slots are unassigned. The old claim of a FAIL node does not count, for the same reason. The caller
+        recomputes the slot owners.
         """
-        unclaimed = without(slots, sum(self._winners(slots).values())) if slots else 0
-        if unclaimed and successor is not None:
+        if not slots or successor is None:
+            return
+        winners = self._winners(slots).items()
+        claimed = sum(won for node_id, won in winners if not self._is_obsolete(node_id, successor.node_id))
+        if unclaimed := without(slots, claimed):
             self._states.apply(SlotEvent.CLAIM_DROPPED, unclaimed, successor.node_id)
             self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
+
+    def _is_obsolete(self, node_id: str, holder_id: str) -> bool:
+        """Returns whether a node is FAIL and its claim is older than that of the slots' last owner."""
+        peer, holder = self._state.peers.get(node_id), self._state.peers.get(holder_id)
+        return bool(peer and holder and peer.failed and peer.config_epoch < holder.config_epoch)
 
     def drop_peer(self, peer: Peer) -> None:
         """Reassigns the slots of a member removed by CLUSTER FORGET to other nodes that claim them, if
@@ -227,10 +236,14 @@ class Slots:
             claims = peer.claims & changed if peer is not None else 0
             if peer is state.me:
                 claims = without(claims, self._states.slots_in(HANDED_OVER, DELETED))
+            elif peer is not None and peer.failed:
+                for holder_id, expected in self._states.by_holder(EXPECTED).items():
+                    if self._is_obsolete(node_id, holder_id):
+                        claims = without(claims, expected)
             if peer is not None and claims:
                 contenders.append((-peer.config_epoch, peer.node_id, claims))
         # A handed-over slot counts for its new owner at the epoch that our own claim had. An expected slot
-        # ranks below every claim.
+        # ranks below every other claim.
         ranked = ((HANDED_OVER, -self._states.hand_over_epoch), (EXPECTED, 1))
         contenders += [
             (rank, node_id, slots & changed)
@@ -367,9 +380,12 @@ class Slots:
         """
         state = self._state
         shard_id = state.shard_id(state.me)
-        successors = [peer for peer in state.members if peer.owned and state.shard_id(peer) == shard_id]
-        if successors:
-            return max(successors, key=lambda peer: peer.config_epoch)
+        owners = [peer for peer in state.members if peer.owned and state.shard_id(peer) == shard_id]
+        if owners:
+            newest = max(owners, key=lambda peer: peer.config_epoch)
+            # An earlier primary's old claim wins slots back until their new owner's claim arrives.
+            primary = state.primary() or state.me
+            return newest if primary.is_replica or newest.config_epoch >= primary.config_epoch else None
         if self._may_hold_keys(lost):
             return None
         for slot in slotset.to_slots(lost):
