@@ -167,7 +167,7 @@ class CoreCluster:
         self.migrations = MigrationServers(self)
         self.autopilot = AutopilotServers(self)
         self._links = 0
-        self._heap: list[tuple[int, int, Callable[..., None], tuple[object, ...]]] = []
+        self._heap: list[tuple[int, int, Callable[..., object], tuple[object, ...]]] = []
         self._count = 0
 
     @property
@@ -405,7 +405,7 @@ class CoreCluster:
 
     # Time
 
-    def at(self, when_ms: int, action: Callable[..., None], *arguments: object) -> None:
+    def at(self, when_ms: int, action: Callable[..., object], *arguments: object) -> None:
         """Schedules a callback at the given simulation time."""
         self._push(when_ms * 1000, action, arguments)
 
@@ -435,7 +435,7 @@ class CoreCluster:
     def call_later(self, delay_ms: int, action: Callable[[], None]) -> None:
         self._push(self.now_us + delay_ms * 1000, action, ())
 
-    def _push(self, when_us: int, action: Callable[..., None], arguments: tuple[object, ...]) -> None:
+    def _push(self, when_us: int, action: Callable[..., object], arguments: tuple[object, ...]) -> None:
         self._count += 1
         heapq.heappush(self._heap, (when_us, self._count, action, arguments))
 
