@@ -86,12 +86,13 @@ class Convergence:
                 return f"{machine.name} has another status than the coordinator"
         if core.autopilot.record.step is not None:
             return "a step is open"
-        if core.autopilot.state == "waiting" and state.setup.maxmemory and "memory" in core.autopilot.reason:
+        if (
+            core.autopilot.state == "waiting"
+            and state.setup.maxmemory
+            and "maxmemory" in core.autopilot.reason
+        ):
             return ""
-        dead = len(core.member_ids) - len(running)
-        if 3 * dead > len(core.member_ids) and core.autopilot.state == "waiting":
-            return self._misshapen(coordinator)  # So many failures may be a partition, so nobody is removed.
-        if dead:
+        if len(core.member_ids) > len(running):
             return "a dead member is not removed"
         return self._misshapen(coordinator) or (
             "" if core.autopilot.state == "stable" else "it is not stable"

@@ -7,7 +7,7 @@ from functools import partial
 
 from starling.tools.sim.autopilot.machines import Machine
 from starling.tools.sim.autopilot.state import OTHER, SETTLE_MS, ManagedState
-from starling.tools.sim.autopilot.survival import may_crash, may_disturb, may_lose
+from starling.tools.sim.autopilot.survival import may_crash, may_disturb, may_lose, may_restart
 from starling.tools.sim.nodes.network import Conditions
 
 _DURATIONS_MS = (20, 200, 600, 1500, 2200, 4500)
@@ -101,13 +101,45 @@ class Faults:
                 self._state.later(_SUPERVISOR_MS, restart)  # It is still shutting down.
                 return
             del self._down[machine]
-            self._state.failing.discard(machine.host)
             if not machine.is_retired:
-                self._state.note("FAULT", f"{machine.name} starts at {machine.host}")
-                machine.start()
+                self._start(machine)
 
         self._down[machine] = restart
         self._state.later(delay_ms, restart)
+
+    def _start(self, machine: Machine) -> None:
+        state, rng = self._state, self._random
+        if "slow-load" in state.kinds and not state.is_protected and rng.random() < 0.15:
+            machine.load_ms = rng.choice((100, 1000, 3000))
+        load_ms = machine.load_ms
+        state.note("FAULT", f"{machine.name} starts at {machine.host}, and loads for {load_ms} ms")
+        machine.start()
+        state.failing.add(machine.host)
+        self._watch_load(machine, machine.world)
+        if not machine.node.is_loaded:
+            state.hits["slow load"] += 1
+            if rng.random() < 0.3 and not state.is_over:
+                state.later(rng.uniform(0, load_ms - 1), partial(self._interrupt_load, machine))
+
+    def _watch_load(self, machine: Machine, process: object) -> None:
+        """Counts the node as a holder of its data again once it has loaded it."""
+        if machine.world is not process or machine in self._down:
+            return
+        if machine.node.is_loaded:
+            self._state.failing.discard(machine.host)
+        else:
+            self._state.later(_SUPERVISOR_MS, partial(self._watch_load, machine, process))
+
+    def _interrupt_load(self, machine: Machine) -> None:
+        if machine.is_retired or not may_disturb(self._state):
+            return
+        if self._random.random() < 0.5:
+            self._note("SIGTERM during its load:", [machine])
+            self.terminate(machine, 100)
+        else:
+            self._note("kill -9 during its load:", [machine])
+            self._kill(machine)
+            self._restart_after(machine, 100)
 
     def exited(self) -> list[Machine]:
         """Returns the machines whose node has exited although nothing stopped it."""
@@ -121,7 +153,7 @@ class Faults:
             self._restart_after(machine, self._duration_ms())
 
     def _destroy(self, machine: Machine) -> None:
-        self._state.lost.add(machine.node_id)
+        self._state.lost[machine.node_id] = machine, machine.host
         self._state.paused.discard(machine)
         machine.crash()
         machine.wipe()
@@ -156,7 +188,10 @@ class Faults:
         self._restart_after(machine, downtime_ms)
 
     def _terminate_many(self, _: Machine) -> None:
-        running, rng = self._state.running(), self._random
+        running, rng = (
+            [each for each in self._state.running() if may_restart(self._state, each)],
+            self._random,
+        )
         machines = rng.sample(running, min(len(running), rng.choice((2, 3, len(running)))))
         self._note("SIGTERM", machines)
         downtime_ms = rng.choice((100, 600, 1500))

@@ -20,6 +20,7 @@ OPERATIONS = {
 FAULTS = {
     "crash": "kill -9 and a restart, perhaps after the node has been removed",
     "power-cut": "a crash also loses what was not fsynced",
+    "slow-load": "a restarted node takes up to 3 s to load its data, and may be stopped meanwhile",
     "wipe": "a node restarts with an empty folder, and so with a new node id",
     "machine-loss": "a machine never comes back",
     "partition": "some nodes are cut off from the others",

@@ -7,7 +7,9 @@ from collections.abc import Callable, Collection
 from functools import partial
 
 from starling.cluster.core.core import Core
+from starling.cluster.node.persistence.loading import SLICE_NS, Loading
 from starling.cluster.server.memory_accounting import Allocated
+from starling.tools.sim.clock import ScheduledEvent
 from starling.tools.sim.history.state import core_of
 from starling.tools.sim.nodes.cluster import SimCluster, SimHost
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
@@ -19,7 +21,8 @@ KEY_BYTES = 100
 class Machine(SimHost):
     """A machine with a DNS name, such as n3.main. `group` is the cluster that it is meant for.
 
-    `is_retired` says that it was switched off for good.
+    `is_retired` says that it was switched off for good. `load_ms` is the time that its next start takes to
+    load the data.
     """
 
     def __init__(self, fleet: Fleet, group: str, ordinal: int, settings: dict[str, str]) -> None:
@@ -27,6 +30,7 @@ class Machine(SimHost):
         self.ordinal = ordinal
         self.name = f"n{ordinal}.{group}"
         self.is_retired = False
+        self.load_ms = 0
         self._fleet = fleet
         address = fleet.new_address()
         fleet.records[self.name] = address
@@ -53,8 +57,11 @@ class Machine(SimHost):
 
     @property
     def is_up(self) -> bool:
-        """Whether the node's process exists and has not begun to shut down."""
-        return self.world.alive and not self.node.is_stopped and not self.node.shutdown_manager.is_waiting
+        """Whether the node has loaded its data and has not begun to shut down."""
+        node = self.node
+        return (
+            self.world.alive and node.is_loaded and not (node.is_stopped or node.shutdown_manager.is_waiting)
+        )
 
     @property
     def is_member(self) -> bool:
@@ -83,7 +90,9 @@ class Machine(SimHost):
 
 
 class _World(SimWorld):
-    """Adds the fleet's DNS and a model of memory, and reports each event that the node has handled."""
+    """Adds the fleet's DNS, slow loads and a model of memory, and reports each event that the node has
+    handled.
+    """
 
     def __init__(self, fleet: Fleet, machine: Machine) -> None:
         # Machines exchange addresses, so only a count over all of them gives each process its own node id.
@@ -92,6 +101,18 @@ class _World(SimWorld):
         self._machine = machine
         self._is_built = False
         self._memory = Allocated(0, 0)
+        self._load_ms, machine.load_ms = machine.load_ms, 0
+        self._skew_ns = 0
+
+    def stopwatch_ns(self) -> int:
+        if self._load_ms and not self._is_built:
+            self._skew_ns += 2 * SLICE_NS  # The load then stops after its first step, and sets a timer.
+        return super().stopwatch_ns() + self._skew_ns
+
+    def call_at(self, when_ms: int, callback: Callable[[], None]) -> ScheduledEvent:
+        if self._load_ms and isinstance(getattr(callback, "__self__", None), Loading):
+            when_ms, self._load_ms = when_ms + self._load_ms, 0
+        return super().call_at(when_ms, callback)
 
     def run(self, action: Callable[[], None]) -> None:
         self._is_built = True

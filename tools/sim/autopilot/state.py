@@ -39,7 +39,7 @@ class Setup:
 class ManagedState(RunState):
     """The machines of one run, and what has been done to them.
 
-    - `lost`: the ids of the nodes whose disks are gone.
+    - `lost`: the machine and the address of each node whose disk is gone, by its id.
     - `is_protected`: no fault may start, because a rolling restart is under way.
     - `hits`: counts the faults that were aimed at each kind of moment.
     """
@@ -50,7 +50,7 @@ class ManagedState(RunState):
         self.setup = setup
         fleet.data_slots.update(self.slots)
         self.partitions = Partitions(fleet, MAIN, [CLIENT_HOST, ADMIN_HOST])
-        self.lost: set[str] = set()
+        self.lost: dict[str, tuple[Machine, str]] = {}
         self.paused: set[Machine] = set()
         self.is_protected = False
         self.hits: Counter[str] = Counter()

@@ -18,14 +18,28 @@ def may_disturb(state: ManagedState) -> bool:
     """
     if state.is_over or state.is_protected:
         return False
-    return not any(state.lost.intersection(each.core.primary_ids) for each in _clustered(state))
+    return not any(state.lost.keys() & each.core.primary_ids for each in _clustered(state))
 
 
 def may_crash(state: ManagedState, machine: Machine) -> bool:
     """Returns whether the node may lose the data that it has only in memory."""
-    if not machine.is_up:
+    if not machine.is_up or not may_restart(state, machine):
         return False
     return state.any_crash or _holds_nothing(state, machine) or is_redundant(state, machine)
+
+
+def may_restart(state: ManagedState, machine: Machine) -> bool:
+    """Returns False for a primary that would wait for a lost in-sync replica after a restart.
+
+    It cannot know that its own files are complete, so it waits until that replica is back or another node has
+    taken over its hostname or address.
+    """
+    core = machine.core
+    holders = {*core.last_in_sync, *(core.agreed_in_sync or ()), *(core.proposed_in_sync or ())}
+    lost = (state.lost[each] for each in holders if each in state.lost and each in core.peers)
+    return not any(
+        old.is_retired or not (state.setup.has_hostnames or old.host == host) for old, host in lost
+    )
 
 
 def may_lose(state: ManagedState, machines: Collection[Machine]) -> bool:
@@ -35,7 +49,7 @@ def may_lose(state: ManagedState, machines: Collection[Machine]) -> bool:
     clustered = _clustered(state)
     if not all(each.is_member for each in clustered):
         # The founding may become final at any moment, so only one loss at a time is certain to be survivable.
-        is_first = not any(state.lost.intersection(each.core.member_ids) for each in clustered)
+        is_first = not any(state.lost.keys() & each.core.member_ids for each in clustered)
         return is_first and len(machines) == 1 and state.setup.shape.replicas > 0 and _is_calm(state)
     needed = [each for each in machines if not _holds_nothing(state, each)]
     if not all(is_replaceable(state, each) and _has_successor(state, each, machines) for each in needed):
