@@ -13,8 +13,6 @@ MOVE_BYTES_MAX: Final = 256 << 20
 UNLIMITED: Final = 1 << 62
 LIGHT_SLOTS_PER_SHARD: Final = 100
 """A slot is *light* if it has at most a hundredth of its shard's weight."""
-IDLE_LOAD: Final = 100_000
-"""The load of about 200 simple commands per second. Below it, differences between shards are noise."""
 
 
 class Metric(IntEnum):

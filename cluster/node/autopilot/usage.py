@@ -139,7 +139,7 @@ class UsageMeter:
         if self._metric is Metric.MEMORY and not self._unswept:
             self._weights = summarize(self.slots(), self._drift_bytes)
         elif self._metric is Metric.LOAD and self._load.is_known:
-            self._weights = summarize(self.slots(), self._load.deviation)
+            self._weights = summarize(self.slots(), self._load.uncertainty)
 
     def _data_version(self) -> object:
         """Returns a value that changes when the keys do. A save resets `dirty`."""

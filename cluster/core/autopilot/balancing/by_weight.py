@@ -14,7 +14,6 @@ from starling.cluster.core.autopilot.balancing.by_slots import can_take, move_st
 from starling.cluster.core.autopilot.balancing.headroom import Headroom
 from starling.cluster.core.autopilot.snapshot import Member, Plan
 from starling.protocol.gossip.usage import (
-    IDLE_LOAD,
     LIGHT_SLOTS_PER_SHARD,
     Balancing,
     Metric,
@@ -33,7 +32,8 @@ class Thresholds(NamedTuple):
     negligible: int
 
 
-THRESHOLDS = {Metric.MEMORY: Thresholds(0.08, 0.03, 128 << 10), Metric.LOAD: Thresholds(0.25, 0.1, IDLE_LOAD)}
+THRESHOLDS = {Metric.MEMORY: Thresholds(0.08, 0.03, 128 << 10), Metric.LOAD: Thresholds(0.25, 0.1, 100_000)}
+"""The negligible load is that of about 200 simple commands per second."""
 
 
 class Shard(NamedTuple):

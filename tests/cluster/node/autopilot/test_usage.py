@@ -69,7 +69,7 @@ def test_balancing_by_load_turns_on_the_counters_without_showing_them_in_slot_st
     cluster = Balancing()
     cluster.configure(cluster.source, "cluster-balance", "load")
     cluster.run(100)
-    cluster.source.node.server.slot_stats.add(7, 1_000_000, 0, 0)
+    cluster.source.node.server.slot_stats.add(7, 50_000, 0, 0)
     cluster.until(lambda: cluster.meter.usage().weights)
     assert cluster.meter.usage().weights.heaviest_slot == 7
     assert cluster.source.call("CLUSTER", "SLOT-STATS", "SLOTSRANGE", "7", "7") == [[7, [b"key-count", 0]]]
