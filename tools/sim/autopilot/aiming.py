@@ -17,14 +17,17 @@ _STRIKES_MAX = 3
 _CHANCES = {
     StepKind.ATTACH: 0.08,
     StepKind.RELEASE: 0.12,
-    StepKind.REMOVE: 0.12,
+    StepKind.REMOVE: 0.2,
     StepKind.FAILOVER: 0.12,
-    StepKind.MOVE: 0.05,
+    StepKind.MOVE: 0.15,
 }
-"""The probability of a fault at each transition of a step. It is higher for the rarer kinds."""
+"""The probability of a fault at each transition of a step. It is higher for the kinds that come late in a
+run.
+"""
 _CANCELLED_CHANCE = 0.6
 _FOUNDING_CHANCE = 0.12
 _STALL_CHANCE = 0.15
+_PAUSE_CHANCE = 0.1
 
 
 class Aiming:
@@ -53,6 +56,11 @@ class Aiming:
         assert step is not None
         if (moment, step.kind) == ("proposed", StepKind.MOVE):
             self._prepare_move(step)
+        if moment == "proposed" and "pause-autopilot" in state.kinds and rng.random() < _PAUSE_CHANCE:
+            # Most steps take milliseconds, so only a change that is aimed at them cancels them.
+            state.note("ADMIN", f"pause at step {step.number}")
+            state.fleet.send(machine.host, "CLUSTER", "AUTOPILOT", "PAUSE")
+            state.later(rng.uniform(20, 200), state.resume_autopilot)
         if rng.random() < (_CANCELLED_CHANCE if moment == "cancelled" else _CHANCES[step.kind]):
             state.later(rng.choice((0, 0, rng.uniform(0, 4))), partial(self._strike, moment, step))
 

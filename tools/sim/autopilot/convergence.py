@@ -28,7 +28,7 @@ class GaveUp(Exception):
 
 
 class Convergence:
-    """Waits for the cluster, and starts the machines that it lacks, as an administrator would."""
+    """Waits for the cluster. Like an administrator, it starts missing machines and ends a pause."""
 
     def __init__(self, state: ManagedState, invariants: Invariants) -> None:
         self._state = state
@@ -45,6 +45,8 @@ class Convergence:
             if state.failures:
                 raise GaveUp
             self._add_missing_machines()
+            if state.config().is_paused:
+                state.resume_autopilot()
             state.fleet.simulation.run_for(_POLL_MS)
 
     def _status(self) -> str:

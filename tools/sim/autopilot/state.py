@@ -91,6 +91,11 @@ class ManagedState(RunState):
         staying = (each for each in self.machines() if not 0 < config.shape.nodes <= each.ordinal)
         return [each for each in staying if each.node_id not in config.drained]
 
+    def resume_autopilot(self) -> None:
+        """Sends CLUSTER AUTOPILOT RESUME to the coordinator, if there is one."""
+        if (coordinator := self.coordinator()) is not None:
+            self.fleet.send(coordinator.host, "CLUSTER", "AUTOPILOT", "RESUME")
+
     def free_ordinal(self) -> int:
         """Returns the lowest ordinal that is not in use. A new machine may so get a lost one's name."""
         taken = {each.ordinal for each in self.machines()}
