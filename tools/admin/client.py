@@ -92,6 +92,7 @@ class Client:
         self._timeout_s = timeout_s
         self._socket: socket.socket | None = None
         self._reader = hiredis.Reader()
+        self._has_replied = False
 
     def call(self, *args: Arg, timeout_s: float | None = None) -> Any:
         """Sends one command and returns its reply: bytes, an int, None or a list.
@@ -122,9 +123,11 @@ class Client:
             raise UnreachableError(f"{show(self.address)} does not answer") from error
         except OSError as error:
             self.close()
-            raise UnreachableError(
-                f"cannot talk to {show(self.address)}: {error.strerror or error}"
-            ) from error
+            reason = str(error.strerror or error)
+            # A TLS port closes a plain connection without a reply.
+            if isinstance(error, ConnectionResetError) and self._access.tls is None and not self._has_replied:
+                reason += " (if this is a TLS port, pass --tls)"
+            raise UnreachableError(f"cannot talk to {show(self.address)}: {reason}") from error
         except hiredis.ProtocolError as error:
             self.close()
             raise UnreachableError(f"{show(self.address)} does not speak RESP: {error}") from error
@@ -193,6 +196,7 @@ class Client:
             if not data:
                 raise ConnectionResetError("the connection was closed")
             self._reader.feed(data)
+        self._has_replied = True
         if not isinstance(reply, hiredis.ReplyError):
             return reply
         text = str(reply)

@@ -98,6 +98,16 @@ def test_client_reconnects_after_a_closed_connection(server: Scripted) -> None:
     client.close()
 
 
+def test_tls_is_suggested_only_if_the_node_has_never_replied(server: Scripted) -> None:
+    server.replies = [None, b"+PONG\r\n", None]
+    client = Client(server.address)
+    with pytest.raises(UnreachableError, match="pass --tls"):
+        client.call("PING")
+    client.call("PING")
+    with pytest.raises(UnreachableError, match=r"the connection was closed$"):
+        client.call("PING")
+
+
 def test_auth_is_sent_first(server: Scripted) -> None:
     server.replies = [b"+OK\r\n", b"+PONG\r\n"]
     client = Client(server.address, Access(("secret",)))
