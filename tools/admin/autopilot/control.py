@@ -39,6 +39,8 @@ _REACTION_S = 2.0
 _FALLBACKS_MAX = 16
 _REPEAT_AFTER_S = 30.0
 """A progress line is not printed again for this long, even if other lines come in between."""
+_LASTING_S = 2.0
+"""The exception is a line that has applied for this long. Otherwise a long wait would show a stale reason."""
 
 
 class Control:
@@ -68,6 +70,8 @@ class Control:
         self._cluster_id = ""
         self._revision = 0
         self._reported_s: dict[str, float] = {}
+        self._line = self._reported_line = ""
+        self._line_since_s = self._started_s
 
     def close(self) -> None:
         self.client.close()
@@ -209,9 +213,12 @@ class Control:
 
     def _progress(self, line: str) -> None:
         now_s = clock_s()
-        if line and now_s - self._reported_s.get(line, -math.inf) >= _REPEAT_AFTER_S:
+        if line != self._line:
+            self._line, self._line_since_s = line, now_s
+        is_lasting = line != self._reported_line and now_s - self._line_since_s >= _LASTING_S
+        if line and (is_lasting or now_s - self._reported_s.get(line, -math.inf) >= _REPEAT_AFTER_S):
             recent = {each: at_s for each, at_s in self._reported_s.items() if now_s - at_s < _REPEAT_AFTER_S}
-            self._reported_s = recent | {line: now_s}
+            self._reported_s, self._reported_line = recent | {line: now_s}, line
             self._report(f"{now_s - self._started_s:5.0f} s  {line}")
 
 

@@ -150,3 +150,17 @@ def test_ctrl_c_says_that_the_cluster_carries_on(monkeypatch, capsys) -> None:
     monkeypatch.setattr(Control, "wait_stable", interrupted)
     assert main(["status", "127.0.0.1:1", "--wait"]) == 130
     assert "carries on" in capsys.readouterr().err
+
+
+def test_a_wait_that_returns_and_lasts_is_printed_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    now_s, printed = [0.0], []
+    monkeypatch.setattr("starling.tools.admin.autopilot.control.clock_s", lambda: now_s[0])
+    control = Control(("10.0.0.1", PORT), report=printed.append)
+    for line in ("settling", "electing", "settling", "electing", *["settling"] * 10):
+        control._progress(line)
+        now_s[0] += 1
+    assert [line.split()[::2] for line in printed] == [
+        ["0", "settling"],
+        ["1", "electing"],
+        ["6", "settling"],
+    ]
