@@ -127,7 +127,7 @@ class Coordinator:
         snapshot = self.observer.snapshot()
         has_reports = self._state.now_ms >= self._reports_due_ms or not self.observer.awaits_reports()
         config, problem = self._next_config(snapshot, has_reports=has_reports)
-        if config != record.config:
+        if config != record.config or self.polling.highest_revision > config.revision:
             self._propose_config(record, config)
         elif self._open is not None:
             self._advance(record, self._open, snapshot)
@@ -187,7 +187,7 @@ class Coordinator:
         before = record.config
         config = replace(
             config,
-            revision=before.revision + 1,
+            revision=max(before.revision, self.polling.highest_revision) + 1,
             cluster_id=before.cluster_id or self._state.cluster_id or make_node_id(self._state.rng),
         )
         # The open step was planned for the old settings. The planner repeats it if it is still wanted.

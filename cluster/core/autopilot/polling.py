@@ -41,15 +41,19 @@ class Polling:
         self._version = 0
         """Counts the changes that members must hear of before their next regular poll."""
         self._confirmed_ms = state.now_ms
+        # CLUSTER FAILOVER TAKEOVER makes voters that lack the latest record. The members still have its
+        # settings, and ignore the revisions and step numbers that they have seen.
+        self.highest_revision = self._highest_step = 0
+        config = max(inherited.config, state.config, key=lambda each: each.revision)
         # The inherited record may not have reached a majority, so it is written again in this term.
-        self._store(replace(inherited, term=self.term))
+        self._store(replace(inherited, term=self.term, config=config))
 
     # The record
 
     def propose(self, record: Record) -> None:
         """Proposes the next record, which gets the next number. So does a step that it opens."""
         assert self.is_agreed
-        number, step = self.record.number + 1, record.step
+        number, step = max(self.record.number, self._highest_step) + 1, record.step
         if step is not None and not step.number:
             step = replace(step, number=number)
         self._store(replace(record, number=number, step=step))
@@ -104,6 +108,8 @@ class Polling:
         if before is not None and (report.poll_ms, report.clock_ms) < (before.poll_ms, before.clock_ms):
             return False
         contact.report, contact.received_ms = report, self._state.now_ms
+        self.highest_revision = max(self.highest_revision, report.condition.revision)
+        self._highest_step = max(self._highest_step, report.condition.step.number)
         return before is None or (
             (before.number, before.witness, before.condition)
             != (report.number, report.witness, report.condition)

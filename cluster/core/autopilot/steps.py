@@ -139,8 +139,12 @@ class OpenStep:
 
     def _result(self, node_id: str) -> StepResult | None:
         report = self._polling.recent_report(node_id)
-        is_ours = report is not None and report.condition.step.number == self.step.number
-        return report.condition.step if report is not None and is_ours else None
+        if report is None or report.condition.step.number < self.step.number:
+            return None
+        if report.condition.step.number > self.step.number:
+            # After a takeover, the newest surviving record can hold a step that was closed long ago.
+            return StepResult(self.step.number, Outcome.FAILED, "the node has since taken a later step")
+        return report.condition.step
 
     def _send(self, node_id: str, request: Request) -> None:
         now_ms, report = self._state.now_ms, self._polling.recent_report(node_id)
