@@ -53,6 +53,7 @@ class OpenStep:
         self.cancel_reason = ""
         self.is_interrupted = False
         self._opened_ms = state.now_ms
+        self._cancelled_ms = 0
         self._sent: tuple[Request, int] | None = None
         # An earlier coordinator may send commands for one lease after our election, and each is valid for
         # one.
@@ -71,7 +72,7 @@ class OpenStep:
         if result is not None and result.outcome is not Outcome.RUNNING:
             return result.error and (self.cancel_reason or result.error)
         if is_cancelled:
-            return self._advance_cancellation()
+            return self._advance_cancellation(has_started=result is not None)
         self.cancel_reason = self.cancel_reason or self._obstacle(has_started=result is not None)
         if not self.cancel_reason and result is None and self._is_approved():
             self._send(step.node_id, Request.RUN_APPROVED if self._needs_approval() else Request.RUN)
@@ -91,12 +92,18 @@ class OpenStep:
         # it.
         return "" if self._is_approved() and not self._observer.is_failing_over() else None
 
-    def _advance_cancellation(self) -> str | None:
+    def _advance_cancellation(self, *, has_started: bool) -> str | None:
         """Waits until the node confirms that it has stopped. A silent node is given up on only when it would
         ignore any command that is still on its way.
         """
         node_id = self.step.node_id
         self._send(node_id, Request.CANCEL)
+        self._cancelled_ms = self._cancelled_ms or self._state.now_ms
+        if has_started and self.step.kind is StepKind.MOVE:
+            # A committed migration waits for its target however long that takes, and must not hold up
+            # repairs. The source reports that it is migrating, which keeps all other steps from starting.
+            is_overdue = self._state.now_ms - self._cancelled_ms > LEASE_MS
+            return (self.cancel_reason or CANCELLED) if is_overdue else None
         is_silent = self._is_gone(node_id) or self._polling.recent_report(node_id) is None
         if is_silent and self._state.now_ms > self._may_start_until_ms:
             return self.cancel_reason or "the node does not answer"
