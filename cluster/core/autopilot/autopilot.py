@@ -271,10 +271,12 @@ class Autopilot:
             or 0 < config.shape.nodes <= state.settings.ordinal
         ):
             return False
+        former = [each for each in state.members if each.machine == me.machine and not each.failed]
         for primary in state.primaries:
             replicas = [state.peers[each] for each in state.replica_index.of(primary.node_id)]
             if config.shape.replicas and all(each.failed for each in replicas):
                 return True
-            if any(each.machine == me.machine and not each.failed for each in (primary, *replicas)):
+            # More than one match means that the nodes merely announce a common hostname.
+            if len(former) == 1 and primary.node_id in (former[0].node_id, former[0].primary_id):
                 return True
         return False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import replace
 
 from starling.cluster.core.autopilot.polling import Polling
@@ -60,7 +61,9 @@ class Observer:
         return not doubted.isdisjoint(self._state.primary_ids)
 
     def members(self) -> tuple[Member, ...]:
-        return tuple(self._member(self._state.peers.peek(node_id)) for node_id in self._state.member_ids)
+        peers = list(map(self._state.peers.peek, self._state.member_ids))
+        alive = Counter(peer.machine for peer in peers if not peer.failed)
+        return tuple(self._member(peer, peer.machine if alive[peer.machine] <= 1 else "") for peer in peers)
 
     def awaits_reports(self) -> bool:
         """Returns whether a member that seems alive has not reported its current state."""
@@ -82,12 +85,12 @@ class Observer:
             return False
         return report.condition.claim_version == peer.claim_version
 
-    def _member(self, peer: Peer) -> Member:
+    def _member(self, peer: Peer, machine: str) -> Member:
         state, report = self._state, self._polling.last_report(peer.node_id)
         member = Member(
             peer.node_id,
             address=peer.client_address,
-            machine=peer.machine,
+            machine=machine,
             shard_id=state.shard_id(peer),
             primary_id=(peer.primary_id or "") if peer.is_replica else "",
             slots=peer.owned.bit_count(),

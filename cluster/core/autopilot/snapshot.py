@@ -28,7 +28,7 @@ class Member:
     From the cluster view:
     - `address`: the host and port for clients.
     - `machine`: the announced hostname or else the IP address, with the port. A node that is started in place
-      of one that has lost its disk has the same value and another id.
+      of one that has lost its disk has the same value and another id. It is "" if live nodes share it.
     - `primary_id`: "" for a primary. A primary that was replaced while it was down still counts as a primary,
       without slots and with its successor's `shard_id`.
     - `slots`: the number of slots that it owns, and `owned` their bitmap.

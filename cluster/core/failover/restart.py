@@ -99,11 +99,12 @@ class Restart:
         delay_ms = 0 if peer.hostname else state.settings.replace_after_ms
         if not state.is_managed or not peer.failed or state.now_ms - peer.failed_since_ms < delay_ms:
             return False
-        return any(
-            other.machine == peer.machine and other.pong_received_ms > self._started_ms and not other.failing
-            for other in state.members
-            if other is not peer
-        )
+        # A hostname that several live nodes announce says nothing about their disks.
+        nodes = (state.me, *state.members)
+        alive = [each for each in nodes if each.machine == peer.machine and not each.failed]
+        if len(alive) != 1 or alive[0] is state.me:
+            return False
+        return alive[0].pong_received_ms > self._started_ms and not alive[0].failing
 
     def _has_left(self, peer: Peer) -> bool:
         """Returns whether an in-sync replica was reset or moved to another shard. This restarted primary need

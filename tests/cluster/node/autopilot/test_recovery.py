@@ -1,0 +1,64 @@
+"""Tests that the autopilot goes on working after failures that it cannot repair itself."""
+
+from __future__ import annotations
+
+from starling.cluster.core.migrations.records import Phase
+from starling.cluster.node.monitoring.readiness import why_not_ready
+from starling.protocol.gossip.autopilot_state import ChangeKind, Shape
+from tests.cluster.node.autopilot.managed import Managed
+
+
+def replica_of(cluster, primary):
+    node_id = primary.node.core.me.node_id
+    return next((host for host in cluster.alive() if host.node.core.me.primary_id == node_id), None)
+
+
+def test_the_settings_survive_a_takeover_of_all_primaries():
+    cluster = Managed(3)
+    cluster.scale(3, 2)
+    cluster.until_stable()
+    primaries = cluster.hosts[:3]
+    successors = [replica_of(cluster, host) for host in primaries]
+    for host in primaries:
+        host.crash()
+    for host in successors:
+        assert host.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    cluster.until(lambda: cluster.coordinator() is not None, 20_000)
+    cluster.run(2000)
+    assert cluster.coordinator().node.core.autopilot.agreed_record.config.shape == Shape(3, 2)
+
+    cluster.configure("cluster-replace-after-ms", "1000")
+    cluster.scale(3, 1)
+    cluster.until_stable(10_000)
+    assert not cluster.coordinator().node.core.autopilot.steps_failed
+    cluster.assert_keys_kept()
+
+
+def test_other_shards_are_repaired_while_a_committed_move_waits_for_its_dead_target():
+    cluster = Managed(3)
+    cluster.scale(4)
+
+    def committed():
+        records = (each for host in cluster.hosts[:3] for each in host.node.core.own_migrations.values())
+        return any(each.phase is Phase.COMMITTED for each in records)
+
+    cluster.until(committed, 30_000)
+    step = cluster.open_step()
+    target = cluster.host_of(step.peer_id)
+    bystander = next(host for host in cluster.hosts[:3] if host.node.core.me.node_id != step.node_id)
+    for host in (replica_of(cluster, target), target, replica_of(cluster, bystander)):
+        host.crash()
+    cluster.until(lambda: replica_of(cluster, bystander) is not None, 20_000)
+    assert committed()
+
+
+def test_a_hostname_that_all_nodes_share_does_not_mark_a_replica_as_replaced():
+    cluster = Managed(1, appendfsync="always", cluster_announce_hostname="cache.example")
+    assert why_not_ready(cluster.hosts[6].node.server) == ""
+    assert cluster.change(ChangeKind.PAUSE) == ""
+    primary, replica = cluster.hosts[0], cluster.hosts[3]
+    primary.crash()
+    replica.crash()
+    primary.start()
+    cluster.run(5000)
+    assert primary.node.core.is_comparing_data
