@@ -72,7 +72,7 @@ class Dispatch(Components):
             case bus.VoteRequest():
                 self._election.receive_request(peer, message)
             case bus.Vote():
-                self._election.receive_vote(peer, message)
+                self._election.receive_vote(peer, self.autopilot.screened(message))
                 self._in_sync.receive_vote(peer, message)
             case bus.InSync():
                 self._records.receive(peer, message)

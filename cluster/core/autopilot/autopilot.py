@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import replace
 
 from starling.cluster.core.autopilot.changes import ChangeForwarder
 from starling.cluster.core.autopilot.coordinator import Coordinator
+from starling.cluster.core.autopilot.counters import CounterLimit
 from starling.cluster.core.autopilot.election import CoordinatorElection
 from starling.cluster.core.autopilot.io import AutopilotCommand, ChangeConfig, MoveEnded, NodeStatus
 from starling.cluster.core.autopilot.log import CoordinatorLog
@@ -21,7 +23,7 @@ from starling.cluster.core.state import State
 from starling.protocol.gossip import autopilot_messages as bus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record, StepKind
 from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX
+from starling.protocol.gossip.messages import Vote
 
 
 class Autopilot:
@@ -47,6 +49,7 @@ class Autopilot:
         self._election = CoordinatorElection(state, self._outbox, self._voters, self._reporter)
         self._changes = ChangeForwarder(state, self._outbox, self._reporter)
         self._log = CoordinatorLog(state)
+        self._limit = CounterLimit(state)
         self._coordinator: Coordinator | None = None
         self._seen_view = (0, 0)
         self._seen_own: tuple[object, ...] = ()
@@ -77,8 +80,7 @@ class Autopilot:
 
     def receive(self, message: bus.AutopilotMessage) -> None:
         saved, coordinator = self._state.autopilot_saved, self._coordinator
-        # As with epochs, a bogus message must not be able to exhaust the counter.
-        if message.term > max(COUNTER_MAX, saved.term + EPOCH_STEP_MAX) or self._state.is_founding:
+        if self._state.is_founding or not self._limit.admits(message):
             return
         match message:
             case bus.Poll():
@@ -99,6 +101,12 @@ class Autopilot:
                 coordinator.receive_request(message)
         if coordinator is not None and coordinator.polling.term != saved.term:
             self._resign("another term has begun")
+
+    def screened(self, vote: Vote) -> Vote:
+        """Returns a failover vote without the term and record if those are bogus. It still counts."""
+        if self._limit.admits(vote):
+            return vote
+        return replace(vote, coordinator_term=0, coordinator_record=None)
 
     def update(self) -> None:
         """Does whatever is due. Called after every message, command and timer."""

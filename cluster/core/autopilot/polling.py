@@ -102,7 +102,7 @@ class Polling:
     def receive(self, report: Report) -> bool:
         """Stores a report of this term. Returns whether it says more than that the member is still there."""
         contact = self._contacts.get(report.sender)
-        if contact is None or report.term != self.term:
+        if contact is None or report.term != self.term or report.poll_ms > self._state.now_ms:
             return False
         before = contact.report
         if before is not None and (report.poll_ms, report.clock_ms) < (before.poll_ms, before.clock_ms):

@@ -52,7 +52,8 @@ class Reporter:
         if poll.term < saved.term:
             self._report(poll)  # Our term makes the sender resign.
             return
-        if latest is not None and (poll.term, poll.sent_ms) < (latest.term, latest.sent_ms):
+        is_overtaken = latest is not None and (poll.term, poll.sent_ms) < (latest.term, latest.sent_ms)
+        if is_overtaken and state.now_ms < self.expires_ms:  # A bogus time must not block polls for good.
             return
         self.poll, self._heard_ms = poll, state.now_ms
         if saved.inherit(poll.term, poll.record):

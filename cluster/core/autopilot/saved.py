@@ -40,7 +40,7 @@ class SavedAutopilot:
     def inherit(self, term: int, record: Record | None) -> bool:
         """Takes over another voter's term and record where they are newer. Returns whether any was."""
         before = self.term, self.record.version
-        self.term = max(self.term, term)
+        self.term = max(self.term, term, record.term if record is not None else 0)
         if record is not None and record.version > self.record.version:
             self.record = record
         return before != (self.term, self.record.version)

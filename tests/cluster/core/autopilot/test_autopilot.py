@@ -33,11 +33,12 @@ from starling.protocol.gossip.autopilot_state import (
     Step,
     StepKind,
 )
-from starling.protocol.gossip.messages import VERSION_MAX, Vote, VoteRequest
+from starling.protocol.gossip.messages import COUNTER_MAX, VERSION_MAX, Vote, VoteRequest
 from starling.protocol.gossip.usage import Usage
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, sent
 
 CONFIG = ClusterConfig(1, "c" * 40, Shape(3, 1))
+HUGE = VERSION_MAX - 1
 
 
 def member(**settings):
@@ -103,8 +104,38 @@ def test_a_record_of_an_earlier_term_is_not_stored():
 
 def test_a_huge_term_is_ignored():
     core = voter()
-    deliver(core, 1, TermRequest(node_id(1), 0, VERSION_MAX - 1))
+    deliver(core, 1, TermRequest(node_id(1), 0, HUGE))
     assert core.autopilot.term == 0
+
+
+@pytest.mark.parametrize(
+    "record", [Record(HUGE, 1), Record(1, HUGE), Record(1, 1, replace(CONFIG, revision=HUGE))]
+)
+def test_a_record_with_a_huge_counter_is_ignored(record):
+    core = voter()
+    poll(core, 1, record)
+    assert core.autopilot.record == NO_RECORD
+    assert core.autopilot.screened(Vote(node_id(1), 0, 1, (), (), 1, record)) == Vote(node_id(1), 0, 1)
+
+
+def test_a_huge_step_number_does_not_block_later_steps():
+    core = member()
+    command(core, attach(core, number=HUGE), Request.CANCEL)
+    assert command(core, attach(core)).outcome is Outcome.DONE
+
+
+def test_a_node_catches_up_with_a_term_that_was_pushed_to_the_limit():
+    core = voter()
+    poll(core, COUNTER_MAX + 1)
+    assert core.autopilot.term == COUNTER_MAX + 1
+
+
+def test_a_poll_from_the_far_future_blocks_others_for_one_lease():
+    core = voter()
+    deliver(core, 1, Poll(node_id(1), 0, 1, HUGE, 1, Progress(), None, None))
+    assert not sent(poll(core, 1), Report)
+    core.tick(core.now_ms + LEASE_MS)
+    assert sent(poll(core, 1), Report)
 
 
 @pytest.mark.parametrize("flaw", ["none", "other voters", "we may be replaced"])
