@@ -12,7 +12,8 @@ The vars line is written last, so a truncated file is recognized by its absence.
 lines and any line order, because Redis overwrites the file in place and people edit it. `incarnation` (an
 upper bound on the incarnations used), the in-sync variables (failover/sync_records.py), and `migrations` and
 `departed` (the slots that this node is handing over or has moved away, migrations/) are Starling's own. Redis
-ignores variables that it does not know. The last four variables belong to discovery/.
+ignores variables that it does not know. The variables from `clusterId` on belong to discovery/ and
+autopilot/.
 
 An editor may drop the final newline, so its absence does not prove that the vars line was truncated. `format`
 therefore announces that `end` closes the line. It comes before lastVoteEpoch, where Redis's line ends.

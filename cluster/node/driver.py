@@ -467,7 +467,8 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     settings.may_found = options.cluster_found
     settings.shards = options.cluster_shards
     settings.replicas = options.cluster_replicas
-    settings.zone = options.availability_zone
+    # The bus carries only ASCII text, in which two other zone names could become the same.
+    settings.zone = options.availability_zone.encode("ascii", "backslashreplace").decode()
     settings.ordinal = options.cluster_ordinal
     settings.settle_ms = options.cluster_settle_ms
     settings.replace_after_ms = options.cluster_replace_after_ms

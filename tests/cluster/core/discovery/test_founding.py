@@ -162,6 +162,18 @@ def test_a_seed_with_keys_neither_founds_nor_loses_them() -> None:
     assert seed.call("DBSIZE") == 1
 
 
+def test_zones_with_non_ascii_names_are_told_apart() -> None:
+    cluster = Seeded()
+    zones = {}
+    for host, zone in zip(cluster.hosts, ["北京"] * 3 + ["上海"] * 3, strict=True):
+        host.call("CONFIG", "SET", "availability-zone", zone)
+        zones[core(host).me.node_id] = core(host).settings.zone
+    cluster.until_whole()
+    assert all(zone.isascii() for zone in zones.values())
+    replicas = [peer for peer in core(cluster.hosts[0]).peers.values() if peer.primary_id]
+    assert [zones[peer.node_id] != zones[peer.primary_id] for peer in replicas] == [True] * 3
+
+
 def test_founding_works_with_a_secret_and_without_udp() -> None:
     cluster = Seeded(cluster_secret="0123456789abcdef")
     cluster.until_whole()
