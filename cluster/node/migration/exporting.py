@@ -24,6 +24,7 @@ from starling.cluster.node.persistence.child_progress import ChildProgress
 from starling.cluster.node.world import Child
 from starling.cluster.server.migration_tasks import MigrationTask, TaskState
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
 from starling.protocol.migration_frames import Frame, FrameKind, FrameReader
 from starling.protocol.resp.primitives import encode_command
@@ -207,7 +208,9 @@ class Export(Job):
         self._frames_bytes += frame.size_bytes
 
     def _queue_libraries(self) -> None:
-        if self._core.is_managed:
+        # During an upgrade, the target may run a release that does not know this frame.
+        target = self._core.member(self.task.target_id)
+        if self._core.is_managed and target is not None and not target.lacks(Capability.AUTOPILOT):
             self._queue(Frame(FrameKind.ALL_LIBRARIES))
         for library in self._server.scripting.libraries.by_name.values():
             if library.functions:
