@@ -64,14 +64,15 @@ class Administrator:
         while not state.is_over:
             kind, operation = rng.choice(self._choices)
             entry = rng.choice([each for each in state.running() if each.is_member] or state.machines())
-            with closing(Control((entry.host, PORT), timeout_s=_TIMEOUT_S)) as control:
+            # The tool knows no other address until the first reply, and this one may be given up for good.
+            with closing(Control((entry.host, PORT), timeout_s=_TIMEOUT_S, expects_node=True)) as control:
                 try:
                     operation(process, control)
                 except WaitTimeoutError as error:
                     self.wanted = None
                     state.note("ADMIN", f"{kind}: {error}")
                 except AdminError as error:
-                    state.note("ADMIN", f"{kind} is refused: {error}")
+                    state.note("ADMIN", f"{kind} has failed: {error}")
             for _ in range(rng.choice((0, 1, 10, 20, 30))):
                 process.sleep(0 if state.is_over else 0.1)
             process.sleep(0.01)

@@ -50,10 +50,8 @@ def try_autopilot(
     founding.
     """
     with without_gc():
-        state = _new_state(seed, kinds)
-        if with_timeline:
-            state.timeline, state.fleet.simulation.trace = [], []
-        return _Run(state, duration_ms).run()
+        # No variable may refer to the run, or the collection at the end of this block could not free it.
+        return _Run(_new_state(seed, kinds), duration_ms).run(with_timeline=with_timeline)
 
 
 def _new_state(seed: int, kinds: frozenset[str]) -> ManagedState:
@@ -103,8 +101,10 @@ class _Run:
         kinds = self._state.kinds
         return (self._random.random() < probability and kind in kinds) or kinds == {kind}
 
-    def run(self) -> ManagedOutcome:
+    def run(self, *, with_timeline: bool = False) -> ManagedOutcome:
         state, invariants = self._state, self._invariants
+        if with_timeline:
+            state.timeline, state.fleet.simulation.trace = [], []
         started_ms = state.now_ms
         state.detail("SETUP", state.log[0])
         try:
