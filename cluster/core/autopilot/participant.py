@@ -185,6 +185,11 @@ class Participant:
         state, me = self._state, self._state.me
         primary = self._primary(step.peer_id)
         shard = state.primary() or me
+        if shard is primary and primary.owned:
+            # The coordinator saw the middle of a failover, after which this node found its new primary
+            # itself.
+            self._end("")
+            return
         if shard.owned or me.claims or state.importing or state.migrations or state.replicated_marks:
             raise CommandRefused("the node is not a spare")
         if primary.owned and shards.same_shard(state, me, primary):
