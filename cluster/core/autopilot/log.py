@@ -64,7 +64,9 @@ class CoordinatorLog:
             self._emit("notice", "The cluster has its wanted shape", "stable")
         elif progress.activity is Activity.WAITING and now_ms - self._since_ms >= WAIT_LOGGED_MS:
             self._logged = situation
-            self._emit("notice", f"The autopilot is waiting: {progress.reason}", "waiting")
+            reason = progress.reason
+            text = reason if reason.startswith("waiting") else f"waiting: {reason}"
+            self._emit("notice", f"The autopilot is {text}", "waiting")
 
     def _emit(self, level: str, text: str, kind: EventKind, node_id: str = "", other_id: str = "") -> None:
         self._state.emit(ClusterEvent(level, text, kind, node_id, other_id))

@@ -109,6 +109,8 @@ class AutopilotStatus:
     def summary(self) -> str:
         """The state with the current step or the reason, such as "waiting: needs 2 more nodes"."""
         detail = self.step.text if self.step else self.reason
+        if detail.startswith(self.state):
+            return detail
         return f"{self.state}: {detail}" if detail else self.state
 
     def member(self, node_id: str) -> MemberStatus | None:
@@ -125,16 +127,18 @@ class AutopilotStatus:
             addresses = [] if found else numeric((host, port))
             found = found or [each for each in members if each.address in addresses]
         else:
+            # A bare port must not select another node whose id happens to start with those digits.
+            is_prefix = len(name) >= 4 and all(str(each.port) != name for each in members)
             found = [
-                each
-                for each in members
-                if each.is_called(name) or (len(name) >= 4 and each.id.startswith(name))
+                each for each in members if each.is_called(name) or (is_prefix and each.id.startswith(name))
             ]
         if not found:
-            raise AdminError(f"'{name}' matches no node of this cluster")
+            raise AdminError(f"'{name}' matches no node of this cluster; pass an id, HOST:PORT or a hostname")
         if len(found) > 1:
             ids = ", ".join(f"{each.id[:8]} ({each.name}, {each.health})" for each in found[:_LISTED_MAX])
-            raise AdminError(f"'{name}' matches more than one node of this cluster; pass an id: {ids}")
+            raise AdminError(
+                f"'{name}' matches {len(found)} nodes of this cluster; pass an id, such as {ids}"
+            )
         return found[0]
 
     def as_json(self) -> dict[str, Any]:

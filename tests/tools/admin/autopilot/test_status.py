@@ -53,6 +53,20 @@ def test_a_name_must_match_one_member(name: str, error: str) -> None:
         STATUS.find(name)
 
 
+def test_a_port_is_not_taken_for_an_id_prefix() -> None:
+    status = AutopilotStatus(
+        members=(MemberStatus("7001" + A[4:], "10.0.0.1", 7000), MemberStatus(B, "10.0.0.1", 7001))
+    )
+    with pytest.raises(AdminError, match="HOST:PORT"):
+        status.find("7001")
+    assert status.find("7001a").port == 7000
+
+
+def test_the_summary_says_waiting_once() -> None:
+    assert STATUS.summary == "waiting: needs 1 more node"
+    assert AutopilotStatus(state="waiting", reason="waiting for a").summary == "waiting for a"
+
+
 def test_the_overview_groups_the_members_by_shard() -> None:
     assert overview_lines(STATUS) == [
         "Autopilot:   waiting",
