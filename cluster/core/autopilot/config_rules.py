@@ -29,8 +29,7 @@ def with_change(config: ClusterConfig, change: Change, directives: Iterable[Shap
     """Applies a change. `directives` are the shapes that the members' directives now ask for."""
     match change.kind:
         case ChangeKind.SHAPE if change.shape != config.shape:
-            configured = tuple(dict.fromkeys((*directives, *config.configured)))[:SHAPES_MAX]
-            return replace(config, shape=change.shape, configured=configured)
+            return replace(config, shape=change.shape, configured=_listed((*directives, *config.configured)))
         case ChangeKind.DRAIN if change.node_id not in (*config.drained, *config.removed):
             return replace(config, drained=(*config.drained, change.node_id))
         case ChangeKind.UNDRAIN:
@@ -54,7 +53,7 @@ def with_directives(config: ClusterConfig, directives: Collection[Shape], *, is_
     """
     counts = Counter(directives)
     if is_new and (wanted := [each for each, _ in counts.most_common() if each.shards]):
-        return replace(config, shape=wanted[0], configured=tuple(counts)[:SHAPES_MAX])
+        return replace(config, shape=wanted[0], configured=_listed(counts))
     if len(counts) != 1:
         return config
     [shape] = counts
@@ -78,6 +77,11 @@ def describe_change(before: ClusterConfig, after: ClusterConfig) -> str:
         for node_id in set(after.drained) ^ set(before.drained):
             return f"Node {node_id} is {'to be' if node_id in after.drained else 'no longer'} drained"
     return ""
+
+
+def _listed(directives: Iterable[Shape]) -> tuple[Shape, ...]:
+    """Leaves out cluster-shards 0, which must always be able to turn the autopilot off."""
+    return tuple(each for each in dict.fromkeys(directives) if each.shards)[:SHAPES_MAX]
 
 
 def _without(ids: tuple[str, ...], node_id: str) -> tuple[str, ...]:

@@ -24,6 +24,7 @@ from starling.protocol.gossip.autopilot_messages import (
 )
 from starling.protocol.gossip.autopilot_state import (
     NO_RECORD,
+    NO_SHAPE,
     Change,
     ChangeKind,
     ClusterConfig,
@@ -231,3 +232,11 @@ def test_directives_that_nodes_had_at_a_scale_command_never_undo_it():
     assert config_rules.with_directives(config, [Shape(3, 1)], is_new=False).shape == Shape(3, 1, 6)
     assert config_rules.with_directives(config, [five, four], is_new=False) == config
     assert config_rules.with_directives(config, [five, five], is_new=False).shape == five
+
+
+def test_a_member_without_the_directives_does_not_keep_the_autopilot_on_for_good():
+    mixed = [Shape(3, 1), NO_SHAPE]
+    founded = config_rules.with_directives(ClusterConfig(), mixed, is_new=True)
+    scaled = config_rules.with_change(CONFIG, Change(ChangeKind.SHAPE, Shape(4, 1)), mixed)
+    for config in (founded, scaled):
+        assert config_rules.with_directives(config, [NO_SHAPE] * 2, is_new=False).shape == NO_SHAPE
