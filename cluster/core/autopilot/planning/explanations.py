@@ -20,7 +20,10 @@ def outages(survey: Survey) -> Iterator[str]:
     """The slots that nobody serves. The planner leaves them alone, because their data may yet come back."""
     for shard in survey.serving:
         if all(map(is_down, shard.members)):
-            yield f"all members of {shard.name} are down; its slots stay with it until one returns"
+            yield (
+                f"all members of {shard.name} are down; its slots stay with it until one returns, or until "
+                "starling fix --with-unreachable-primaries gives up its data"
+            )
         elif is_down(shard.primary):
             yield f"{shard.primary.address} is down; waiting for one of its replicas to take over"
     if survey.unassigned_slots > 0:

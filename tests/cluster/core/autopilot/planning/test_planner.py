@@ -29,7 +29,8 @@ from tests.cluster.core.autopilot.planning.zones import is_safe
         ("0!! 3 | 1 4 | 2 5 ; 6", "n0 is down; waiting for one of its replicas to take over"),
         (
             "0!! 3!! | 1 4 | 2 5 ; 6",
-            "all members of the shard of n0 are down; its slots stay with it until one returns",
+            "all members of the shard of n0 are down; its slots stay with it until one returns, or until "
+            "starling fix --with-unreachable-primaries gives up its data",
         ),
         # Surplus
         ("0 3 6 | 1 4 | 2 5", "RELEASE 6 0"),
