@@ -65,7 +65,7 @@ def fix(
             _forget_lost_partners(cluster, report)
         transfer = Transfer(cluster, progress, on_conflict=on_conflict)
         repair = _Repair(cluster, transfer, progress, report, with_unreachable_primaries)
-        retry(cluster, repair.run, lambda: transfer.work_done)
+        retry(cluster, repair.run, lambda: transfer.work_done + len(repair.assigned))
         if transfer.conflicts:
             raise ConflictError(list(transfer.conflicts.values()), cluster.entry)
 
@@ -105,6 +105,8 @@ class _Repair:
         """Every slot that this repair has seen MIGRATING or IMPORTING, or unowned with keys on several nodes.
         Slots stay in this set because a node can lose its IMPORTING state and still hold keys of the slot.
         """
+        self.assigned: set[int] = set()
+        """The unowned slots that this repair has given an owner."""
         self._successors: dict[str, str] = {}
         self._reported: set[str] = set()
 
@@ -291,6 +293,7 @@ class _Repair:
                     requests.append(("CLUSTER", "SETSLOT", slot, "MIGRATING", holders[slot][0].id))
             # The new epoch makes this claim win over older ones that are still being gossiped.
             cluster.client(owner).call_all([*requests, ("CLUSTER", "BUMPEPOCH")])
+            self.assigned.update(taken)
             for member in cluster.primaries:
                 if member.id != owner.id:
                     set_slots(cluster.client(member), taken, "NODE", owner.id)

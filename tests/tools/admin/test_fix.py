@@ -23,6 +23,19 @@ def test_healthy_cluster_needs_no_repair() -> None:
     assert fixed(three_primaries()) == []
 
 
+def test_assigning_slots_counts_as_progress_toward_the_retry_limit(no_retries) -> None:
+    fake = three_primaries()
+    slot = max(fake.nodes[3].slots)
+    fake.nodes[3].slots.remove(slot)
+    # The autopilot can make a spare a replica at any moment.
+    fake.fail_once[2, f"CLUSTER SETSLOT {slot} NODE {fake.nodes[3].id}"] = (
+        "ERR Please use SETSLOT only with masters."
+    )
+    fake.nodes[3].keys[slot] = {b"k": b"v"}
+    fixed(fake)
+    assert not fake.fail_once
+
+
 def test_interrupted_migration_is_finished() -> None:
     fake = three_primaries()
     fake.nodes[1].migrating[0] = fake.nodes[2].id
