@@ -240,3 +240,11 @@ def test_a_member_without_the_directives_does_not_keep_the_autopilot_on_for_good
     scaled = config_rules.with_change(CONFIG, Change(ChangeKind.SHAPE, Shape(4, 1)), mixed)
     for config in (founded, scaled):
         assert config_rules.with_directives(config, [NO_SHAPE] * 2, is_new=False).shape == NO_SHAPE
+
+
+@pytest.mark.parametrize(("primary", "outcome"), [(2, Outcome.DONE), (1, Outcome.FAILED)])
+def test_attaching_a_replica_succeeds_only_for_the_primary_that_it_has(primary, outcome):
+    core = member()
+    core.execute(core.now_ms, Replicate(node_id(primary), 0))
+    assert command(core, attach(core)).outcome is outcome
+    assert core.me.primary_id == node_id(primary)

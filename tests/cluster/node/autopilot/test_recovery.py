@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from starling.cluster.core.migrations.records import Phase
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import ChangeKind, Shape
@@ -32,6 +34,15 @@ def test_the_settings_survive_a_takeover_of_all_primaries():
     cluster.until_stable(10_000)
     assert not cluster.coordinator().node.core.autopilot.steps_failed
     cluster.assert_keys_kept()
+
+
+def test_a_member_that_is_ahead_of_the_surviving_record_takes_later_changes_and_steps():
+    cluster = Managed(1)
+    spare = cluster.hosts[6]
+    saved = spare.node.core.autopilot_saved
+    saved.config, saved.last_step = replace(saved.config, revision=9), 50
+    assert cluster.change(ChangeKind.DRAIN, node_id=cluster.hosts[3].node.core.me.node_id, via=spare) == ""
+    cluster.until(lambda: spare.node.core.me.is_replica, 5000)
 
 
 def test_other_shards_are_repaired_while_a_committed_move_waits_for_its_dead_target():
