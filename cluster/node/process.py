@@ -189,6 +189,8 @@ def _run(
 ) -> int:
     system = os.uname()
     _allow_clients(world, options, log)
+    if not options.cluster_enabled and (options.cluster_seeds or options.cluster_shards):
+        log("warning", "WARNING cluster-seeds and cluster-shards are ignored without 'cluster-enabled yes'")
     try:
         load_libraries([path for (path,) in options.load_library], log)
         node = ServerNode(

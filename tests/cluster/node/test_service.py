@@ -202,6 +202,12 @@ def test_a_daemon_reports_an_unusable_log_file_in_its_exit_code(start: Start) ->
     assert "Can't open the log file: No such file or directory" in output
 
 
+def test_seeds_without_cluster_mode_cause_a_warning(start: Start) -> None:
+    port = free_port()
+    process = start("--port", str(port), "--cluster-seeds", f"127.0.0.1:{port}")
+    assert "cluster-seeds" in process.wait_for("ignored without 'cluster-enabled yes'")
+
+
 def test_syslog_gets_each_line_and_the_log_gets_a_crash(run: Run, inbox: Inbox, tmp_path: Path) -> None:
     syslog = ("--syslog-enabled", "yes", "--syslog-socket", inbox.path, "--syslog-ident", "cache")
     process, _ = run(*syslog, "--syslog-facility", "local3", "--enable-debug-command", "yes")
