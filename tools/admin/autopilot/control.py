@@ -7,6 +7,7 @@ through restarts, failovers and changes of coordinator, on another member if nec
 from __future__ import annotations
 
 import math
+import re
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -41,6 +42,7 @@ _REPEAT_AFTER_S = 30.0
 """A progress line is not printed again for this long, even if other lines come in between."""
 _LASTING_S = 2.0
 """The exception is a line that has applied for this long. Otherwise a long wait would show a stale reason."""
+_COUNTDOWN = re.compile(r" in \d+ s$")
 
 
 class Control:
@@ -211,15 +213,15 @@ class Control:
             self._progress(line)
             sleep_unless(lambda: False, _POLL_S)
 
-    def _progress(self, line: str) -> None:
-        now_s = clock_s()
+    def _progress(self, text: str) -> None:
+        now_s, line = clock_s(), _COUNTDOWN.sub("", text)
         if line != self._line:
             self._line, self._line_since_s = line, now_s
         is_lasting = line != self._reported_line and now_s - self._line_since_s >= _LASTING_S
         if line and (is_lasting or now_s - self._reported_s.get(line, -math.inf) >= _REPEAT_AFTER_S):
             recent = {each: at_s for each, at_s in self._reported_s.items() if now_s - at_s < _REPEAT_AFTER_S}
             self._reported_s, self._reported_line = recent | {line: now_s}, line
-            self._report(f"{now_s - self._started_s:5.0f} s  {line}")
+            self._report(f"{now_s - self._started_s:5.0f} s  {text}")
 
 
 def _progress_line(status: AutopilotStatus) -> str:

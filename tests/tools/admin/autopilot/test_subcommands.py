@@ -152,6 +152,14 @@ def test_ctrl_c_says_that_the_cluster_carries_on(monkeypatch, capsys) -> None:
     assert "carries on" in capsys.readouterr().err
 
 
+def test_a_countdown_is_not_printed_every_second() -> None:
+    printed: list[str] = []
+    control = Control(("10.0.0.1", PORT), report=printed.append)
+    for left_s in (300, 299, 298):
+        control._progress(f"a is down; replacing it in {left_s} s")
+    assert [line.partition(" s  ")[2] for line in printed] == ["a is down; replacing it in 300 s"]
+
+
 def test_a_wait_that_returns_and_lasts_is_printed_again(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s, printed = [0.0], []
     monkeypatch.setattr("starling.tools.admin.autopilot.control.clock_s", lambda: now_s[0])
