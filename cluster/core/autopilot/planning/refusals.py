@@ -34,7 +34,8 @@ def _why_impossible(snapshot: Snapshot, shape: Shape) -> str:
     if shape.replicas < acks:
         return f"cluster-write-acks is {acks}, so the number of replicas cannot be {shape.replicas}"
     if 0 < shape.nodes < shape.size:
-        return f"{shape.shards} shards of {1 + shape.replicas} need {shape.size} nodes, not {shape.nodes}"
+        each = 1 + shape.replicas
+        return f"{shape.shards} shards of {each} nodes each need {shape.size} nodes, not {shape.nodes}"
     if shape.nodes and all(member.ordinal < 0 for member in snapshot.members):
         return "the number of nodes can only be set if the members have a cluster-ordinal"
     return ""

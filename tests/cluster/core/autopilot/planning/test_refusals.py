@@ -24,7 +24,7 @@ def reshape(model, shape):
         (Shape(16385, 1), "a cluster has at most 16384 shards, one for each slot"),
         (Shape(3, 65), "a shard has at most 64 replicas"),
         (Shape(3, 0), "cluster-write-acks is 1, so the number of replicas cannot be 0"),
-        (Shape(3, 1, 5), "3 shards of 2 need 6 nodes, not 5"),
+        (Shape(3, 1, 5), "3 shards of 2 nodes each need 6 nodes, not 5"),
     ],
 )
 def test_shapes(shape, expected):
