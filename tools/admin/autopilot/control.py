@@ -137,7 +137,10 @@ class Control:
 
     def _change(self, *args: Arg) -> None:
         def attempt() -> bool:
-            self._read()
+            status = self._read()
+            if not status.revision and status.reason:
+                # The coordinator would leave the change unanswered, and TRYAGAIN would hide the cause.
+                raise UnstableClusterError(f"the cluster has no shape yet: {status.reason}")
             requests = [("CLUSTER", *args), ("CLUSTER", "AUTOPILOT", "STATUS")]
             replies = self.client.pipeline(requests, timeout_s=_CHANGE_TIMEOUT_S)
             for reply in replies:

@@ -152,6 +152,13 @@ def test_ctrl_c_says_that_the_cluster_carries_on(monkeypatch, capsys) -> None:
     assert "carries on" in capsys.readouterr().err
 
 
+def test_a_change_says_why_the_cluster_has_no_shape_yet(starling) -> None:
+    refused = starling(blank_nodes(3, cluster_write_acks="1"), f"scale {FIRST} --replicas 1 --timeout 15")
+    assert refused.code == 1
+    assert "no shape yet" in refused.err
+    assert "cluster-write-acks is 1" in refused.err
+
+
 def test_a_countdown_is_not_printed_every_second() -> None:
     printed: list[str] = []
     control = Control(("10.0.0.1", PORT), report=printed.append)
