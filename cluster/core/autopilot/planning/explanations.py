@@ -45,9 +45,12 @@ def obstacles(survey: Survey) -> Iterator[str]:
 
 
 def absences(survey: Survey) -> Iterator[str]:
-    """The dead members, the one that has been down longest first."""
+    """The dead members other than spares, the one that has been down longest first."""
+    spares = {each.node_id for each in survey.idle}
     in_shards = {each.node_id for shard in survey.kept for each in shard.members}
     for member in sorted(filter(is_down, survey.snapshot.members), key=lambda each: -each.down_ms):
+        if member.node_id in spares:
+            continue
         if member.node_id in survey.expired:
             yield f"{member.address} is down; its shard has too few replicas in sync to remove it"
         else:
@@ -77,6 +80,9 @@ def warnings(survey: Survey) -> Iterator[str]:
     ]
     if with_keys:
         yield f"spares that hold keys are not used: {_listed(with_keys)}"
+    # The cluster has its shape without them, and stopping the spares is the last step of shrinking.
+    if stopped := list(filter(is_down, survey.idle)):
+        yield f"spares that are down are removed after cluster-replace-after-ms: {_listed(stopped)}"
     orphans = [] if survey.has_all_slots else list(filter(is_up, survey.orphans))
     if orphans:
         yield f"replicas without a primary are kept while slots are not served: {_listed(orphans)}"

@@ -23,7 +23,7 @@ from tests.cluster.core.autopilot.planning.zones import is_safe
         ("0 3!! 6~ | 1 4 | 2 5", "waiting for n6 to finish its full sync"),
         ("0 3!! 6 | 1 4 | 2 5", "REMOVE 3 0"),
         ("0 3-! 6 | 1 4 | 2 5", "REMOVE 3 0"),
-        ("0 3 | 1 4 | 2 5 ; 6!", "n6 is down; removing it in 300 s"),
+        ("0 3 | 1 4 | 2 5 ; 6!", ""),
         ("0 3 | 1 4 | 2 5 ; 6!!", "REMOVE 6"),
         ("0 3 | 1 4 | 2 5 ; 6-!", "REMOVE 6"),
         ("0!! 3 | 1 4 | 2 5 ; 6", "n0 is down; waiting for one of its replicas to take over"),
@@ -97,7 +97,7 @@ def test_a_founding_member_with_a_dead_ones_address_does_not_replace_it():
     assert model.next() == "n3 is down; replacing it in 300 s"
 
 
-@pytest.mark.parametrize(("nodes", "expected"), [(6, "REMOVE 6"), (7, "n6 is down; removing it in 300 s")])
+@pytest.mark.parametrize(("nodes", "expected"), [(6, "REMOVE 6"), (7, "")])
 def test_a_dead_member_of_unknown_ordinal_is_leaving_if_all_that_stay_are_up(nodes, expected):
     model = Model("0 3 | 1 4 | 2 5 ; 6!", Shape(3, 1, nodes))
     model.set(6, ordinal=-1)
@@ -232,3 +232,9 @@ def test_zones_that_cannot_be_fixed_are_warnings():
         ),
         spares=1,
     )
+
+
+def test_a_stopped_spare_is_a_warning_and_no_reason_to_wait():
+    plan = Model("0 3 | 1 4 | 2 5 ; 6!", Shape(3, 1)).plan()
+    assert (plan.step, plan.reason) == (None, "")
+    assert plan.warnings == ("spares that are down are removed after cluster-replace-after-ms: n6",)

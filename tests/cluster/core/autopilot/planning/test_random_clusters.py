@@ -98,7 +98,8 @@ def test_a_damaged_cluster_reaches_its_shape_or_says_why_not():
         result = model.run(random)
         if not result.reason:
             assert_has_shape(model)
-            assert all(each.liveness is Liveness.UP for each in model.members.values())
+            in_shards = (each for each in model.members.values() if each.slots or each.primary_id)
+            assert all(each.liveness is Liveness.UP for each in in_shards)
 
         for each in list(model.members.values()):
             is_lost = each.liveness is Liveness.DOWN and not each.slots
