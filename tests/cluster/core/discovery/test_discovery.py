@@ -28,13 +28,13 @@ def meet(initiator: SimHost, other: SimHost) -> None:
 
 def test_a_node_joins_through_any_one_seed_of_the_same_name() -> None:
     cluster = founded()
-    spare, stranger = cluster.add_host(), cluster.add_host()
+    spare, outsider = cluster.add_host(), cluster.add_host()
     wipe(spare, cluster_seeds="gone:7000 n2:7000", cluster_shards="0")
-    wipe(stranger, cluster_name="other")
+    wipe(outsider, cluster_name="other")
     cluster.until(lambda: core(spare).is_ok, LIMIT_MS)
     assert core(spare).cluster_id == core(cluster.hosts[0]).cluster_id
-    cluster.until_reason(stranger, "has cluster-name '', and this node has 'other'")
-    assert not core(stranger).members
+    cluster.until_reason(outsider, "has cluster-name '', and this node has 'other'")
+    assert not core(outsider).members
 
 
 def test_a_node_joins_a_cluster_that_was_formed_by_hand() -> None:

@@ -14,7 +14,7 @@ from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.discovery import FirstLayout
 from tests.cluster.core.single_core import deliver, make_core, node_id
 
-ONE, TWO, STRANGER, CLUSTER = node_id(1), node_id(2), node_id(8), node_id(9)
+ONE, TWO, OUTSIDER, CLUSTER = node_id(1), node_id(2), node_id(8), node_id(9)
 
 
 def seeded() -> tuple[Core, FirstLayout]:
@@ -36,7 +36,7 @@ def test_the_attempt_survives_a_restart() -> None:
 def test_a_seated_node_ignores_another_layout() -> None:
     core, layout = seeded()
     deliver(core, 1, layout)
-    deliver(core, 1, replace(layout, cluster_id=STRANGER))
+    deliver(core, 1, replace(layout, cluster_id=OUTSIDER))
     assert core.cluster_id == CLUSTER
 
 
@@ -45,11 +45,11 @@ def test_a_seated_node_ignores_another_layout() -> None:
     [
         {"seed_ids": ()},
         {"seed_ids": (TWO, ONE)},
-        {"seed_ids": (ONE, STRANGER)},
+        {"seed_ids": (ONE, OUTSIDER)},
         {"shards": ()},
         {"shards": ((ONE,), (TWO,), ())},
         {"shards": ((ONE,), (TWO,), (ONE,))},
-        {"shards": ((ONE,), (TWO,), (STRANGER,))},
+        {"shards": ((ONE,), (TWO,), (OUTSIDER,))},
         {"members": ()},
     ],
 )
