@@ -179,8 +179,10 @@ class Components(Queries):
         self._capabilities.ask_all()
 
     def _reset(self, command: Reset) -> None:
-        was_replica = self.me.is_replica
+        was_replica, old_id = self.me.is_replica, self.me.node_id
         self._membership.reset(command)
+        if self.me.node_id != old_id:
+            self._records.reset()
         self._atomic.reset(was_replica=was_replica)
         self.discovery.reset()
         self.autopilot.reset()

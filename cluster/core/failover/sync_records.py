@@ -52,6 +52,16 @@ class SyncRecords:
         self._began_ms = state.now_ms
         self._votes = GrantedVotes()
 
+    def reset(self) -> None:
+        """Forgets all votes and records, because this node has taken a new id. Epochs start again from 0, so
+        an old vote would fence the primaries of its next cluster.
+        """
+        state = self._state
+        state.sync_records.clear()
+        state.last_in_sync = ()
+        state.me.voted_epoch = state.me.granted_epoch = 0
+        self._votes, self._voter_since_ms = GrantedVotes(), None
+
     def became_voter(self) -> None:
         """Records that this node has just gained the right to vote in failovers, by being promoted or by
         restarting with slots.

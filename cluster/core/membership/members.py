@@ -513,10 +513,6 @@ class Membership:
         self._gossip.clear()
         # Former members accept any message with our id, so with that id we could mix two clusters.
         is_hard = command.hard or bool(state.cluster_id)
-        if state.cluster_id:
-            # These records would otherwise travel with our votes in the next cluster.
-            state.sync_records.clear()
-            state.last_in_sync = ()
         state.cluster_id = self._offered_id = ""
         state.is_founding, state.is_committed, state.founding_seeds = False, False, ()
         for table in (self._expired, self._unconfirmed, self._applicants):

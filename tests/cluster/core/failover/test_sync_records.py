@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.core.admin_commands import FailoverCommand, ProposeInSync
+from starling.cluster.core.admin_commands import AddSlots, FailoverCommand, ProposeInSync, Reset
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Effect, Persist, Send
 from starling.cluster.core.failover.sync_records import from_text, to_text
@@ -298,3 +298,23 @@ def test_a_predecessors_record_applies_from_the_takeover_until_the_successor_has
     assert core._records.about(successor) == core.sync_records[node_id(1)]
     core.sync_records[node_id(2)] = record(2, 3, term=9)
     assert core._records.about(successor) == core.sync_records[node_id(2)]
+
+
+def test_a_hard_reset_forgets_the_votes_of_the_former_cluster():
+    core = make_core(write_acks=1)
+
+    def join(primary):
+        add_member(core, primary, slots=range(100), epoch=1)
+        core.execute(core.now_ms, AddSlots(tuple(range(100, 16384))))
+
+    join(1)
+    add_member(core, 2, of=1)
+    request = bus.VoteRequest(node_id(2), 9, 9, 1, (1 << 100) - 1, True)
+    assert sent(deliver(core, 2, request), bus.Vote)
+    core.execute(core.now_ms, Reset(hard=True, keys=0))
+
+    join(3)
+    primary_id = node_id(3)
+    proposal = bus.InSync(primary_id, 1, SyncRecord(primary_id, 1, 1, 0, (primary_id,)))
+    [ack] = sent(deliver(core, 3, proposal), bus.InSyncAck)
+    assert ack.message.stored
