@@ -55,7 +55,10 @@ def debian(folder: Path, packages: tuple[str, ...] = ()) -> None:
 def conda(folder: Path, packages: tuple[str, ...]) -> None:
     """Installs these conda-forge packages in the folder, which it replaces."""
     shutil.rmtree(folder)
-    fetch(
-        *("micromamba", "create", "--yes", "--quiet", "--always-copy", "--prefix", folder),
-        *("--override-channels", "--channel", "conda-forge", *packages),
-    )
+    # Two micromamba processes corrupt each other's index cache.
+    with (FOLDER / "micromamba.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        fetch(
+            *("micromamba", "create", "--yes", "--quiet", "--always-copy", "--prefix", folder),
+            *("--override-channels", "--channel", "conda-forge", *packages),
+        )
