@@ -11,7 +11,7 @@ from dataclasses import dataclass
 import pytest
 from hypothesis import given
 
-from starling.protocol.gossip import fields
+from starling.protocol.gossip import codec, fields
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import MalformedFrame, StreamDecoder, decode, encode, encoded_bytes
 from tests.protocol.gossip.strategies import messages
@@ -42,7 +42,13 @@ def test_a_frame_of_a_release_before_41037ec_points_to_the_upgrade_guide():
         decode(bytes(frame))
 
 
-@given(messages.filter(lambda message: not isinstance(message, bus.RumorAcks | bus.Published)))
+def has_all_known_fields(message):
+    """Bytes after a message that leaves its optional fields out would be read as those fields."""
+    layout = codec._LAYOUTS[codec._NUMBERS[type(message)]]
+    return not layout._added or layout.uses_added(message)
+
+
+@given(messages.filter(has_all_known_fields))
 def test_fields_after_the_known_ones_are_ignored(message):
     frame = encode(message)
     longer = decode(frame_of(frame[HEADER_BYTES:] + b"new field", kind=frame[3]))
