@@ -2,9 +2,9 @@
 
     id ip:port@bus-port[,hostname[,field=value...]] flags primary ping-sent pong-received
         config-epoch link-state slots...
-    vars currentEpoch N format 2 lastVoteEpoch M incarnation I [inSync R] [inSyncKept K]
-        [migrations S] [departed D] [clusterId C] [founding F [committed 1]] [setAside A]
-        [autopilot P] end 1
+    vars currentEpoch N format 2 lastVoteEpoch M incarnation I [inSync R] [reelecting E]
+        [inSyncKept K] [migrations S] [departed D] [clusterId C] [founding F [committed 1]]
+        [setAside A] [autopilot P] end 1
 
 The fields after the hostname are `tls-port`, `shard-id` and Valkey's four `client-*` fields.
 
@@ -162,6 +162,8 @@ def saved_text(state: State) -> str:
     )
     if state.sync_records:
         lines[-1] += f" inSync {sync_records.to_text(state.sync_records.values())}"
+    if reelecting := state.reelecting.intersection(state.sync_records):
+        lines[-1] += f" reelecting {','.join(sorted(reelecting))}"
     if state.last_in_sync:
         lines[-1] += f" inSyncKept {','.join(state.last_in_sync)}"
     if handed_over := [each for each in state.own_migrations.values() if each.phase in HANDED_OVER]:
@@ -200,6 +202,7 @@ class SavedView:
     last_vote_epoch: int = 0
     incarnation: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
+    reelecting: tuple[str, ...] = ()
     last_in_sync: tuple[str, ...] = ()
     migrations: dict[str, SlotMigration] = field(default_factory=dict)
     departed: int = field(default=0, repr=False)
@@ -224,6 +227,7 @@ class _Parser:
         self._moves: list[tuple[int, str, str]] = []
         self._claimed = 0
         self._sync_records: dict[str, SyncRecord] = {}
+        self._reelecting: tuple[str, ...] = ()
         self._last_in_sync: tuple[str, ...] = ()
         self._migrations: dict[str, SlotMigration] = {}
         self._departed = 0
@@ -279,6 +283,7 @@ class _Parser:
             variables["lastVoteEpoch"],
             variables.get("incarnation", 0),
             self._sync_records,
+            self._reelecting,
             self._last_in_sync,
             self._migrations,
             self._departed,
@@ -305,6 +310,7 @@ class _Parser:
         pairs = dict(zip(fields[1::2], fields[2::2], strict=True))
         try:
             self._sync_records = sync_records.from_text(pairs.get("inSync", ""))
+            self._reelecting = sync_records.ids_from_text(pairs.get("reelecting", ""))
             self._last_in_sync = sync_records.ids_from_text(pairs.get("inSyncKept", ""))
         except ValueError as error:
             raise self._fail(f"bad inSync: {error}") from error

@@ -72,6 +72,7 @@ class State:
     - `diverged`: this replica could not apply a command from its primary.
     - `synced`: this node has had a working replication link since it became a replica.
     - `sync_records`: the in-sync record of each primary, by id (failover/sync_records.py).
+    - `reelecting`: the primaries whose record is fenced only by votes to re-elect them.
     - `last_in_sync`: the last set of replicas with which this primary could acknowledge writes.
     - `is_comparing_data`: this primary has restarted, and a replica may have newer data
       (failover/restart.py).
@@ -130,6 +131,7 @@ class State:
         self.offset = self.data_age_ms = 0
         self.diverged = self.syncing = self.synced = False
         self.sync_records: dict[str, SyncRecord] = {}
+        self.reelecting: set[str] = set()
         self.last_in_sync: tuple[str, ...] = ()
         self.is_comparing_data = False
         self.primary_is_comparing = False

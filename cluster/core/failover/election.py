@@ -46,7 +46,6 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     ElectionEnded,
     InSync,
-    SyncRecord,
     Update,
     Vote,
     VoteRefused,
@@ -102,7 +101,7 @@ class Election:
         self._epoch: int | None = None
         self._rank = 0
         self._votes: dict[str, tuple[str, ...]] = {}
-        self._voters_records: dict[str, tuple[SyncRecord, ...]] = {}
+        self._vote_messages: dict[str, Vote] = {}
         self._primary_id = ""
         self._backoffs = 0
         self._refusals: set[str] = set()
@@ -301,7 +300,7 @@ class Election:
         )
         state.current_epoch += skip
         self._epoch, self._primary_id = state.current_epoch, primary.node_id
-        self._voters_records.clear()
+        self._vote_messages.clear()
         self._votes.clear()
         self._refusals.clear()
         self._has_asked = False
@@ -341,7 +340,7 @@ class Election:
         That voter may have an older list that leaves this replica out, and would then refuse its vote
         forever. We know the newest list because the other voters attach it to their votes.
         """
-        known = (each for records in self._voters_records.values() for each in records)
+        known = (each for vote in self._vote_messages.values() for each in vote.records)
         own = [record for record in known if record.primary_id == primary.node_id and record.version]
         if own and voter.node_id not in self._votes:
             newest = max(own, key=lambda record: (record.term, record.version))
@@ -375,7 +374,7 @@ class Election:
         # When every vote is needed, our primary votes too, and reports that it has voted to replace itself.
         # Ignore such reports: they guard against a second majority, which cannot exist here.
         self._votes[source.node_id] = () if self._is_unanimous() else message.doubted
-        self._voters_records[source.node_id] = message.records
+        self._vote_messages[source.node_id] = message
         if state.autopilot_saved.inherit(message.coordinator_term, message.coordinator_record):
             state.save(durable=True)
         primary = self._eligible_to_replace()
@@ -387,8 +386,8 @@ class Election:
         if count_undoubted(votes) >= state.quorum():
             # Store the voters' in-sync records only after winning. They include fences (blocks on a primary's
             # further records) that may come from abandoned elections.
-            for records in self._voters_records.values():
-                self._records.learn(records)
+            for vote in self._vote_messages.values():
+                self._records.learn(vote)
             text, epoch = "Failover election won: I'm the new master.", self._epoch
             state.emit(
                 ClusterEvent("warning", text, "election-won", state.me.node_id, primary.node_id, epoch)

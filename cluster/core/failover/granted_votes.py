@@ -34,11 +34,13 @@ class GrantedVotes:
     def __init__(self) -> None:
         self._votes: dict[str, dict[str, _Vote]] = {}
         self._permanent_fences: dict[str, int] = {}
-        """By primary id, the highest epoch of a vote to replace that primary that cannot be withdrawn.
+        """By primary id, the highest epoch of a vote about that primary's slots that cannot be withdrawn.
 
         Only a vote's candidate can withdraw it, and the candidate is unknown for votes that were loaded from
         nodes.conf or reported by other primaries.
         """
+        self._permanent_against: dict[str, int] = {}
+        """The same, without the votes that are known to have re-elected the primary."""
 
     def add(self, primary_id: str, candidate_id: str, epoch: int, slots: int, now_ms: int) -> None:
         votes = self._votes.setdefault(primary_id, {})
@@ -51,11 +53,13 @@ class GrantedVotes:
     def knows(self, primary_id: str) -> bool:
         return primary_id in self._votes
 
-    def add_permanent_fence(self, primary_id: str, fence: int) -> None:
-        """Records a vote in epoch `fence` to replace this primary. Its candidate is unknown, so it can never
-        be withdrawn.
+    def add_permanent_fence(self, primary_id: str, fence: int, *, is_against: bool) -> None:
+        """Records a vote in epoch `fence` to replace this primary, or to re-elect it. Its candidate is
+        unknown, so it can never be withdrawn.
         """
         self._permanent_fences[primary_id] = max(fence, self._permanent_fences.get(primary_id, 0))
+        if is_against:
+            self._permanent_against[primary_id] = max(fence, self._permanent_against.get(primary_id, 0))
 
     def withdraw(self, primary_id: str, candidate_id: str, up_to_epoch: int) -> bool:
         """Forgets our failover vote for a candidate that has given up, unless the vote is newer than
@@ -71,13 +75,13 @@ class GrantedVotes:
         """Returns the epoch of our latest failover vote about this primary's slots, whether the candidate was
         a replica or the primary itself.
         """
-        return self._latest(primary_id, self._votes[primary_id].values())
+        return _latest(self._votes[primary_id].values(), self._permanent_fences.get(primary_id, 0))
 
     def last_epoch_against(self, primary_id: str) -> int:
         """Returns the epoch of our latest vote for a replica to replace this primary, or 0. Votes for the
         primary itself, which give it a new config epoch, are ignored.
         """
-        return self._latest(primary_id, self._except(primary_id, primary_id))
+        return _latest(self._except(primary_id, primary_id), self._permanent_against.get(primary_id, 0))
 
     def last_epoch_for_slots(self, slots: int) -> int:
         votes = (vote for each in self._votes.values() for vote in each.values())
@@ -95,5 +99,6 @@ class GrantedVotes:
     def _except(self, primary_id: str, *candidate_ids: str) -> Iterator[_Vote]:
         return (vote for each, vote in self._votes.get(primary_id, {}).items() if each not in candidate_ids)
 
-    def _latest(self, primary_id: str, votes: Iterable[_Vote]) -> int:
-        return max(self._permanent_fences.get(primary_id, 0), *(vote.epoch for vote in votes), 0)
+
+def _latest(votes: Iterable[_Vote], at_least: int) -> int:
+    return max([at_least, *(vote.epoch for vote in votes)])

@@ -33,7 +33,7 @@ from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.granted_votes import GrantedVotes
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import ElectionEnded, InSync, InSyncAck, SyncRecord
+from starling.protocol.gossip.messages import ElectionEnded, InSync, InSyncAck, SyncRecord, Vote
 
 ID_LENGTH = 40
 _HEX = frozenset("0123456789abcdef")
@@ -58,6 +58,7 @@ class SyncRecords:
         """
         state = self._state
         state.sync_records.clear()
+        state.reelecting.clear()
         state.last_in_sync = ()
         state.me.voted_epoch = state.me.granted_epoch = 0
         self._votes, self._voter_since_ms = GrantedVotes(), None
@@ -121,7 +122,8 @@ class SyncRecords:
         epoch is at least `epoch`.
         """
         if not self._votes.knows(primary.node_id):
-            self._votes.add_permanent_fence(primary.node_id, self._fence(primary))
+            is_against = primary.node_id not in self._state.reelecting
+            self._votes.add_permanent_fence(primary.node_id, self._fence(primary), is_against=is_against)
         self._votes.add(primary.node_id, candidate.node_id, epoch, slots, self._state.now_ms)
         primary.voted_epoch = epoch
         known = self._state.sync_records
@@ -129,6 +131,16 @@ class SyncRecords:
         if known or self._state.settings.write_acks or self._state.is_managed:
             record = known.get(primary.node_id) or SyncRecord(primary.node_id, 0, 0, 0, ())
             known[primary.node_id] = replace(record, fence=max(record.fence, epoch))
+            self._classify_fence(primary, is_against=self._is_voted_against(primary))
+
+    def _classify_fence(self, primary: Peer, *, is_against: bool) -> None:
+        """Notes for nodes.conf whether only re-election votes have fenced `primary`. A fence of unknown kind
+        counts as a vote against the primary, which is safe but can leave too few voters for a failover.
+        """
+        if not is_against and self._fence(primary) > primary.config_epoch:
+            self._state.reelecting.add(primary.node_id)
+        else:
+            self._state.reelecting.discard(primary.node_id)
 
     def withdraw(self, candidate: Peer, message: ElectionEnded) -> None:
         """Withdraws our failover vote after the candidate has given up.
@@ -146,6 +158,7 @@ class SyncRecords:
         record = state.sync_records.get(primary.node_id)
         if record is not None:
             state.sync_records[primary.node_id] = replace(record, fence=primary.voted_epoch)
+            self._classify_fence(primary, is_against=self._is_voted_against(primary))
             state.save()
 
     def has_rival(self, primary: Peer, candidate_id: str = "") -> bool:
@@ -196,7 +209,7 @@ class SyncRecords:
         # that dies during another's re-election could never be replaced.
         if self._votes.knows(peer.node_id):
             return self._votes.last_epoch_against(peer.node_id) > peer.config_epoch
-        return self._fence(peer) > peer.config_epoch
+        return self._fence(peer) > peer.config_epoch and peer.node_id not in self._state.reelecting
 
     def _may_count(self, peer: Peer) -> bool:
         """Returns whether other nodes may still count this peer's votes and acks toward a majority: it is a
@@ -240,19 +253,27 @@ class SyncRecords:
     def all(self) -> tuple[SyncRecord, ...]:
         return tuple(self._state.sync_records.values())
 
-    def learn(self, records: Iterable[SyncRecord]) -> None:
+    def learn(self, vote: Vote) -> None:
         """Merges the lists of in-sync replicas that another primary sent along with its vote for this node.
 
         The caller saves nodes.conf.
         """
-        for record in records:
-            if record.primary_id in self._state.removed:
+        state = self._state
+        for record in vote.records:
+            if record.primary_id in state.removed:
                 continue
-            known = self._state.sync_records.get(record.primary_id)
+            primary = state.peers.get(record.primary_id)
+            is_against = primary is None or record.primary_id in vote.doubted
+            was_against = primary is not None and self._is_voted_against(primary)
+            known = state.sync_records.get(record.primary_id)
             fence = max(record.fence, known.fence if known is not None else 0)
-            self._votes.add_permanent_fence(record.primary_id, record.fence)
+            self._votes.add_permanent_fence(record.primary_id, record.fence, is_against=is_against)
             newest = record if known is None or _recency(known) < _recency(record) else known
-            self._state.sync_records[record.primary_id] = replace(newest, fence=fence)
+            state.sync_records[record.primary_id] = replace(newest, fence=fence)
+            if primary is None:
+                state.reelecting.discard(record.primary_id)
+            else:
+                self._classify_fence(primary, is_against=is_against or was_against)
 
     def store(self, record: SyncRecord) -> None:
         """Stores a primary's newest list of in-sync replicas. nodes.conf is fsynced before the ack is sent.

@@ -154,6 +154,65 @@ def test_a_re_election_vote_fences_the_winner_of_an_earlier_election() -> None:
     assert (answer.message.stored, answer.message.fence) == (False, 9)
 
 
+def cluster_in_a_re_election() -> Cluster:
+    """Returns three shards in which n1 is dead, and n3 has only n2's vote for its re-election."""
+    cluster = Cluster()
+    cluster.form(3, 1)
+    for node in cluster.nodes.values():
+        node.core.settings.write_acks = 1
+    cluster.kill("n1")
+    cluster.core("n3")._in_sync.renew_soon()
+    cluster.run_until(lambda: cluster.id("n3") in cluster.core("n2").sync_records, 1000)
+    return cluster
+
+
+def test_a_new_primary_inherits_a_re_election_vote_without_doubting_the_re_elected() -> None:
+    cluster = cluster_in_a_re_election()
+    cluster.run_until(lambda: not cluster.core("n4").me.is_replica, 10_000)
+    cluster.kill("n2")
+    assert cluster.core("n4").sync_records[cluster.id("n3")].fence > cluster.core("n3").me.config_epoch
+    cluster.run_until(lambda: not cluster.core("n5").me.is_replica, 10_000)
+
+
+def test_a_restarted_voter_does_not_doubt_a_primary_that_it_voted_to_re_elect() -> None:
+    cluster = cluster_in_a_re_election()
+    cluster.restart("n2").core.settings.write_acks = 1
+    cluster.run_until(lambda: not cluster.core("n4").me.is_replica, 10_000)
+
+
+@pytest.mark.parametrize("candidates", [(1,), (1, 1), (2,), (1, 2), (2, 1)])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_vote_for_a_replica_stays_a_doubt_among_re_election_votes(candidates, restarts) -> None:
+    core = voter()
+    core.settings.write_acks = 1
+    add_member(core, 5, slots=range(300, 400), epoch=5)
+    for epoch, number in enumerate(candidates, 9):
+        run(core, 2 * core.settings.node_timeout_ms + 1)
+        assert sent(ask(core, number, epoch, force=True), bus.Vote)
+        if restarts:
+            core = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
+    assert core.sync_records[node_id(1)].fence == epoch
+    assert doubted_by(core) == ((node_id(1),) if 2 in candidates else ())
+
+
+@pytest.mark.parametrize("doubters", [(), (2,), (3,)])
+def test_a_new_primary_inherits_the_doubt_of_any_of_its_voters(doubters) -> None:
+    core = candidate(write_acks=1)
+    add_member(core, 9, slots=range(900, 910), epoch=1)
+    add_member(core, 8, slots=range(800, 810), epoch=1)
+    lose_primary(core)
+    run(core, 600)
+    epoch = core.current_epoch
+    for number in (2, 3, 8):
+        doubted = (node_id(9),) if number in doubters else ()
+        deliver(core, number, bus.Vote(node_id(number), epoch, epoch, (record(9, fence=2),), doubted))
+    assert not core.me.is_replica
+    assert core.sync_records[node_id(9)].fence == 2
+    again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
+    for each in (core, again):
+        assert (node_id(9) in each._records.doubted()) == bool(doubters)
+
+
 def test_a_restarted_voter_stores_no_record_for_one_node_timeout() -> None:
     core = voter()
     core.settings.write_acks = 1
@@ -240,7 +299,7 @@ def test_a_successors_record_applies_before_its_claim_arrives() -> None:
     """
     core = voter()
     send_record(core, 1, record(1, 2, 3))
-    core._records.learn((record(2, 4, term=9),))
+    core._records.learn(bus.Vote(node_id(5), 9, 9, (record(2, 4, term=9),)))
     assert not sent(ask(core, 3, 10), bus.Vote)
     assert sent(ask(core, 2, 10), bus.Vote)
 
