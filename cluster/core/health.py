@@ -84,7 +84,8 @@ class Health:
         state = self._state
         ok = self._is_covered()
         # A replica needs no lease, because it owns no slots that could have been taken over.
-        reaches, leased = self._reaches_majority(), self._has_lease() or state.me.is_replica
+        reaches = not state.primary_ids or state.reaches_majority()
+        leased = self._has_lease() or state.me.is_replica
         if not reaches or not (leased or self._restarting):
             self._minority_ms = state.now_ms
         ok = ok and reaches and leased and not (state.is_comparing_data or state.is_founding)
@@ -112,11 +113,6 @@ class Health:
             # A sole primary is a majority by itself, so it regains the lease at once.
             self._lease_lost = confirmations < state.quorum()
         return not self._lease_lost
-
-    def _reaches_majority(self) -> bool:
-        state = self._state
-        reached = len(state.primary_ids) - len(state.failing_primaries)
-        return not state.primary_ids or reached >= state.quorum()
 
     def _rejoin_delay_ms(self) -> int:
         return min(max(self._state.settings.node_timeout_ms, REJOIN_DELAY_MIN_MS), REJOIN_DELAY_MAX_MS)

@@ -252,6 +252,10 @@ class State:
         """Returns the size of a majority of the primaries that own slots."""
         return len(self.primary_ids) // 2 + 1
 
+    def reaches_majority(self) -> bool:
+        """Returns whether a majority of the primaries that own slots is neither PFAIL nor FAIL."""
+        return len(self.primary_ids) - len(self.failing_primaries) >= self.quorum()
+
     def needs_every_vote(self) -> bool:
         """Returns whether there are so few primaries (one or two) that a failover majority must include the
         primary being replaced.

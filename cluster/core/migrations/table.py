@@ -192,8 +192,7 @@ class MigrationTable:
         reach. By then gossip would have corrected a mere gap in our view.
         """
         state = self._state
-        is_cut_off = len(state.primary_ids) - len(state.failing_primaries) < state.quorum()
-        if not holds or (is_cut_off and state.primary_ids):
+        if not holds or (state.primary_ids and not state.reaches_majority()):
             task.waits_since_ms.pop(name, None)
             return False
         return state.now_ms - task.waits_since_ms.setdefault(name, state.now_ms) >= state.settings.election_ms
