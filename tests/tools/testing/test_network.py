@@ -51,8 +51,12 @@ def test_nodes_share_the_only_loopback_address_and_network_faults_are_rejected(
         cluster.delay(10)
 
 
-def test_play_mode_offers_no_network_faults_without_the_proxy(tmp_path: Path) -> None:
-    offered = ClusterPlay(Cluster(tmp_path), course()).describe()  # The proxy starts with the cluster.
+def test_play_mode_offers_no_network_faults_without_the_proxy(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(module, "has_own_addresses", lambda: False)
+    with Cluster(tmp_path, replicas=0) as cluster:
+        offered = ClusterPlay(cluster, course()).describe()
     actions = {action["name"] for action in offered["actions"]}
     assert "kill" in actions
     assert not actions & {"partition", "delay", "drop"}
