@@ -358,6 +358,16 @@ class Server:
         self.watches.touch_database(database, exists)
         self.waiters.touch_database(database)
 
+    def drop_all_keys(self) -> None:
+        """Empties all databases because this node has left its shard, and notifies the clients that watch,
+        cache or wait for their keys. Nothing is propagated.
+        """
+        for database in self.databases:
+            self.dirty += len(database)
+            self.lazy_free.add_databases([database.detach_all()])
+            self.database_replaced(database.index, database.exists)
+        self.tracking.flushed()
+
     def update_keyspace_hooks(self) -> None:
         """Sets or clears each database's callbacks for added keys and for key misses. They are set only while
         blocked clients or keyspace notifications need them, so that they cost nothing otherwise.

@@ -152,10 +152,7 @@ def cluster_reset(ctx: Context, *args: bytes) -> Reply:
     reply = run_admin_command(ctx, Reset(mode == b"hard", keys))
     if was_replica:
         # The keys were a copy of the former primary's data, so drop them.
-        for database in ctx.server.databases:
-            count = len(database)
-            ctx.server.lazy_free.add_databases([database.detach_all()])
-            ctx.flushed(database, count)
+        ctx.server.drop_all_keys()
     return reply
 
 

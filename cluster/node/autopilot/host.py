@@ -60,12 +60,10 @@ class AutopilotHost:
         """Deletes the keys if this node has been released from its shard. Also called at startup, because the
         node may have stopped before its files were emptied.
         """
-        node, server = self._node, self._node.server
+        node = self._node
         if not self._core.autopilot_saved.is_released:
             return
-        for database in server.databases:
-            server.lazy_free.add_databases([database.detach_all()])
-            server.database_replaced(database.index, database.exists)
+        node.server.drop_all_keys()
         node.core_host.data_discarded()
         if node.options.appendonly:
             node.aof_rewriter.is_scheduled = True  # Only a rewrite frees the disk space.

@@ -72,9 +72,7 @@ def _move_files(node: ServerNode, folder: str) -> None:
 
 def _empty(node: ServerNode) -> None:
     """Drops the keys, and makes sure that no file in use brings them back."""
-    server, database = node.server, node.server.databases[0]
-    server.lazy_free.add_databases([database.detach_all()])
-    server.database_replaced(database.index, database.exists)
+    node.server.drop_all_keys()
     node.replication.forget_history()
     node.rdb.stop()
     if node.options.dbfilename in _data_files(node, "") and (failure := node.rdb.write()):

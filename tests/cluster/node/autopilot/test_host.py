@@ -171,6 +171,21 @@ def test_a_replica_leaves_the_in_sync_set_before_it_is_released():
     assert other != replica.me.node_id
 
 
+@pytest.mark.parametrize("way", ["drain", "reset"])
+def test_a_replica_that_leaves_its_shard_invalidates_its_clients_caches(way):
+    cluster = Managed(1)
+    replica = a_replica(cluster)
+    client = cluster.client(replica.host)
+    client.call("HELLO", "3")
+    assert client.call("CLIENT", "TRACKING", "ON") == b"OK"
+    if way == "drain":
+        assert cluster.change(ChangeKind.DRAIN, node_id=replica.node.core.me.node_id) == ""
+    else:
+        assert replica.call("CLUSTER", "RESET") == b"OK"
+    cluster.until(lambda: not len(replica.node.server.databases[0]), 30_000)
+    assert client.call("PING") == [b"invalidate", None]
+
+
 def test_a_spare_is_not_ready_while_a_shard_needs_it():
     cluster = Managed()
     a_replica(cluster).crash()
