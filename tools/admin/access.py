@@ -55,7 +55,10 @@ def login_of(user: str | None, password: str | None) -> tuple[str, ...]:
 
     Raises AdminError if a user is given without a password.
     """
-    secret = password if password is not None else os.environ.get("REDISCLI_AUTH")
+    secret = password
+    if secret is None and "REDISCLI_AUTH" in os.environ:
+        # A node ignores the final line break of a password that came from a file, so the tools must too.
+        secret = os.environ["REDISCLI_AUTH"].rstrip("\r\n")
     if user is not None and secret is None:
         raise AdminError("a user needs a password: pass --password or set REDISCLI_AUTH")
     return tuple(arg for arg in (user, secret) if arg is not None)

@@ -13,6 +13,8 @@ def test_password_defaults_to_rediscli_auth(monkeypatch: pytest.MonkeyPatch) -> 
     assert access().login == ("secret",)
     assert access(user="ann").login == ("ann", "secret")
     assert access(user="ann", password="other").login == ("ann", "other")
+    monkeypatch.setenv("REDISCLI_AUTH", "from a file\n")
+    assert access().login == ("from a file",)
     monkeypatch.delenv("REDISCLI_AUTH")
     assert access().login == ()
     with pytest.raises(AdminError, match="a user needs a password"):
