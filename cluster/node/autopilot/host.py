@@ -81,11 +81,10 @@ class AutopilotHost:
             for replica in node.replication.replicas
             if replica.is_online and replica.node_id and replica.lag_s(now_ms) <= SYNCED_LAG_S
         )
-        tasks = node.migrations.tasks() if node.migrations is not None else ()
         status = NodeStatus(
             self._meter.usage(),
             tuple(sorted(set(synced))),
-            is_migrating=any(task.is_running for task in tasks),
+            is_migrating=node.migrations is not None and node.migrations.is_migrating,
             is_stopping=node.shutdown_manager.is_waiting,
         )
         if status != self._status:

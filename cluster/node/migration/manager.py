@@ -6,6 +6,7 @@ and reports the outcome.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -89,6 +90,17 @@ class Migrations:
 
     def tasks(self) -> list[MigrationTask]:
         return list(reversed(self._tasks.values()))
+
+    @property
+    def is_migrating(self) -> bool:
+        """Whether one of tasks() is running."""
+        return any(job.is_verified for job in self._jobs.values())
+
+    def imports_since(self, unix_ms: int) -> Iterator[MigrationTask]:
+        """Yields the imports that are running or have completed since then, newest first."""
+        for task in reversed(self._tasks.values()):
+            if not task.is_export and not task.error and (task.is_running or task.ended_ms >= unix_ms):
+                yield task
 
     @property
     def is_hand_over_overdue(self) -> bool:
