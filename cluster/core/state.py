@@ -83,6 +83,7 @@ class State:
     - `is_founding`: the cluster's first layout is not final, so no client is served (discovery/).
     - `founding_seeds`: the node ids of the seeds of that founding attempt, the founder's first.
     - `is_committed`: this seed never leaves that attempt.
+    - `seed_ids`: the nodes that last answered at the entries of cluster-seeds, however long ago.
     - `retired_id`: the id under which this node was removed, until its data has been set aside.
     - `has_keys`: the server holds keys, as of its last ReplicationStatus.
     - `autopilot_saved`: the autopilot's part of nodes.conf (autopilot/).
@@ -139,6 +140,7 @@ class State:
         self.cluster_id = self.retired_id = ""
         self.is_founding = self.is_committed = self.has_keys = False
         self.founding_seeds: tuple[str, ...] = ()
+        self.seed_ids: frozenset[str] = frozenset()
         self.autopilot_saved = SavedAutopilot()
         self.removed: frozenset[str] = frozenset()
         self.effects: list[Effect] = []

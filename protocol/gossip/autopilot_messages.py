@@ -115,7 +115,7 @@ class Condition:
     - `revision`: that of its ClusterConfig.
     - `claim_version`: the version of its role and slots, which shows whether the coordinator's view is
       current.
-    - `shape`, `zone`: its directives. `ordinal` is its cluster-ordinal plus 1.
+    - `shape`, `zone`, `balance`: its directives. `ordinal` is its cluster-ordinal plus 1.
     - `busy_with`, `attached_step`, `in_sync`, `is_migrating`: as in the planner's Member.
     """
 
@@ -125,6 +125,7 @@ class Condition:
     claim_version: int
     shape: Shape
     zone: str
+    balance: str
     ordinal: int
     busy_with: str
     attached_step: int
@@ -205,6 +206,7 @@ _CONDITION = record(
         "claim_version": VERSION,
         "shape": SHAPE,
         "zone": TEXT,
+        "balance": TEXT,
         "ordinal": U32,
         "busy_with": TEXT,
         "attached_step": VERSION,

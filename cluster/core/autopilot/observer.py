@@ -96,6 +96,7 @@ class Observer:
             slots=peer.owned.bit_count(),
             owned=peer.owned,
             no_failover=peer.no_failover,
+            is_seed=peer.node_id in state.seed_ids,
             liveness=Liveness.DOWN if peer.failed else Liveness.UNSURE,
             down_ms=state.now_ms - peer.failed_since_ms if peer.failed else 0,
         )
@@ -108,6 +109,7 @@ class Observer:
             liveness=Liveness.UP if is_up else member.liveness,
             busy_with="" if peer.failing else condition.busy_with,
             zone=condition.zone,
+            balance=condition.balance,
             ordinal=condition.ordinal - 1,
             attached_step=condition.attached_step,
             in_sync=condition.in_sync,

@@ -99,6 +99,7 @@ class Reporter:
             claim_version=state.me.claim_version,
             shape=state.settings.shape,
             zone=state.settings.zone,
+            balance=state.settings.balance,
             ordinal=state.settings.ordinal + 1,
             busy_with=self._busy_with(),
             attached_step=saved.attached_step,

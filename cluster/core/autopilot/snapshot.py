@@ -32,9 +32,11 @@ class Member:
     - `primary_id`: "" for a primary. A primary that was replaced while it was down still counts as a primary,
       without slots and with its successor's `shard_id`.
     - `slots`: the number of slots that it owns, and `owned` their bitmap.
+    - `is_seed`: it has answered at an entry of the coordinator's cluster-seeds.
     - `down_ms`: how long it has been FAIL.
 
     From its reports:
+    - `balance`: its cluster-balance.
     - `ordinal`: its cluster-ordinal, or -1.
     - `attached_step`: the number of the step that last made it a replica, or 0.
     - `in_sync`: a primary's replicas that have all its data and could replace it.
@@ -50,9 +52,11 @@ class Member:
     slots: int = 0
     owned: int = field(default=0, repr=False)
     no_failover: bool = False
+    is_seed: bool = False
     liveness: Liveness = Liveness.UP
     down_ms: int = 0
     zone: str = ""
+    balance: str = "slots"
     ordinal: int = -1
     attached_step: int = 0
     in_sync: tuple[str, ...] = ()

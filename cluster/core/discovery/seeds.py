@@ -64,6 +64,7 @@ class Seeds:
         self._directive = self._state.settings.seeds
         names = parse_seeds(self._directive)
         self._seeds = {str(name): _Seed(name) for name in names}
+        self._state.seed_ids = frozenset()
         self.hash = digest(" ".join(f"{name.host}@{name.bus_port}" for name in names)) if names else 0
         for seed in self._seeds.values():
             if ip_address_of(seed.name.host):
@@ -140,6 +141,8 @@ class Seeds:
         if host in seed.answers and seed.answers[host].number > answer.number:
             return False
         seed.answers[host] = answer
+        names = (each for each in self._seeds.values() if not each.is_service)
+        self._state.seed_ids = frozenset(one.sender for each in names for one in each.answers.values())
         return True
 
     def _fresh_answers(self, seed: _Seed, hosts: Iterable[str]) -> list[HelloAck]:

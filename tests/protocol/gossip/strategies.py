@@ -60,7 +60,7 @@ progress = st.builds(
 witnesses = st.builds(autopilot.Witness, u64, many_ids)
 results = st.builds(autopilot.StepResult, versions, st.sampled_from(autopilot.Outcome), texts)
 conditions = st.builds(
-    autopilot.Condition, *[versions] * 4, shapes, texts, u32, texts, versions, many_ids, flags, results
+    autopilot.Condition, *[versions] * 4, shapes, texts, texts, u32, texts, versions, many_ids, flags, results
 )
 changes = st.builds(autopilot_state.Change, st.sampled_from(autopilot_state.ChangeKind), shapes, ids)
 header = (ids, versions, versions)
