@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -34,25 +33,86 @@ def _name(path: Path) -> str:
     return path.relative_to(ROOT).as_posix()
 
 
-@cache
-def _tree(path: Path) -> ast.Module:
-    return ast.parse(path.read_text())
+def long_functions(nodes: list[ast.AST]) -> Iterator[str]:
+    for node in nodes:
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+            lines = (node.end_lineno or node.lineno) - node.lineno + 1
+            if lines > FUNCTION_LINES_MAX:
+                yield f"{node.lineno} {node.name} has {lines} lines"
 
 
-def _all_nodes(*folders: str) -> Iterator[tuple[Path, ast.AST]]:
-    for path in _files(*folders):
-        for node in ast.walk(_tree(path)):
-            yield path, node
+def prints(nodes: list[ast.AST]) -> Iterator[str]:
+    for node in nodes:
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "print":
+            yield f"{node.lineno} print"
 
 
-def test_no_long_functions() -> None:
-    found = [
-        f"{_name(path)}:{node.lineno} {node.name} has {lines} lines"
-        for path, node in _all_nodes(*SOURCES, "tests")
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
-        and (lines := (node.end_lineno or node.lineno) - node.lineno + 1) > FUNCTION_LINES_MAX
-    ]
-    assert not found
+def missing_docstrings(nodes: list[ast.AST]) -> Iterator[str]:
+    module = nodes[0]
+    if module.body and not ast.get_docstring(module):
+        yield "1 the module has no docstring"
+
+
+def relative_imports(nodes: list[ast.AST]) -> Iterator[str]:
+    for node in nodes:
+        if isinstance(node, ast.ImportFrom) and node.level:
+            yield f"{node.lineno} {ast.unparse(node)}"
+
+
+def clocks_and_entropy(nodes: list[ast.AST]) -> Iterator[str]:
+    """import-linter cannot catch these calls, because their modules may be imported for their classes."""
+    imports = [node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom)]
+    imported = {(alias.asname or alias.name).split(".")[0] for node in imports for alias in node.names}
+    for node in nodes:
+        if isinstance(node, ast.Attribute):
+            parts = ast.unparse(node).split(".")
+            if parts[0] in imported and FORBIDDEN_CALLS.match(".".join(parts[-2:])):
+                yield f"{node.lineno} {'.'.join(parts)}"
+        elif isinstance(node, ast.ImportFrom) and node.module == "random":
+            names = (alias.name for alias in node.names if alias.name != "Random")
+            yield from (f"{node.lineno} from random import {name}" for name in names)
+
+
+def time_units_as_prefixes(nodes: list[ast.AST]) -> Iterator[str]:
+    for node in nodes:
+        if isinstance(node, ast.Name) and node.id.startswith(("ms_", "us_", "_ms_", "_us_")):
+            yield f"{node.lineno} {node.id}"
+
+
+FOLDERS_BY_RULE = {
+    long_functions: (*SOURCES, "tests"),
+    prints: ("protocol", "cluster"),
+    missing_docstrings: SOURCES,
+    relative_imports: (*SOURCES, "tests"),
+    clocks_and_entropy: BELOW_NODE,
+    time_units_as_prefixes: SOURCES,
+}
+
+
+@pytest.fixture(scope="module")
+def violations() -> dict[object, list[str]]:
+    """Applies all rules to one file at a time. Keeping every syntax tree would slow down the garbage
+    collections of all later tests.
+    """
+    found = {rule: [] for rule in FOLDERS_BY_RULE}
+    for path in _files(*SOURCES, "tests"):
+        name, nodes = _name(path), list(ast.walk(ast.parse(path.read_text())))
+        for rule, folders in FOLDERS_BY_RULE.items():
+            is_exempt = rule is prints and name in MAY_PRINT
+            if name.startswith(tuple(f"{folder}/" for folder in folders)) and not is_exempt:
+                found[rule] += [f"{name}:{each}" for each in rule(nodes)]
+    return found
+
+
+@pytest.mark.parametrize("rule", FOLDERS_BY_RULE)
+def test_no_file_has(violations, rule) -> None:
+    assert not violations[rule]
+
+
+@pytest.mark.parametrize("rule", FOLDERS_BY_RULE)
+def test_each_rule_finds_its_violation(rule) -> None:
+    source = "import time\nfrom . import a\ndef f(ms_wait):\n" + "    print(time.time(), ms_wait)\n" * 60
+    assert list(rule(list(ast.walk(ast.parse(source)))))
 
 
 def test_nothing_is_left_unfinished() -> None:
@@ -61,73 +121,5 @@ def test_nothing_is_left_unfinished() -> None:
         for path in _files(*SOURCES)
         for number, line in enumerate(path.read_text().splitlines(), 1)
         if UNFINISHED.search(line)
-    ]
-    assert not found
-
-
-def test_only_tools_print() -> None:
-    found = [
-        f"{_name(path)}:{node.lineno}"
-        for path, node in _all_nodes("protocol", "cluster")
-        if _name(path) not in MAY_PRINT
-        and isinstance(node, ast.Call)
-        and isinstance(node.func, ast.Name)
-        and node.func.id == "print"
-    ]
-    assert not found
-
-
-def test_every_module_has_a_docstring() -> None:
-    found = [
-        _name(path)
-        for path in _files(*SOURCES)
-        if path.read_text().strip() and not ast.get_docstring(_tree(path))
-    ]
-    assert not found
-
-
-def test_imports_are_absolute() -> None:
-    found = [
-        f"{_name(path)}:{node.lineno}"
-        for path, node in _all_nodes(*SOURCES, "tests")
-        if isinstance(node, ast.ImportFrom) and node.level
-    ]
-    assert not found
-
-
-def test_no_clock_or_entropy_below_the_node() -> None:
-    """import-linter cannot catch these calls, because their modules may be imported for their classes."""
-    found = [
-        f"{_name(path)}:{node.lineno} {ast.unparse(node)}"
-        for path, node in _all_nodes(*BELOW_NODE)
-        if isinstance(node, ast.Attribute)
-        and ast.unparse(node.value).split(".")[0] in _imported(path)
-        and FORBIDDEN_CALLS.match(".".join(ast.unparse(node).split(".")[-2:]))
-    ]
-    found += [
-        f"{_name(path)}:{node.lineno} from random import {alias.name}"
-        for path, node in _all_nodes(*BELOW_NODE)
-        if isinstance(node, ast.ImportFrom) and node.module == "random"
-        for alias in node.names
-        if alias.name != "Random"
-    ]
-    assert not found
-
-
-@cache
-def _imported(path: Path) -> frozenset[str]:
-    return frozenset(
-        (alias.asname or alias.name).split(".")[0]
-        for node in ast.walk(_tree(path))
-        if isinstance(node, ast.Import | ast.ImportFrom)
-        for alias in node.names
-    )
-
-
-def test_time_units_are_name_suffixes() -> None:
-    found = [
-        f"{_name(path)}:{node.lineno} {node.id}"
-        for path, node in _all_nodes(*SOURCES)
-        if isinstance(node, ast.Name) and re.match(r"_?(ms|us)_", node.id)
     ]
     assert not found
