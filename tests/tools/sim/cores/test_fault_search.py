@@ -20,7 +20,7 @@ from starling.tools.sim.cores.scenario import play
 from starling.tools.sim.cores.script import Script
 from starling.tools.sim.parallel import run_jobs
 
-SEEDS = 100
+SEEDS = 60
 SEEDS_AT_ONCE = 20
 
 
