@@ -107,8 +107,7 @@ class State:
         self.failed_primaries: set[str] = set()
         self.replica_index = ReplicaIndex(base)
         self.changes = 0
-        self.current_epoch = base.current_epoch
-        self.last_vote_epoch = 0
+        self.current_epoch, self.last_vote_epoch = base.current_epoch, 0
         self.is_ok = False
         self.serving = bytearray(SLOTS)
         self.reading = bytearray(SLOTS)
@@ -134,8 +133,7 @@ class State:
         self.sync_records: dict[str, SyncRecord] = {}
         self.reelecting: set[str] = set()
         self.last_in_sync: tuple[str, ...] = ()
-        self.is_comparing_data = False
-        self.primary_is_comparing = False
+        self.is_comparing_data = self.primary_is_comparing = False
         self.status_number = 0
         self.cluster_id = self.retired_id = ""
         self.is_founding = self.is_committed = self.has_keys = False
