@@ -25,6 +25,8 @@ UNCHANGED_MS = 60_000
 """How long `used_memory` is assumed to stay the same while no key changes."""
 EXACT_KEYS_MAX = 2000
 """With so few keys, `used_memory` is mostly overhead and a sweep is cheap."""
+IMPORT_NOTICED_MS = 5000
+"""The meter sees the slots of an import within this time of its end, even if the cron runs late."""
 LOAD_WINDOW_SETTLES = 3
 REST_SETTLES = 30
 """The time over which load is averaged, and for which a moved slot rests, in units of cluster-settle-ms."""
@@ -128,11 +130,17 @@ class UsageMeter:
         self._summarize()
 
     def _note_imports(self, gained: int, now_ms: int) -> None:
-        for task in self._node.migrations.tasks() if self._node.migrations is not None else ():
-            if not task.is_export and not task.error and task.slots & gained:
+        """Lets the gained slots rest if a migration has just brought them, and not a failover."""
+        node = self._node
+        if not gained or node.migrations is None:
+            return
+        for task in node.migrations.imports_since(node.world.unix_ms() - IMPORT_NOTICED_MS):
+            if task.slots & gained:
                 self._rests.append((now_ms, task.slots & gained))
                 self._imported_bytes += task.memory_bytes if self._sweeps() else 0
                 gained = slotset.without(gained, task.slots)
+                if not gained:
+                    return
 
     def _summarize(self) -> None:
         self._weights = None

@@ -4,6 +4,7 @@ import pytest
 
 from starling.cluster.node.autopilot import usage
 from starling.cluster.node.autopilot.slot_sizes import measure_slot
+from starling.cluster.node.autopilot.usage import UsageMeter
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.gossip.usage import Metric, Move
@@ -63,6 +64,16 @@ def test_imported_slots_are_measured_and_rest_for_a_while():
     assert (source.slots, source.total, target.slots, target.heaviest_slot) == (5451, 0, 5471, 5460)
     assert (target.movable.lightest_other, target.rested.lightest_other) == (target.total, 0)
     cluster.until(lambda: cluster.target_meter.usage().weights.rested == target.movable, 7000)
+
+
+def test_slots_that_were_imported_long_ago_do_not_rest_again():
+    cluster = Balancing("memory")
+    cluster.begin(Move(Metric.SLOTS, 10, max_bytes=1 << 20))
+    assert cluster.outcome() == ""
+    assert len(UsageMeter(cluster.target.node).slots().resting) == 10
+    cluster.run(usage.IMPORT_NOTICED_MS)
+    # A new meter gains all slots at once, as one does whose node has been promoted again.
+    assert not UsageMeter(cluster.target.node).slots().resting
 
 
 def test_balancing_by_load_turns_on_the_counters_without_showing_them_in_slot_stats():
