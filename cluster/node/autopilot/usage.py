@@ -22,7 +22,7 @@ SWEEP_PAUSE_FACTOR = 10
 so sweeps take at most 2.3% of it.
 """
 UNCHANGED_MS = 60_000
-"""How long `used_memory` is assumed to stay the same while no key changes."""
+"""How long `used_memory` and hashes with field TTLs are assumed to stay the same without a write."""
 EXACT_KEYS_MAX = 2000
 """With so few keys, `used_memory` is mostly overhead and a sweep is cheap."""
 IMPORT_NOTICED_MS = 5000
@@ -153,7 +153,10 @@ class UsageMeter:
         """Returns a value that changes when the keys do. A save resets `dirty`."""
         server = self._node.server
         database = server.databases[0]
-        return server.dirty, self._node.rdb.last_save_ms, len(database), database.expired
+        # Nothing counts expired hash fields, so hashes with TTLs are assumed to change now and then.
+        hashes = len(database.field_expiry)
+        period = self._node.world.now_ms() // UNCHANGED_MS if hashes else 0
+        return server.dirty, self._node.rdb.last_save_ms, len(database), database.expired, hashes, period
 
     def _count_memory(self, now_ms: int) -> None:
         """Reads `used_memory`, which takes milliseconds with a million keys."""

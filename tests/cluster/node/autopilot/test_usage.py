@@ -40,6 +40,20 @@ def test_growth_makes_the_weights_uncertain_until_it_ends():
     cluster.until(lambda: not cluster.meter.usage().weights.total, 2000)
 
 
+@pytest.mark.parametrize("has_later_ttl", [False, True])
+def test_expired_hash_fields_are_noticed_without_a_write(monkeypatch, has_later_ttl):
+    monkeypatch.setattr(usage, "UNCHANGED_MS", 5000 if has_later_ttl else 1 << 40)
+    cluster = Balancing("memory")
+    commands = [
+        ["HSET", "{06S}", "large", bytes(100_000), "small", "v"],
+        ["HPEXPIRE", "{06S}", "3000", "FIELDS", "1", "large"],
+        ["HPEXPIRE", "{06S}", "999000", "FIELDS", "1", "small" if has_later_ttl else "missing"],
+    ]
+    cluster.client(cluster.source).pipeline(*commands)
+    cluster.until(lambda: cluster.meter.usage().data_bytes > 100_000, 2000)
+    cluster.until(lambda: cluster.meter.usage().data_bytes < 10_000, 10_000)
+
+
 def test_slots_are_measured_only_for_balancing_by_memory_and_after_a_change(measured):
     cluster = Balancing()
     cluster.put(7, 100)
