@@ -65,7 +65,10 @@ def choose_slots(slots: ShardSlots, target_owned: int, move: Move) -> list[int]:
     else:
         chosen = _within_bytes(_by_weight(small, slots.weights, move), slots.sizes, move.max_bytes)
     if not chosen and move.max_slot_bytes:
-        chosen = [slot for slot in order if slots.sizes.get(slot, 0) <= move.max_slot_bytes][:1]
+        # The source is being emptied, and only slots above the byte limit have weight. One of them goes
+        # alone. If none fits, the rest go together, because one at a time would take thousands of steps.
+        large = [slot for slot in order if move.max_bytes < slots.sizes.get(slot, 0) <= move.max_slot_bytes]
+        chosen = large[:1] or _within_bytes(small, slots.sizes, move.max_bytes)
     return chosen[: max(count_max, 0)]
 
 

@@ -38,6 +38,11 @@ def test_a_slot_above_the_byte_limit_goes_alone_if_the_target_has_room():
     assert by_slots(110, sizes=sizes, max_slot_bytes=4000) == [308]
 
 
+def test_a_source_that_is_emptied_gives_all_other_slots_if_its_heavy_one_does_not_fit():
+    move = Move(Metric.MEMORY, 2000, max_bytes=1000, may_empty=True, max_slot_bytes=1000)
+    assert len(choose_slots(ShardSlots(OWNED, {150: 5000}, {150: 5000}), 0, move)) == 109
+
+
 def test_a_move_by_weight_takes_a_range_without_its_trailing_empty_slots():
     assert by_memory({101: 10, 104: 10, 150: 10, 160: 10}, 20) == [100, 101, 102, 103, 104]
 

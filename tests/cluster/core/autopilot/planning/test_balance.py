@@ -171,6 +171,13 @@ def test_a_slot_above_the_size_of_a_move_leaves_a_shard_that_is_removed(balance)
     assert (len(shards.owned), sum(shards.counts())) == (3, slotset.SLOTS)
 
 
+@pytest.mark.parametrize("balance", ["memory", "load"])
+def test_a_shard_whose_weight_is_in_one_large_slot_is_not_emptied_slot_by_slot(balance):
+    shards = Shards(4, balance, {14000: 900 * MB}, {14000: BUSY})
+    shards.resize(3).settle(steps_max=6)
+    assert len(shards.owned) == 3
+
+
 def test_a_shard_that_replaces_another_gets_its_first_slots_before_the_other_loses_its_last():
     shards = Shards(3, "off")
     shards.owned["3"], shards.leaving = 0, {"2"}
