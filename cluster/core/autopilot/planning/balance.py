@@ -13,6 +13,7 @@ from dataclasses import replace
 from starling.cluster.core.autopilot.balancing import by_slots
 from starling.cluster.core.autopilot.balancing.by_weight import THRESHOLDS, Scale, Shard
 from starling.cluster.core.autopilot.balancing.headroom import ADVICE, MEMORY_SHARE_MAX, Headroom
+from starling.cluster.core.autopilot.planning.shards import is_up
 from starling.cluster.core.autopilot.snapshot import Liveness, Member, Plan, Snapshot
 from starling.protocol.gossip.autopilot_state import Step
 from starling.protocol.gossip.usage import METRICS, Balancing, Metric
@@ -57,12 +58,18 @@ def _choose(
     headroom, setting = Headroom(snapshot.members), snapshot.policy.balance
     metric, primaries = METRICS[setting], [*staying, *leaving]
     warnings: tuple[str, ...] = ()
-    if metric is not Metric.SLOTS:
-        if other := next((each for each in primaries if _measures_other(each, metric)), None):
-            warnings = (f"cluster-balance is {setting} on the coordinator, but not on {other.address}",)
-        elif unmeasured := next((each for each in primaries if not _measured([each])), None):
-            return Plan(reason=f"{unmeasured.address} is measuring the {setting} of its slots")
-        elif _has_weight(metric, staying, leaving):
+    if other := next((each for each in primaries if is_up(each) and each.balance != setting), None):
+        # Otherwise one node that restarts with an old value would undo the balance once it is coordinator.
+        warnings = (
+            f"cluster-balance is {setting} on the coordinator, but {other.balance} on {other.address}; "
+            "until the primaries agree, slots move only for a new shape",
+        )
+        setting = "off"
+    elif metric is not Metric.SLOTS:
+        for each in primaries:
+            if each.usage.metric is not metric or not _measured([each]):
+                return Plan(reason=f"{each.address} is measuring the {setting} of its slots")
+        if _has_weight(metric, staying, leaving):
             return _by_weight(metric, staying, leaving, balancing, headroom)
     is_wanted = setting == "slots" and (balancing is Balancing.EVENING or by_slots.is_uneven(staying))
     plan = Plan()
@@ -75,10 +82,6 @@ def _has_weight(metric: Metric, staying: Sequence[Member], leaving: Sequence[Mem
     """Goes by the mean, which no move changes. Otherwise moves by slots and by weight could alternate."""
     total = sum(each.weights.total for each in _measured([*staying, *leaving]))
     return total >= THRESHOLDS[metric].negligible * len(staying)
-
-
-def _measures_other(primary: Member, metric: Metric) -> bool:
-    return primary.liveness is Liveness.UP and primary.usage.metric is not metric
 
 
 def _measured(primaries: Sequence[Member]) -> list[Shard]:
@@ -135,6 +138,6 @@ def _why_not_now(snapshot: Snapshot, step: Step, primaries: Sequence[Member]) ->
         is_party = member.node_id in (step.node_id, step.peer_id)
         # The memory limit of a replica that has not reported is unknown.
         is_unknown = member.primary_id == step.peer_id and member.liveness is Liveness.UNSURE
-        if is_unknown or (is_party and member.liveness is not Liveness.UP):
+        if is_unknown or (is_party and not is_up(member)):
             return f"{member.address} has not reported"
     return ""

@@ -42,7 +42,8 @@ class Shards:
         size = sum(slots.sizes.values())
         weights = None if metric is Metric.SLOTS else summarize(slots, self.uncertainty)
         usage = Usage(len(slots.sizes), size, size, self.maxmemory, metric, weights)
-        return Member(name, f"node{name}:7000", slots=slots.owned.bit_count(), owned=slots.owned, usage=usage)
+        fields = {"slots": slots.owned.bit_count(), "owned": slots.owned, "balance": self.balance}
+        return Member(name, f"node{name}:7000", usage=usage, **fields)
 
     def snapshot(self):
         members = tuple(map(self.member, self.owned))

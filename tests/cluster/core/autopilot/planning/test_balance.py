@@ -1,6 +1,7 @@
 """Tests for the balancing policy, on a model that also chooses and moves the slots."""
 
 from dataclasses import replace
+from itertools import permutations
 from random import Random
 
 import pytest
@@ -241,6 +242,16 @@ def test_weights_of_other_slots_or_in_another_metric_decide_nothing():
     assert shards.decide(changed(snapshot, 1, slots=7)).reason.startswith(
         "node1:7000 is measuring the memory"
     )
-    plan = shards.decide(changed(snapshot, 1, usage=Usage()))
+    by_load = replace(snapshot.members[1].usage, metric=Metric.LOAD)
+    assert "is measuring the memory" in shards.decide(changed(snapshot, 1, usage=by_load)).reason
+
+
+@pytest.mark.parametrize(("ours", "theirs"), list(permutations(["off", "slots", "memory"], 2)))
+def test_primaries_that_differ_in_cluster_balance_move_slots_only_for_a_new_shape(ours, theirs):
+    shards = shifted(Shards(3, ours, uniform(30 * MB)), 3000)
+    plan = shards.decide(changed(shards.snapshot(), 1, balance=theirs))
     assert (plan.step, plan.reason) == (None, "")
-    assert plan.warnings == ("cluster-balance is memory on the coordinator, but not on node1:7000",)
+    [warning] = plan.warnings
+    assert warning.startswith(f"cluster-balance is {ours} on the coordinator, but {theirs} on node1:7000;")
+    plan = shards.decide(changed(shards.resize(4).snapshot(), 1, balance=theirs))
+    assert plan.step.move.metric is Metric.SLOTS
