@@ -90,6 +90,7 @@ def choose_surplus(survey: Survey, shard: Shard, joining: Sequence[Member] = ())
             -each.attached_step,
             each is shard.primary,
             each in shard.in_sync,
+            each.is_seed,
         ),
     )
     return chosen, risks[chosen.zone]

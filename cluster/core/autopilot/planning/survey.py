@@ -127,13 +127,14 @@ class Survey:
         ranked = sorted(self.serving, key=self._cost_of_retiring)
         return ranked[count:], ranked[:count]
 
-    def _cost_of_retiring(self, shard: Shard) -> tuple[int, int, bool, bool, int, int]:
+    def _cost_of_retiring(self, shard: Shard) -> tuple[int, int, bool, bool, int, int, int]:
         """Puts first the shards that would need the most work if they were kept, and then the smallest.
 
         The planner has no memory, so its own steps must only confirm the order: slots move from the retiring
         shards to the others, and only the others lose their leaving members. The rough number of slots comes
         before all that can change by itself, so that a shard that has shrunk or grown keeps its fate. Keys
-        are counted because `data_bytes` is a noisy estimate.
+        are counted because `data_bytes` is a noisy estimate. Seeds stay if possible, because the freed nodes
+        are likely to be stopped.
         """
         fifths_of_mean = round(5 * shard.primary.slots * len(self.serving) / SLOTS)
         is_confined = self.shape.replicas > 0 and len({each.zone for each in shard.members}) == 1
@@ -142,6 +143,7 @@ class Survey:
             fifths_of_mean,
             not is_confined,
             not shard.has_dead_member,
+            sum(each.is_seed for each in shard.members),
             shard.primary.usage.keys,
             shard.primary.slots,
         )

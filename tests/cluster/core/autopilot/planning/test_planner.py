@@ -178,6 +178,16 @@ def test_shrinking_prefers_the_shards_with_leaving_members():
     assert model.groups() == {frozenset(each) for each in ((1, 2), (4, 5), (0, 3))}
 
 
+def test_shrinking_keeps_the_seeds_although_their_shards_have_fewer_keys():
+    model = Model("0 5 10 | 1 6 11 | 2 7 12 | 3 8 13 | 4 9 14", Shape(3, 1))
+    for seed in (0, 6, 12):
+        model.set(seed, is_seed=True)
+    for primary in (3, 4):
+        model.set(primary, usage=Usage(keys=9))
+    model.run()
+    assert model.groups() == {frozenset(each) for each in ((0, 5), (1, 6), (2, 12))}
+
+
 @pytest.mark.parametrize("dead", [3, 9])
 def test_shrinking_goes_on_while_a_node_is_dead(dead):
     model = Model("0 9 | 6 7 | 1 2 | 8 3 | 4 5", Shape(3, 1, nodes=6))

@@ -31,7 +31,10 @@ def arrange(random, old, nodes, flags=("",), zones=None):
     tokens = [f"{ordinal}{random.choice(zones)}{random.choice(flags)}" for ordinal in range(nodes)]
     random.shuffle(tokens)
     shards = (" ".join(tokens[index : old.size : old.shards]) for index in range(old.shards))
-    return Model(f"{' | '.join(shards)} ; {' '.join(tokens[old.size :])}", old)
+    model = Model(f"{' | '.join(shards)} ; {' '.join(tokens[old.size :])}", old)
+    for seed in range(3):
+        model.set(seed, is_seed=True)
+    return model
 
 
 def staying(model):
