@@ -10,8 +10,16 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from starling.tools.admin.autopilot.manual_changes import require_no_founders
-from starling.tools.admin.client import Access, Address, AdminError, Client, UnreachableError, numeric, show
-from starling.tools.admin.form import awaits_replicas, cluster_info, link_is_up, view
+from starling.tools.admin.client import Access, Address, AdminError, Client, UnreachableError, show
+from starling.tools.admin.form import (
+    all_met,
+    awaits_replicas,
+    cluster_info,
+    link_is_up,
+    meet_unknown,
+    resolve,
+    view,
+)
 from starling.tools.admin.plan import Assignment, assign_roles
 from starling.tools.admin.topology import Member
 from starling.tools.admin.waiting import wait_until
@@ -62,14 +70,6 @@ def _unless_unreachable(missing: Callable[[], str]) -> str:
         return str(error)
 
 
-def _resolve(address: Address) -> Address:
-    """Returns the node's current IP address. A container's name resolves only while it is running."""
-    found = numeric(address)
-    if not found:
-        raise UnreachableError(f"'{address[0]}' cannot be resolved to an IP address")
-    return found[0]
-
-
 def _known(members: Sequence[Member]) -> set[str]:
     return {member.id for member in members if "handshake" not in member.flags}
 
@@ -96,7 +96,7 @@ class _Nodes:
         self._with_keys = [
             address for address, client in self.clients.items() if "keys=" in client.text("INFO", "keyspace")
         ]
-        resolved = [_resolve(address) for address in self.clients]
+        resolved = [resolve(address) for address in self.clients]
         given = dict(zip(resolved, self.clients, strict=True))
         self._roles = [
             Assignment(given[one.address], one.slots, given[one.primary] if one.primary else None)
@@ -151,17 +151,8 @@ class _Nodes:
 
     def meet(self) -> str:
         """Makes the first node meet those that it does not know, and checks that all know each other."""
-        first = next(iter(self.clients.values()))
-        members = view(first)
-        pending = {member.address for member in members if "handshake" in member.flags}
-        for address, node_id in self._ids.items():
-            if node_id not in _known(members) and (target := _resolve(address)) not in pending:
-                first.call("CLUSTER", "MEET", *target, self._views[address][0].bus_port)
-        ids = set(self._ids.values())
-        for address, client in self.clients.items():
-            if unknown := ids - _known(view(client)):
-                return f"{show(address)} knows {len(ids) - len(unknown)} of {len(ids)}"
-        return ""
+        meet_unknown({node_id: self.clients[address] for address, node_id in self._ids.items()})
+        return all_met(list(self.clients.values()), set(self._ids.values()))
 
     def attach_replicas(self) -> str:
         """Attaches each replica that has no primary, and checks that every node sees all replicas in sync."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -12,6 +12,7 @@ from starling.tools.admin.client import (
     Arg,
     Client,
     ServerError,
+    UnreachableError,
     info,
     numeric,
     parse_fields,
@@ -72,11 +73,9 @@ def form(
         _prepare(clients[one.address], one, epoch)
     ids = {address: clients[address].text("CLUSTER", "MYID") for address in clients}
     own = set(ids.values())
-    meet_commands = {ids[one.address]: _meet_command(clients[one.address]) for one in assignments}
+    by_id = {ids[one.address]: clients[one.address] for one in assignments}
     try:
-        _meet_all(
-            [clients[one.address] for one in assignments], meet_commands, meet_timeout_s or timeout_s, report
-        )
+        meet_all(by_id, meet_timeout_s or timeout_s, report)
     except BaseException:
         with suppress(AdminError):
             # Reset the nodes so that the user can retry: a node with slots is not empty, and a config epoch
@@ -105,53 +104,51 @@ def _prepare(client: Client, one: Assignment, epoch: int) -> None:
     client.call("CLUSTER", "SET-CONFIG-EPOCH", epoch)
 
 
-def _meet_command(client: Client) -> tuple[str, str, str, int, int]:
-    host, port = resolve(client.address)
-    return "CLUSTER", "MEET", host, port, view(client)[0].bus_port or port + 10000
-
-
 def _call_at_once(calls: Sequence[tuple[Client, Sequence[Arg]]]) -> None:
     """Sends one command to each of several nodes in parallel, so that the changes are gossiped together."""
     with ThreadPoolExecutor(len(calls) or 1) as pool:
         list(pool.map(lambda call: call[0].call(*call[1]), calls))
 
 
-def _meet_all(
-    clients: Sequence[Client],
-    meet_commands: dict[str, tuple[str, str, str, int, int]],
-    timeout_s: float,
-    report: Callable[[str], None] | None,
-) -> None:
-    """Makes the first node meet all others, and waits until every node knows every other.
-
-    `meet_commands` maps node ids to CLUSTER MEET commands. They are sent in one pipeline, so that the joins
-    are gossiped together, which halves the number of messages.
-
-    On a busy machine, a handshake can exceed the node timeout and be dropped. Its MEET is then sent again.
+def meet_all(clients: Mapping[str, Client], timeout_s: float, report: Callable[[str], None] | None) -> None:
+    """Makes the first node meet all others, and waits until every node knows every other. `clients` is keyed
+    by node id.
     """
-
-    waiting = list(clients)
+    waiting = list(clients.values())
 
     def missing() -> str:
-        members = view(clients[0])
-        tried = {member.address for member in members if "handshake" in member.flags}
-        known = {member.id for member in members}
-        clients[0].call_all(
-            [
-                command
-                for id_, command in meet_commands.items()
-                if id_ not in known and command[2:4] not in tried
-            ]
-        )
+        meet_unknown(clients)
         # Do not poll a node again once it knows all others. With a hundred nodes, the CLUSTER NODES replies
         # would take the CPU time that the handshakes need.
-        while waiting and not (reason := _all_met(waiting[:1], set(meet_commands))):
+        while waiting and not (reason := all_met(waiting[:1], set(clients))):
             del waiting[0]
         return reason if waiting else ""
 
-    wait_until_met(
-        "all nodes to know each other", missing, timeout_s, report, next(iter(meet_commands.values()))[4]
+    wait_until_met("all nodes to know each other", missing, timeout_s, report, bus_port_of(waiting[0]))
+
+
+def meet_unknown(clients: Mapping[str, Client]) -> None:
+    """Makes the first node meet those that it neither knows nor is in a handshake with. `clients` is keyed by
+    node id.
+
+    The MEET commands are sent in one pipeline, so that the joins are gossiped together, which halves the
+    number of messages. Call this repeatedly: on a busy machine, a handshake can time out and be dropped.
+    """
+    first = next(iter(clients.values()))
+    members = view(first)
+    known = {member.id for member in members}
+    pending = {member.address for member in members if "handshake" in member.flags}
+    first.call_all(
+        [
+            ("CLUSTER", "MEET", *address, bus_port_of(client))
+            for node_id, client in clients.items()
+            if node_id not in known and (address := resolve(client.address)) not in pending
+        ]
     )
+
+
+def bus_port_of(client: Client) -> int:
+    return own_view(client).bus_port or client.address[1] + 10000
 
 
 def wait_until_met(
@@ -177,15 +174,16 @@ def wait_until_met(
 
 def resolve(address: Address) -> Address:
     """Returns the address with its host name resolved, because CLUSTER MEET accepts only IP addresses. Raises
-    AdminError if the name does not resolve.
+    UnreachableError if the name does not resolve, like that of a container that is not running.
     """
     found = numeric(address)
     if not found:
-        raise AdminError(f"'{address[0]}' cannot be resolved to an IP address")
+        raise UnreachableError(f"'{address[0]}' cannot be resolved to an IP address")
     return found[0]
 
 
-def _all_met(clients: Sequence[Client], ids: set[str]) -> str:
+def all_met(clients: Sequence[Client], ids: set[str]) -> str:
+    """Returns which node does not know all of `ids` yet, or ""."""
     for client in clients:
         known = {member.id for member in view(client) if "handshake" not in member.flags}
         if not ids <= known:
@@ -240,6 +238,6 @@ def wait_until_healthy(
             ids.update([client.text("CLUSTER", "MYID") for client in clients.values()])
         first = view(next(iter(clients.values())))
         seen = {one.id: one.primary_id for one in first if one.primary_id and one.id in ids}
-        return _all_met([*clients.values()], ids) or _all_healthy(clients, ids, seen)
+        return all_met([*clients.values()], ids) or _all_healthy(clients, ids, seen)
 
     wait_until("all nodes to report cluster_state:ok", missing, timeout_s, report)

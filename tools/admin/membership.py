@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, UnreachableError, show
-from starling.tools.admin.form import require_empty, resolve, view, wait_until_met
+from starling.tools.admin.form import bus_port_of, require_empty, resolve, view, wait_until_met
 from starling.tools.admin.keyspace import database_sizes
 from starling.tools.admin.migrations import cluster_migrations
 from starling.tools.admin.slots import show_ranges
@@ -33,7 +33,7 @@ def add_node(
     if _share_secret(entry, client, report):
         report(f"{show(address)} now has the cluster's secret")
     host, port = resolve(address)
-    bus_port = view(client)[0].bus_port or port + 10000
+    bus_port = bus_port_of(client)
     # Send MEET from every node. One is normally enough, but if the node was removed recently, the others
     # ignore gossip about it for a minute after CLUSTER FORGET.
     for member in cluster.members:
