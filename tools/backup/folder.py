@@ -6,7 +6,6 @@ manifest holds a complete backup, even after a crash or a power failure.
 
 from __future__ import annotations
 
-import fcntl
 import os
 from contextlib import suppress
 from pathlib import Path
@@ -15,6 +14,7 @@ from typing import BinaryIO
 from starling.cluster.node.os.system import sync_file
 from starling.tools.admin.client import AdminError
 from starling.tools.backup import manifest
+from starling.tools.directory_lock import lock_directory
 
 _PARTIAL = ".partial"
 _SHARD_FILES = "shard-*.rdb"
@@ -27,12 +27,8 @@ class BackupFolder:
         self.path = path
 
     def __enter__(self) -> BackupFolder:
-        if self.path.exists() and not self.path.is_dir():
-            raise AdminError(f"{self.path} is not a directory")
-        self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._descriptor = os.open(self.path, os.O_RDONLY)
+        self._descriptor = lock_directory(self.path, f"another backup is writing to {self.path}", 0o700)
         try:
-            self._lock()
             if (self.path / manifest.NAME).exists():
                 raise AdminError(f"{self.path} already holds a backup; choose another directory")
             self.clear()
@@ -49,14 +45,6 @@ class BackupFolder:
         with suppress(OSError):
             self.clear()
         os.close(self._descriptor)
-
-    def _lock(self) -> None:
-        try:
-            fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise AdminError(f"another backup is writing to {self.path}") from None
-        except OSError:
-            return  # NFS cannot lock a directory.
 
     def clear(self) -> None:
         """Removes the files of an unfinished backup."""
