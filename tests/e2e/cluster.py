@@ -21,7 +21,8 @@ from starling.tools.admin.client import AdminError, Client
 from starling.tools.admin.form import cluster_info, link_is_up, view
 from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.waiting import wait_until
-from starling.tools.up.local import HOST, Layout, LocalCluster
+from starling.tools.up.layout import Layout
+from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, NodeDir
 from tests.support.connecting import USES_TLS, for_redis_py

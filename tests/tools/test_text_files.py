@@ -12,7 +12,7 @@ from starling.tools.chaos.page import read_page
 from starling.tools.chaos.scenario import read_scenario_file
 from starling.tools.sim.cores.scenario import play
 from starling.tools.text_files import read_text
-from starling.tools.up.local import Layout, read_layout
+from starling.tools.up.layout import Layout, read_layout
 
 Save = Callable[[str, str], Path]
 

@@ -15,7 +15,8 @@ from starling.hot_path import VARIABLE
 from starling.tools.admin.client import AdminError, Client, info
 from starling.tools.admin.form import cluster_info
 from starling.tools.admin.waiting import wait_until
-from starling.tools.up.local import HOST, Layout, LocalCluster
+from starling.tools.up.layout import Layout
+from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, NodeDir, environment, wait_until_serving
 

@@ -4,11 +4,10 @@ data.
 
 from __future__ import annotations
 
-import json
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, UnreachableError
@@ -16,16 +15,16 @@ from starling.tools.admin.form import form, own_view, view, wait_until_healthy
 from starling.tools.admin.plan import assign_roles
 from starling.tools.admin.topology import Member
 from starling.tools.admin.waiting import WaitTimeoutError, when_loaded
-from starling.tools.text_files import read_text
 from starling.tools.up import appendonly
 from starling.tools.up.adoption import adopt, write_first_config
 from starling.tools.up.fork_server import Process
+from starling.tools.up.layout import LAYOUT_FILE, Layout, read_layout, relative_to_nodes, write_layout
 from starling.tools.up.managed import UNMANAGED, start_managing
 from starling.tools.up.members import Members, find_members
 from starling.tools.up.node_dir import NodeDir, running_nodes
 from starling.tools.up.options import shape_in
 from starling.tools.up.passwords import read_secret
-from starling.tools.up.ports import LAST, require_free
+from starling.tools.up.ports import require_free
 from starling.tools.up.processes import NODE_COMMAND, start, stop, wait_until_serving
 from starling.tools.up.signals import signals_deferred
 from starling.tools.up.tls import TlsFiles, tls_files
@@ -36,7 +35,6 @@ _TIMEOUT_MS_PER_NODE = 300
 """The default cluster-node-timeout is this times the number of nodes, but at least 5 s. The nodes share this
 machine's CPUs, and a node that is waiting for a CPU must not be considered dead.
 """
-_LAYOUT = "cluster.json"
 _TIMEOUT_S = 60.0
 """How long a node may take to reply. A hundred nodes that start on a few CPUs slow each other down."""
 _FAILOVER_TIMEOUTS = 3
@@ -45,71 +43,6 @@ _NODE_FILES = ("nodes.conf", "nodes.conf.synced", "dump.rdb", "appendonlydir", "
 _NODES_CONF_SUFFIXES = ("", ".lock", ".synced", ".syncing")
 _NAMED_FILES = ("dbfilename", "appenddirname", "aclfile")
 """The directives that give a node's own files other names."""
-
-
-@dataclass(frozen=True)
-class Layout:
-    """The size that a cluster was created with or last resized to, and the options that it was last started
-    with. They are saved so that the next `up` reuses them.
-    """
-
-    port: int
-    primaries: int
-    replicas: int
-    options: Mapping[str, str]
-    tls: bool = False
-
-    @property
-    def ports(self) -> list[int]:
-        """The consecutive ports that a new cluster of this size has, primaries first."""
-        return list(range(self.port, self.port + self.primaries * (self.replicas + 1)))
-
-    def node_dirs(self, folder: Path) -> list[NodeDir]:
-        """Returns a subdirectory for each node, named after its port."""
-        return [NodeDir(folder / str(port), port) for port in self.ports]
-
-
-def read_layout(folder: Path) -> Layout | None:
-    """Returns the settings that `starling up` saved in the directory's cluster.json, or None if there is no
-    such file. Raises AdminError if it is invalid.
-    """
-    path = folder / _LAYOUT
-    try:
-        return _checked(Layout(**json.loads(read_text(path))))
-    except FileNotFoundError:
-        return None
-    except (ValueError, TypeError, RecursionError) as error:
-        raise AdminError(f"{path} cannot be read: {error}") from error
-
-
-def _checked(layout: Layout) -> Layout:
-    """Validates a cluster.json that may have been edited. Raises ValueError."""
-    for name, least in (("port", 1), ("primaries", 1), ("replicas", 0)):
-        if type(value := getattr(layout, name)) is not int or value < least:
-            raise ValueError(f'"{name}" must be an integer of at least {least}')
-    if layout.port + layout.primaries * (layout.replicas + 1) > LAST + 1:
-        raise ValueError(f"its ports exceed {LAST}")
-    if type(layout.tls) is not bool:
-        raise ValueError('"tls" must be true or false')
-    if type(layout.options) is not dict or {type(each) for each in layout.options.values()} - {str, int}:
-        raise ValueError('"options" must map directives to strings')
-    return replace(layout, options={name: str(value) for name, value in layout.options.items()})
-
-
-def _relative_to_nodes(folder: Path, options: Mapping[str, str]) -> dict[str, str]:
-    """Makes paths inside the directory relative to a node's subdirectory, so that it can be moved."""
-    return {
-        name: f"../{value.removeprefix(f'{folder}/')}" if value.startswith(f"{folder}/") else value
-        for name, value in options.items()
-    }
-
-
-def _write_layout(folder: Path, layout: Layout) -> None:
-    options = _relative_to_nodes(folder, layout.options)
-    new = (folder / _LAYOUT).with_suffix(".new")
-    new.touch(mode=0o600)  # The options may contain a password.
-    new.write_text(json.dumps(asdict(replace(layout, options=options)), indent=2) + "\n")
-    new.replace(folder / _LAYOUT)
 
 
 class LocalCluster:
@@ -168,7 +101,7 @@ class LocalCluster:
         saved = self._previous.options if self._previous else {}
         stays_managed = shape_in(saved)[0] and shape_in(self.layout.options)[0]
         shape = ("cluster-shards", "cluster-replicas") if stays_managed else ()
-        given = _relative_to_nodes(self.folder, self._explicit)
+        given = relative_to_nodes(self.folder, self._explicit)
         changed = [name for name, value in given.items() if name not in shape and value != saved.get(name)]
         lacks_secret = self.secret and not self.node_dirs[0].has_secret()
         return [*changed, *(["cluster-secret"] if lacks_secret else [])]
@@ -221,7 +154,7 @@ class LocalCluster:
         logs = {*self.folder.glob("*/node.log"), *(node_dir.log for node_dir in self.node_dirs)}
         if found := sorted(log.parent for log in logs if log.with_name("nodes.conf").exists()):
             raise AdminError(
-                f"{found[0]} holds a node, but {self.folder / _LAYOUT} is missing. Restore that file, "
+                f"{found[0]} holds a node, but {self.folder / LAYOUT_FILE} is missing. Restore that file, "
                 "use another --dir, or run `starling down` and delete the nodes' directories"
             )
         for node_dir in self.node_dirs:
@@ -246,7 +179,7 @@ class LocalCluster:
             with signals_deferred():
                 self._stop(self.node_dirs)
                 # A cluster that failed to form has no data, and its files would make the next start fail.
-                _delete([*created, self.folder / _LAYOUT])
+                _delete([*created, self.folder / LAYOUT_FILE])
             raise
 
     def _restart(self, previous: Layout, timeout_s: float) -> None:
@@ -313,7 +246,7 @@ class LocalCluster:
         self.save_layout()
 
     def save_layout(self) -> None:
-        _write_layout(self.folder, self.layout)
+        write_layout(self.folder, self.layout)
 
     def set_size(self, primaries: int, replicas: int) -> None:
         """Changes the size in `layout`, and gives running nodes the default node timeout for that size."""

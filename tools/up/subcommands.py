@@ -22,7 +22,8 @@ from starling.tools.admin.settings import differences
 from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.waiting import when_loaded
 from starling.tools.output import out, say
-from starling.tools.up.local import HOST, Layout, LocalCluster, read_layout
+from starling.tools.up.layout import Layout, read_layout
+from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.lock import starting
 from starling.tools.up.node_dir import running_nodes
 from starling.tools.up.options import parse_options, require_manageable, shape_in, with_masterauth

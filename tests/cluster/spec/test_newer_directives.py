@@ -16,7 +16,8 @@ from starling.cluster.spec.directives import STARLING_ONLY
 from starling.cluster.spec.no_effect import DEFAULT_ONLY
 from starling.cluster.spec.options import BY_NAME, DIRECTIVES, ChangeRefused, OptionError, ServerOptions
 from starling.tools.admin.waiting import wait_until
-from starling.tools.up.local import HOST, Layout, LocalCluster
+from starling.tools.up.layout import Layout
+from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port
 from tests.support.local import Local
 from tests.support.oracle import Connection, Oracle

@@ -12,7 +12,8 @@ from starling.tools.admin.client import NO_AUTH, AdminError
 from starling.tools.cli import main
 from starling.tools.play.controller import ClusterPlay
 from starling.tools.testing.existing import find_cluster
-from starling.tools.up.local import HOST, Layout, LocalCluster
+from starling.tools.up.layout import Layout
+from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]

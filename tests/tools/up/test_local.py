@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 
 from starling.tools.admin.client import AdminError
-from starling.tools.up.local import Layout, LocalCluster, read_layout
+from starling.tools.up.layout import Layout, read_layout
+from starling.tools.up.local import LocalCluster
 from starling.tools.up.ports import free_port
 
 FAILURE = (sys.executable, "-c", "print('Bad directive'); raise SystemExit(1)")

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from starling.tools.up import local
-from starling.tools.up.local import Layout, LocalCluster, _write_layout
+from starling.tools.up.layout import Layout, write_layout
+from starling.tools.up.local import LocalCluster
 
 LAYOUT = Layout(1, 3, 1, {})
 OWNERS = {1: (1, "0-99"), 2: (2, "100-199"), 3: (3, "200-16383")}
@@ -29,7 +30,7 @@ def save(folder: Path, me: int, known: Iterable[int], owners: dict = OWNERS, nam
 
 def members(folder: Path) -> tuple[list[str], list[int]]:
     """Returns the names of the members' directories, and the ports of the members that have none."""
-    _write_layout(folder, LAYOUT)
+    write_layout(folder, LAYOUT)
     found = LocalCluster(folder, LAYOUT).members
     return [node_dir.folder.name for node_dir in found.inside], [port for _, port in found.outside]
 

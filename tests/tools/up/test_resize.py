@@ -13,7 +13,8 @@ from starling.tools.admin.autopilot.status import read_status
 from starling.tools.admin.client import Access, AdminError, Client
 from starling.tools.admin.form import view
 from starling.tools.up import resize
-from starling.tools.up.local import HOST, LocalCluster, read_layout
+from starling.tools.up.layout import read_layout
+from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.node_dir import running_nodes
 from starling.tools.up.ports import free_port
 from starling.tools.up.tls import tls_files

@@ -13,7 +13,8 @@ from starling.tools.admin.client import Access, AdminError, Client
 from starling.tools.admin.waiting import wait_until
 from starling.tools.cli import main
 from starling.tools.up import ports
-from starling.tools.up.local import Layout, LocalCluster
+from starling.tools.up.layout import Layout
+from starling.tools.up.local import LocalCluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import environment
 from starling.tools.up.tls import TlsFiles, tls_files
