@@ -8,6 +8,7 @@ import shutil
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 
 from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, UnreachableError
@@ -43,6 +44,7 @@ _NODE_FILES = ("nodes.conf", "nodes.conf.synced", "dump.rdb", "appendonlydir", "
 _NODES_CONF_SUFFIXES = ("", ".lock", ".synced", ".syncing")
 _NAMED_FILES = ("dbfilename", "appenddirname", "aclfile")
 """The directives that give a node's own files other names."""
+_SHAPE = ("cluster-shards", "cluster-replicas")
 
 
 class LocalCluster:
@@ -94,13 +96,18 @@ class LocalCluster:
         """Whether the cluster exists, and all its members in the directory are running."""
         return self._previous is not None and all(node_dir.pid() for node_dir in self.node_dirs)
 
+    @property
+    def entry(self) -> Client:
+        """The connection to the first member."""
+        return self.client(self.node_dirs[0])
+
     def changed_options(self) -> list[str]:
         """Returns the directives that this start would change on a running cluster. That leaves out the shape
         of a self-managing one, which a resize sets.
         """
         saved = self._previous.options if self._previous else {}
         stays_managed = shape_in(saved)[0] and shape_in(self.layout.options)[0]
-        shape = ("cluster-shards", "cluster-replicas") if stays_managed else ()
+        shape = _SHAPE if stays_managed else ()
         given = relative_to_nodes(self.folder, self._explicit)
         changed = [name for name, value in given.items() if name not in shape and value != saved.get(name)]
         lacks_secret = self.secret and not self.node_dirs[0].has_secret()
@@ -253,11 +260,23 @@ class LocalCluster:
         name = "cluster-node-timeout"
         before_ms = self.defaults()[name]
         self.layout = replace(self.layout, primaries=primaries, replicas=replicas)
-        for node_dir in self.node_dirs:
-            if self.defaults()[name] != before_ms and not (
-                name in self.layout.options or node_dir.overrides(name)
-            ):
-                self.client(node_dir).call("CONFIG", "SET", name, self.defaults()[name])
+        if (after_ms := self.defaults()[name]) != before_ms and name not in self.layout.options:
+            for node_dir in self.node_dirs:
+                if not node_dir.overrides(name):
+                    self.client(node_dir).call("CONFIG", "SET", name, after_ms)
+
+    def update_shape_directives(self) -> None:
+        """If this start changes cluster-shards or cluster-replicas, sets both to the size in `layout`, also
+        on the running nodes. The cluster would otherwise take them for a new shape at its next restart.
+        """
+        if self._previous is None or shape_in(self._previous.options) == shape_in(self.layout.options):
+            return
+        shape = dict(zip(_SHAPE, map(str, (self.layout.primaries, self.layout.replicas)), strict=True))
+        self._explicit = {**self._explicit, **shape}
+        self.layout = replace(self.layout, options={**self.layout.options, **shape})
+        for client in self.clients.values():
+            client.call("CONFIG", "SET", *chain(*shape.items()))
+        self._save_settings(self.node_dirs)
 
     def add(self, node_dir: NodeDir) -> None:
         """Counts a node among the members in the directory, unless it is one already."""
@@ -362,7 +381,7 @@ class LocalCluster:
         return int(timeout_ms) / 1000 if has_acks and timeout_ms.isdecimal() else 0
 
     def _absent_members(self) -> list[Member]:
-        members = when_loaded(lambda: view(self.client(self.node_dirs[0])), self._report)
+        members = when_loaded(lambda: view(self.entry), self._report)
         ports = {node_dir.port for node_dir in self.node_dirs}
         others = [
             one for one in members if one.address in self.members.outside or one.address[1] not in ports

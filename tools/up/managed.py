@@ -1,18 +1,26 @@
-"""Turns a local cluster that has just been formed into one that manages itself."""
+"""Turns on the autopilot of a local cluster that has just been formed, and reads its status."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from itertools import chain
 
-from starling.tools.admin.autopilot.status import read_status
+from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
 from starling.tools.admin.client import Client, show
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.form import cluster_info
+from starling.tools.admin.waiting import wait_until, when_loaded
 
 UNMANAGED = {"cluster-shards": "0", "cluster-seeds": ""}
 """The directives with which nodes are started until they have their roles. They would otherwise
 find each other and assign roles at the same time.
 """
+
+
+def autopilot_status(client: Client) -> AutopilotStatus | None:
+    """Returns the status of a cluster that manages itself, and None for any other."""
+    # CLUSTER INFO also works on earlier releases, and for a user without @admin.
+    is_managed = "cluster_autopilot_state" in when_loaded(lambda: cluster_info(client))
+    return read_status(client, with_members=True) if is_managed else None
 
 
 def start_managing(

@@ -1,18 +1,19 @@
-"""Chooses the ports and the settings of the nodes that are added to a local cluster."""
+"""Starts additional nodes for a local cluster, and makes them members."""
 
 from __future__ import annotations
 
 import shutil
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from contextlib import suppress
-from pathlib import Path
 
 from starling.tools.admin.client import AdminError
+from starling.tools.admin.form import meet_all, own_view
 from starling.tools.up.local import LocalCluster
 from starling.tools.up.node_dir import NodeDir
 from starling.tools.up.options import INPUT_FILES
 from starling.tools.up.ports import LAST, require_free
 
+_MEET_TIMEOUT_S = 60.0
 _PER_NODE = {
     *("port", "tls-port", "metrics-port", "cluster-port", "unixsocket", "dir", "pidfile", "logfile"),
     *("replicaof", "slaveof", "replica-announce-port", "slave-announce-port"),
@@ -24,11 +25,30 @@ _PER_NODE = {
 """The directives whose value two nodes cannot share."""
 
 
-def unused_ports(folder: Path, first: int, count: int, taken: Collection[int]) -> list[int]:
-    """Returns the `count` lowest free ports from `first` on. Raises AdminError if there are too few.
+def join_nodes(local: LocalCluster, ports: Collection[int], report: Callable[[str], None]) -> None:
+    """Makes sure that a member runs at each of these ports. It can be repeated after an interruption."""
+    new = [NodeDir(local.folder / str(port), port) for port in ports]
+    for node_dir in new:
+        if not node_dir.config.exists():
+            _copy_config(local, node_dir)
+        local.add(node_dir)
+    stopped = [node_dir for node_dir in new if node_dir.pid() is None]
+    for node_dir in stopped:
+        require_free(node_dir.port)
+        local.start(node_dir)
+    for node_dir in stopped:
+        local.wait_until_serving(node_dir)
+    old_first = sorted(local.clients.values(), key=lambda client: client.address[1] in ports)
+    meet_all({own_view(client).id: client for client in old_first}, _MEET_TIMEOUT_S, report)
+
+
+def unused_ports(local: LocalCluster, count: int) -> list[int]:
+    """Returns the `count` lowest free ports from the cluster's first port on. Raises AdminError if there are
+    too few.
 
     A port whose directory has files is skipped: they may be a removed node's data.
     """
+    folder, first, taken = local.folder, local.layout.port, {node_dir.port for node_dir in local.node_dirs}
     found: list[int] = []
     for port in range(first, LAST + 1):
         if len(found) >= count:
@@ -38,11 +58,11 @@ def unused_ports(folder: Path, first: int, count: int, taken: Collection[int]) -
                 require_free(port)
                 found.append(port)
     if len(found) < count:
-        raise AdminError(f"there are no {count} free ports from {first} on")
+        raise AdminError(f"there are fewer than {count} free ports from {first} on")
     return found
 
 
-def copy_config(local: LocalCluster, new: NodeDir) -> None:
+def _copy_config(local: LocalCluster, new: NodeDir) -> None:
     """Gives a new node the config file of the first member, and the files in that member's directory that it
     reads, such as an `aclfile`.
     """

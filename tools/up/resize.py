@@ -12,39 +12,31 @@ from dataclasses import replace
 from functools import partial
 
 from starling.tools.admin.autopilot.control import Control
-from starling.tools.admin.autopilot.status import AutopilotStatus, UnsupportedError, read_status
+from starling.tools.admin.autopilot.status import read_status
 from starling.tools.admin.check import check
-from starling.tools.admin.client import AdminError, ServerError, show
+from starling.tools.admin.client import AdminError, Client, ServerError, show
 from starling.tools.admin.fix import fix
-from starling.tools.admin.form import own_view, view, wait_until_healthy, wait_until_met
+from starling.tools.admin.form import own_view, view, wait_until_healthy
+from starling.tools.admin.keyspace import database_sizes
 from starling.tools.admin.membership import del_node
-from starling.tools.admin.migrations import cluster_migrations
+from starling.tools.admin.migrations import cluster_migrations, common_dialect
 from starling.tools.admin.move import Method
 from starling.tools.admin.plan import balance
 from starling.tools.admin.progress import SilentProgress
 from starling.tools.admin.replicas import shortage
 from starling.tools.admin.resharding import MoveOptions, run_moves
+from starling.tools.admin.retry import retry
 from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.transfer import BATCH_KEYS
 from starling.tools.admin.waiting import wait_until, when_loaded
 from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.new_nodes import copy_config, unused_ports
-from starling.tools.up.node_dir import NodeDir
-from starling.tools.up.ports import BUS_OFFSET, require_free
+from starling.tools.up.managed import autopilot_status
+from starling.tools.up.new_nodes import join_nodes, unused_ports
 from starling.tools.up.resize_state import ResizeState, delete_resize_state, read_resize_state
 
 _TIMEOUT_S = 60.0
 _DATA_TIMEOUT_S = 3600.0
 """The timeout for waits that grow with the data: a full sync or a slot migration."""
-
-
-def autopilot_status(local: LocalCluster) -> AutopilotStatus | None:
-    """Returns the status of a running cluster that manages itself, and None for any other."""
-    try:
-        status = read_status(local.client(local.node_dirs[0]), with_members=True)
-    except UnsupportedError:
-        return None
-    return status if status.is_managed else None
 
 
 def is_resize_wanted(local: LocalCluster, primaries: int | None, replicas: int | None) -> bool:
@@ -57,22 +49,33 @@ def is_resize_wanted(local: LocalCluster, primaries: int | None, replicas: int |
         return False
     if read_resize_state(local.folder) is not None:
         return True
-    status = autopilot_status(local)
-    if status is not None and _usable_nodes(status) < status.shape.size:
-        return True
-    sizes = {_current_size(local), (local.layout.primaries, local.layout.replicas)}
+    sizes = {(local.layout.primaries, local.layout.replicas)}
+    if (status := autopilot_status(local.entry)) is not None and status.shape.shards:
+        if _usable_nodes(local) < status.shape.size:
+            return True
+        sizes.add((status.shape.shards, status.shape.replicas))
     return any(primaries not in (None, shards) or replicas not in (None, each) for shards, each in sizes)
 
 
-def _usable_nodes(status: AutopilotStatus) -> int:
-    return sum(one.health != "fail" and not one.leaving for one in status.members)
+def _usable_nodes(local: LocalCluster) -> int:
+    """Counts the members that answer and are not drained. One that has just died is not flagged FAIL yet."""
+    leaving = {one.id for one in read_status(local.entry, with_members=True).members if one.leaving}
+    with closing(Cluster(local.entry.address, local.access, timeout_s=_TIMEOUT_S)) as cluster:
+        answering = {one.id for one in cluster.members}
+    # A node that has just been restarted may still be flagged FAIL.
+    return len((answering | {own_view(client).id for client in local.clients.values()}) - leaving)
 
 
 def _current_size(local: LocalCluster) -> tuple[int, int]:
-    status = autopilot_status(local)
+    """Returns the numbers of shards and replicas. They include those that were added by hand, which a resize
+    of only the other number must not remove.
+    """
+    status = autopilot_status(local.entry)
     if status is not None and status.shape.shards:
         return status.shape.shards, status.shape.replicas
-    return local.layout.primaries, local.layout.replicas
+    members = when_loaded(partial(view, local.entry))
+    replicas = [sum(one.primary_id == owner.id for one in members) for owner in members if owner.slots]
+    return len(replicas) or local.layout.primaries, max(local.layout.replicas, min(replicas, default=0))
 
 
 class Resize:
@@ -97,64 +100,81 @@ class Resize:
     def run(self) -> None:
         """Resizes the cluster, and saves its new size. Raises AdminError."""
         local, state = self._local, self._state
-        self._finish_removals()
-        self._require_possible()
-        self._report(f"resizing the cluster to {state.flags}")
-        try:
-            local.set_size(state.primaries, state.replicas)
-            if autopilot_status(local) is None:
-                self._resize_by_admin_commands()
-            else:
-                self._resize_by_autopilot()
-        except BaseException:
-            if read_resize_state(local.folder) is not None:
-                self._report("The resize is unfinished. To finish it, run the same command again")
-            raise
+        with closing(self._topology()) as cluster:
+            if shortage(cluster.client(cluster.entry), state.replicas):
+                raise AdminError(
+                    f"--replicas {state.replicas} is too few for cluster-write-acks or "
+                    "min-replicas-to-write: the primaries would reject writes"
+                )
+        if (status := autopilot_status(local.entry)) is None:
+            self._resize_by_admin_commands()
+        elif status.paused:
+            where = show(local.entry.address)
+            raise AdminError(f"the cluster's autopilot is paused: run `starling resume {where}` first")
+        else:
+            self._resize_by_autopilot()
         local.save_layout()
         delete_resize_state(local.folder)
 
+    def _begin(self) -> None:
+        """Records the resize, now that nothing can refuse it any more."""
+        local, state = self._local, self._state
+        self._report(f"resizing the cluster to {' '.join(state.flags)}")
+        state.save(local.folder)
+        local.set_size(state.primaries, state.replicas)
+
     def _require_possible(self) -> None:
         local, state = self._local, self._state
-        status = autopilot_status(local)
-        if status is not None and status.paused:
-            where = f"{HOST}:{local.node_dirs[0].port}"
-            raise AdminError(f"the cluster's autopilot is paused: run `starling resume {where}` first")
         with closing(self._topology()) as cluster:
-            absent = [one for one in cluster.absent.values() if one.address[1] not in state.joining]
-            if absent and status is None:
-                raise AdminError(f"cannot resize the cluster while {absent[0].title} does not answer")
-            if reason := shortage(cluster.client(cluster.entry), state.replicas):
-                raise AdminError(f"a primary cannot have --replicas {state.replicas}: {reason}")
+            self._require_all_answer(cluster)
             shards = sum(bool(one.slots) for one in cluster.primaries)
         state.moves_slots |= shards != state.primaries
         state.removes_nodes |= shards > state.primaries
         outside = [address for address in local.members.outside if address[1] not in state.leaving]
-        if state.removes_nodes and outside and status is None:
+        if state.removes_nodes and outside:
             raise AdminError(
                 f"cannot shrink the cluster, because {show(outside[0])} has no directory in {local.folder}: "
                 "use `starling rebalance` and `starling del-node`"
             )
 
+    def _require_all_answer(self, cluster: Cluster) -> None:
+        """Raises AdminError if a member is down. A surplus replica may then have its shard's last copy."""
+        state = self._state
+        for member in cluster.absent.values():
+            is_in_transit = "handshake" in member.flags or _port(member) in (*state.joining, *state.leaving)
+            if member.slots or not is_in_transit:
+                raise AdminError(f"cannot resize the cluster while {member.title} does not answer")
+
     def _topology(self) -> Cluster:
         """Reads the topology from a slot owner, which no removal can reset."""
         local = self._local
         owners = (client for client in local.clients.values() if own_view(client).slots)
-        entry = next(owners, local.client(local.node_dirs[0]))
+        entry = next(owners, local.entry)
         return Cluster(entry.address, local.access, timeout_s=_TIMEOUT_S, report=self._report)
 
     def _resize_by_autopilot(self) -> None:
-        """Provides the nodes and sets the shape. The nodes that a smaller shape frees remain as spares."""
+        """Sets the shape and provides the nodes. The nodes that a smaller shape frees remain as spares."""
         local, state = self._local, self._state
-        self._add_nodes(0)
-        status = read_status(local.client(local.node_dirs[0]), with_members=True)
-        self._add_nodes(state.size - _usable_nodes(status))
-        entry = (HOST, local.node_dirs[0].port)
-        with closing(Control(entry, local.access, timeout_s=_DATA_TIMEOUT_S, report=self._report)) as control:
+        control = Control(local.entry.address, local.access, timeout_s=_DATA_TIMEOUT_S, report=self._report)
+        with closing(control):
             control.scale(shards=state.primaries, replicas=state.replicas)
-            control.wait_stable()
+            self._begin()
+            local.update_shape_directives()
+            self._finish_joins()
+            self._add_nodes(state.size - _usable_nodes(local))
+            control.wait_stable(self._require_running)
+
+    def _require_running(self) -> None:
+        """The autopilot would wait for a dead node to return, but only the next `up` restarts it."""
+        for node_dir in self._local.node_dirs:
+            if node_dir.pid() is None:
+                raise AdminError(f"the node at port {node_dir.port} has exited; see {node_dir.log}")
 
     def _resize_by_admin_commands(self) -> None:
-        self._add_nodes(0)
+        self._require_possible()
+        self._begin()
+        self._finish_removals()
+        self._finish_joins()
         with closing(self._topology()) as cluster:
             self._finish_migrations(cluster)
             kept = self._kept_shards(cluster)
@@ -162,6 +182,7 @@ class Resize:
             lacking += (self._state.primaries - len(kept)) * (self._state.replicas + 1)
             self._add_nodes(lacking - len(_unused(cluster, kept)))
             cluster.load()
+            self._require_all_answer(cluster)
             kept = self._kept_shards(cluster)
             self._attach_replicas(cluster, kept)
             self._wait_until_healthy()
@@ -175,41 +196,15 @@ class Resize:
         wait_until_healthy(self._local.clients, timeout_s=_DATA_TIMEOUT_S, report=self._report)
 
     def _add_nodes(self, count: int) -> None:
-        """Starts `count` new nodes, and those of an interrupted resize, and makes them members."""
-        local, state = self._local, self._state
-        taken = {*(node_dir.port for node_dir in local.node_dirs), *state.joining}
-        state.joining += unused_ports(local.folder, local.layout.port, count, taken)
-        state.save(local.folder)
-        new = [NodeDir(local.folder / str(port), port) for port in state.joining]
-        for node_dir in new:
-            if not node_dir.config.exists():
-                copy_config(local, node_dir)
-            local.add(node_dir)
-        stopped = [node_dir for node_dir in new if node_dir.pid() is None]
-        for node_dir in stopped:
-            require_free(node_dir.port)
-            local.start(node_dir)
-        for node_dir in stopped:
-            local.wait_until_serving(node_dir)
-        if new:
-            ids = {own_view(client).id: address for address, client in local.clients.items()}
-            meet = partial(self._meet, {node_id: port for node_id, (_, port) in ids.items()})
-            what, bus_port = "all nodes to know the new ones", new[0].port + BUS_OFFSET
-            wait_until_met(what, meet, _TIMEOUT_S, self._report, bus_port)
-        state.joining = []
-        state.save(local.folder)
+        self._state.joining = unused_ports(self._local, count)
+        self._state.save(self._local.folder)
+        self._finish_joins()
 
-    def _meet(self, ports: dict[str, int]) -> str:
-        """Has an old member meet the new nodes. Returns which node does not know all others yet, or ""."""
-        local, joining = self._local, self._state.joining
-        old = next(client for (_, port), client in local.clients.items() if port not in joining)
-        listed = {member.address[1] for member in view(old)}
-        old.call_all([("CLUSTER", "MEET", HOST, port) for port in joining if port not in listed])
-        for client in local.clients.values():
-            known = {member.id for member in view(client) if "handshake" not in member.flags}
-            if unknown := ports.keys() - known:
-                return f"{show(client.address)} does not know {HOST}:{ports[min(unknown)]}"
-        return ""
+    def _finish_joins(self) -> None:
+        if self._state.joining:
+            join_nodes(self._local, self._state.joining, self._report)
+            self._state.joining = []
+            self._state.save(self._local.folder)
 
     def _finish_migrations(self, cluster: Cluster) -> None:
         """Waits for the atomic migration of an interrupted resize, or completes a key-by-key one."""
@@ -251,7 +246,8 @@ class Resize:
         cluster.load()
         owned = {one.id: one.slots for one in cluster.primaries if one.slots or one.id in kept_ids}
         if not kept_ids <= owned.keys():
-            raise AdminError("a primary has failed over")
+            raise AdminError("a primary has failed or was failed over during the resize")
+        _copy_functions(cluster, [cluster.find(node_id) for node_id, slots in owned.items() if not slots])
         sizes = [len(slots) for slots in owned.values()]
         if len(owned) > len(kept_ids) or max(sizes) - min(sizes) > 1:
             moves = balance(owned, {node_id: float(node_id in kept_ids) for node_id in owned})
@@ -260,6 +256,7 @@ class Resize:
     def _remove_surplus(self) -> None:
         """Removes the nodes outside the shards, and each shard's surplus replicas with the highest ports."""
         with closing(self._topology()) as cluster:
+            self._require_all_answer(cluster)
             needed = set()
             for primary in (one for one in cluster.primaries if one.slots):
                 replicas = sorted(cluster.replicas_of(primary), key=_port)[: self._state.replicas]
@@ -267,9 +264,10 @@ class Resize:
             # Replicas go first, or del_node() would attach them to another primary.
             for member in sorted(cluster.members, key=lambda one: one.is_primary):
                 if member.id not in needed:
+                    cluster.load()
+                    self._require_all_answer(cluster)
                     self._state.leaving = [_port(member)]
                     self._state.save(self._local.folder)
-                    cluster.load()
                     del_node(cluster, cluster.find(member.id), self._report)
                     self._finish_removals()
         self._wait_until_healthy()
@@ -279,8 +277,8 @@ class Resize:
         local, state = self._local, self._state
         for port in state.leaving:
             client = local.clients.get((HOST, port))
-            if client is not None and own_view(client).slots:
-                continue  # It was promoted after an interrupted resize.
+            if client is not None and _is_in_use(client):
+                continue  # It was promoted after an interrupted resize, or del_node() has refused it.
             local.discard(port)
             with closing(self._topology()) as cluster:
                 for node_id, members in cluster.views.items():
@@ -290,6 +288,24 @@ class Resize:
                                 cluster.client(cluster.find(node_id)).call("CLUSTER", "FORGET", member.id)
             self._report(f"removed the node at port {port}")
         state.leaving = []
+        state.save(local.folder)
+
+
+def _copy_functions(cluster: Cluster, new: Sequence[Member]) -> None:
+    """Gives new primaries the function libraries if their slots will move key by key, as they do from nodes
+    of an earlier release. An atomic migration copies them by itself.
+    """
+    owners = [cluster.client(one) for one in cluster.primaries if one.slots]
+    for target in map(cluster.client, new):
+        if source := next((owner for owner in owners if not common_dialect(owner, target)), None):
+            restore = partial(target.call, "FUNCTION", "RESTORE", source.call("FUNCTION", "DUMP"), "REPLACE")
+            retry(cluster, restore, lambda: 0)
+
+
+def _is_in_use(client: Client) -> bool:
+    """Whether a node is a primary with slots or keys, or is importing a slot."""
+    me = own_view(client)
+    return me.is_primary and bool(me.slots or me.importing or database_sizes(client))
 
 
 def _port(member: Member) -> int:

@@ -35,8 +35,8 @@ class ResizeState:
         return self.primaries * (self.replicas + 1)
 
     @property
-    def flags(self) -> str:
-        return f"--primaries {self.primaries} --replicas {self.replicas}"
+    def flags(self) -> list[str]:
+        return ["--primaries", str(self.primaries), "--replicas", str(self.replicas)]
 
     def save(self, folder: Path) -> None:
         new = (folder / _FILE).with_suffix(".new")

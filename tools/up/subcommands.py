@@ -25,13 +25,14 @@ from starling.tools.output import out, say
 from starling.tools.up.layout import Layout, read_layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.lock import starting
+from starling.tools.up.managed import autopilot_status
 from starling.tools.up.node_dir import running_nodes
 from starling.tools.up.options import parse_options, require_manageable, shape_in, with_masterauth
 from starling.tools.up.passwords import ignored_variables, is_set, save_variables
 from starling.tools.up.ports import LAST, first_free
 from starling.tools.up.processes import stop
-from starling.tools.up.resize import Resize, autopilot_status, is_resize_wanted
-from starling.tools.up.resize_state import read_resize_state
+from starling.tools.up.resize import Resize, is_resize_wanted
+from starling.tools.up.resize_state import delete_resize_state, read_resize_state
 from starling.tools.up.signals import interrupted_once
 
 app = typer.Typer()
@@ -101,7 +102,7 @@ def up(
         layout = _layout(folder, *size, port, tls=tls)
         require_manageable(given, tls=layout.tls)
         explicit = _with_secrets(given, folder, None if user else password, has_secret=secret)
-        explicit = _with_replicas(explicit, layout)
+        explicit = _with_whole_shape(explicit, layout)
         kept = {name: value for name, value in layout.options.items() if not is_set(name, explicit)}
         layout = replace(layout, options=kept | explicit)
         has_own_login = not (user or password) and is_set("requirepass", layout.options)
@@ -129,11 +130,16 @@ def _wanted_size(kept: Layout | None, given: dict[str, str], flags: Size) -> Siz
     return Size(*numbers)
 
 
-def _with_replicas(given: dict[str, str], layout: Layout) -> dict[str, str]:
-    """Adds the cluster's number of replicas to options that make it self-managing."""
-    if shape_in(given)[0] and "cluster-replicas" not in layout.options:
-        return {"cluster-replicas": str(layout.replicas), **given}
-    return given
+def _with_whole_shape(given: dict[str, str], layout: Layout) -> dict[str, str]:
+    """Completes a new cluster-shards or cluster-replicas with the cluster's other number. The nodes replace
+    their shape by both directives, and the saved one may be from before a resize.
+    """
+    before, after = shape_in(layout.options), shape_in({**layout.options, **given})
+    if after[0] is None or after == before:
+        return given
+    shards = layout.primaries if after[0] == before[0] else after[0]
+    replicas = layout.replicas if after[1] == before[1] else after[1]
+    return given | {"cluster-shards": str(shards), "cluster-replicas": str(replicas)}
 
 
 def _with_secrets(
@@ -163,10 +169,12 @@ def _run(
             else:
                 cluster.up()
             is_up = True
-            if not is_new and is_resize_wanted(cluster, *size):
-                Resize(cluster, *size, _report).run()
+            if is_new:
+                delete_resize_state(folder)  # It can only be from an earlier cluster in this directory.
+            elif is_resize_wanted(cluster, *size):
+                _resize(cluster, size, folder)
             unlock()  # Another `up` may restart dead nodes while this one watches.
-            _show(cluster, time.monotonic() - started_s)
+            _show(cluster, folder, time.monotonic() - started_s)
             _show_commands(cluster, folder, detach=detach)
             if not detach:
                 _watch(cluster)
@@ -176,6 +184,24 @@ def _run(
                 _report(f"{cluster.down()} nodes stopped")
     if detach and cluster.problem:
         raise typer.Exit(1)
+
+
+def _resize(cluster: LocalCluster, size: Size, folder: Path) -> None:
+    try:
+        Resize(cluster, *size, _report).run()
+    except BaseException:
+        _show_unfinished_resize(folder)
+        raise
+
+
+def _show_unfinished_resize(folder: Path) -> None:
+    if state := read_resize_state(folder):
+        command = shlex.join(["starling", "up", "--detach", *_dir_args(folder), *state.flags])
+        _report(f"[WARNING] a resize is unfinished; `{command}` finishes it")
+
+
+def _dir_args(folder: Path) -> list[str]:
+    return [] if folder == _FOLDER else ["--dir", str(folder)]
 
 
 def _only_resizes(cluster: LocalCluster, size: Size) -> bool:
@@ -250,9 +276,9 @@ def _layout(
     return kept
 
 
-def _show(cluster: LocalCluster, took_s: float) -> None:
+def _show(cluster: LocalCluster, folder: Path, took_s: float) -> None:
     table = Table("node", "role", "slots", "id", "pid")
-    status = autopilot_status(cluster)
+    status = autopilot_status(cluster.entry)
     spares = {one.id for one in status.members if one.role == "spare"} if status else set()
     for node_dir in sorted(cluster.node_dirs, key=lambda each: each.port):
         members = when_loaded(partial(view, cluster.client(node_dir)), _report)
@@ -268,8 +294,7 @@ def _show(cluster: LocalCluster, took_s: float) -> None:
             f"[WARNING] the member {member.title} does not answer, and its nodes.conf is not in "
             f'{cluster.folder}: start it by hand, or see "Replace a dead node" in docs/manual-operations.md'
         )
-    if unfinished := read_resize_state(cluster.folder):
-        say(f"[WARNING] a resize was interrupted; `starling up {unfinished.flags}` finishes it")
+    _show_unfinished_resize(folder)
     for line in differences(cluster.clients.values()):
         say(line)
     if cluster.problem:
@@ -287,8 +312,7 @@ def _show_commands(cluster: LocalCluster, folder: Path, *, detach: bool) -> None
     for label, tool in (("watch with:  ", "dashboard"), ("or with:     ", "top")):
         say(f"{label} {shlex.join(['starling', tool, f'{HOST}:{port}', *tls])}")
     if detach:
-        where = [] if folder == _FOLDER else ["--dir", str(folder)]
-        say(f"stop with:    {shlex.join(['starling', 'down', *where])}")
+        say(f"stop with:    {shlex.join(['starling', 'down', *_dir_args(folder)])}")
 
 
 def _watch(cluster: LocalCluster) -> None:

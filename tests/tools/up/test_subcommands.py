@@ -13,7 +13,7 @@ from starling.tools.admin.client import Access, AdminError, Client
 from starling.tools.admin.waiting import wait_until
 from starling.tools.cli import main
 from starling.tools.up import ports
-from starling.tools.up.layout import Layout
+from starling.tools.up.layout import Layout, write_layout
 from starling.tools.up.local import LocalCluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import environment
@@ -91,6 +91,14 @@ def test_cluster_shards_sets_the_size_of_a_new_cluster(
         main([*up, *args])
     assert layouts == [Layout(7100, 4, 2, {"cluster-shards": "4", "cluster-replicas": "2"})]
     assert "--primaries 5 contradicts cluster-shards=4" in capsys.readouterr().err
+
+
+def test_one_new_shape_directive_keeps_the_other_number_of_a_resized_cluster(
+    tmp_path: Path, layouts: list[Layout]
+) -> None:
+    write_layout(tmp_path, Layout(7100, 5, 1, {"cluster-shards": "3", "cluster-replicas": "1"}))
+    main(["up", "--detach", "--dir", str(tmp_path), "--option", "cluster-replicas=2"])
+    assert [each.options for each in layouts] == [{"cluster-shards": "5", "cluster-replicas": "2"}]
 
 
 @pytest.mark.parametrize("option", ["x", "=1"])

@@ -111,9 +111,16 @@ class Control:
                 sleep_unless(lambda: False, _POLL_S)
         return _progress_line(self.status)
 
-    def wait_stable(self) -> None:
-        """Waits until the cluster has its shape and nothing is left to do."""
-        self._until("a stable cluster", lambda: self._is_current() and self.status.is_stable)
+    def wait_stable(self, check: Callable[[], None] = lambda: None) -> None:
+        """Waits until the cluster has its shape and nothing is left to do. `check` runs before each poll, and
+        can end the wait with an AdminError.
+        """
+
+        def is_stable() -> bool:
+            check()
+            return self._is_current() and self.status.is_stable
+
+        self._until("a stable cluster", is_stable)
 
     def wait_idle(self) -> None:
         """Waits until no step is open."""
