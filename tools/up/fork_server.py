@@ -18,11 +18,14 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from threading import Lock
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import psutil
 
 from starling.cluster.node.os.system import CAN_FORK_WITHOUT_EXEC
+
+if TYPE_CHECKING:
+    from starling.tools.up.node_dir import NodeDir
 
 CAN_FORK = CAN_FORK_WITHOUT_EXEC
 """Nodes are forked only on Linux, because macOS system libraries may crash in a forked process."""
@@ -85,11 +88,12 @@ class ForkServer:
             raise BrokenPipeError
         return json.loads(reply)
 
-    def start(self, args: Sequence[str], folder: Path, log: Path) -> ForkedNode:
+    def start(self, args: Sequence[str], node_dir: NodeDir) -> ForkedNode:
         """Forks a node in its own session, as if the command `args` had been run. Raises BrokenPipeError if
         the fork server has exited.
         """
-        return ForkedNode(self, self.send([args, str(folder.absolute()), str(log.absolute())]))
+        paths = (node_dir.folder, node_dir.log, node_dir.pidfile)
+        return ForkedNode(self, self.send([args, *(str(path.absolute()) for path in paths)]))
 
     def has_ended(self) -> bool:
         """Whether the fork server has exited. Unless close() was called, an exit means that it was killed."""
@@ -152,7 +156,7 @@ def _poll_orphan(pid: int) -> int | None:
 def serve() -> list[str]:
     """Runs the fork server's loop, which answers two kinds of request from stdin.
 
-    - [command, directory, log file] forks a node. The reply is the node's pid.
+    - [command, directory, log file, pidfile] forks a node. The reply is the node's pid.
     - A pid asks for that node's exit code. The reply is null while the node runs.
 
     In each forked child, this function returns the command to run. In the fork server itself, it returns an
@@ -161,7 +165,7 @@ def serve() -> list[str]:
     while line := sys.stdin.readline():
         request = json.loads(line)
         if isinstance(request, list):
-            args, folder, log = request
+            args, folder, log, pidfile = request
             # Change directory before forking, because NodeDir.pid() recognises a node by its working
             # directory.
             os.chdir(folder)
@@ -169,6 +173,9 @@ def serve() -> list[str]:
             if not reply:
                 _detach(log)
                 return list(args)
+            # The requester may have been killed while it waited, and `down` must still find the node.
+            with suppress(OSError):
+                Path(pidfile).write_text(f"{reply}\n")
         else:
             pid, status = os.waitpid(request, os.WNOHANG)
             reply = os.waitstatus_to_exitcode(status) if pid else None

@@ -44,7 +44,7 @@ def start(node_dir: NodeDir, options: Mapping[str, str], command: Sequence[str] 
         args += _arguments(name, value)
     with signals_deferred():  # An interrupt must not come between starting a node and writing its pidfile.
         if _can_fork(command):
-            process: Process = _get_fork_server().start(args, node_dir.folder, node_dir.log)
+            process: Process = _get_fork_server().start(args, node_dir)
         else:
             process = _execute(args, node_dir)
         node_dir.pidfile.write_text(f"{process.pid}\n")

@@ -41,7 +41,7 @@ def nodes(server: ForkServer, tmp_path: Path) -> Iterator[list[tuple[ForkedNode,
     for node_dir in (NodeDir(tmp_path / str(port), port) for port in (first, first + 1)):
         node_dir.folder.mkdir()
         args = [*NODE_COMMAND, "--port", str(node_dir.port), "--enable-debug-command", "yes", "--save", ""]
-        node = server.start([*args, "--cluster-enabled", "yes"], node_dir.folder, node_dir.log)
+        node = server.start([*args, "--cluster-enabled", "yes"], node_dir)
         found.append((node, _client(node, node_dir)))
     yield found
     for node, client in found:
@@ -69,8 +69,7 @@ def test_forked_node_is_in_its_directory_from_the_start(server: ForkServer, tmp_
     node_dir = NodeDir(tmp_path / "1", free_port())
     node_dir.folder.mkdir()
     for _ in range(10):
-        node = server.start([*NODE_COMMAND, "--port", str(node_dir.port)], node_dir.folder, node_dir.log)
-        node_dir.pidfile.write_text(str(node.pid))
+        server.start([*NODE_COMMAND, "--port", str(node_dir.port)], node_dir)
         assert stop([node_dir]) == [node_dir]
 
 
