@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import combinations, islice
 
-from starling.tools.admin.autopilot.manual_changes import Autopilot
+from starling.tools.admin.autopilot.manual_changes import AutopilotInfo
 from starling.tools.admin.check import check
 from starling.tools.admin.client import AdminError, ServerError
 from starling.tools.admin.conflicts import ConflictError, OnConflict
@@ -362,7 +362,7 @@ def _choose_owners(cluster: Cluster, holders: Holders) -> list[tuple[Member, lis
     - Empty slots go in contiguous ranges to the primaries that accept writes, evening out their slot counts.
       The spares of a self-managing cluster are passed over, because each would become a shard.
     """
-    primaries, spares = cluster.primaries, Autopilot(cluster).spares()
+    primaries, spares = cluster.primaries, AutopilotInfo(cluster).spares()
     taken: dict[str, list[int]] = {member.id: [] for member in primaries}
     empty: list[int] = []
     for slot, holding in holders.items():

@@ -15,7 +15,7 @@ from rich.table import Table
 
 from starling.tools.admin import membership, plan
 from starling.tools.admin.access import with_access
-from starling.tools.admin.autopilot.manual_changes import Autopilot, require_no_founders
+from starling.tools.admin.autopilot.manual_changes import AutopilotInfo, require_no_founders
 from starling.tools.admin.check import Health
 from starling.tools.admin.check import check as check_cluster
 from starling.tools.admin.client import (
@@ -126,7 +126,7 @@ def check(where: EntryNode, *, access: Access) -> None:
     atomic migrations are listed, and are no error.
     """
     with closing(_connect(where, access)) as cluster:
-        autopilot = Autopilot(cluster, say)
+        autopilot = AutopilotInfo(cluster, say)
         _list_members(cluster, autopilot.spares())
         health = _check(cluster)
         warnings = differences(map(cluster.client, cluster.members))
@@ -153,7 +153,7 @@ def info(where: EntryNode, *, access: Access) -> None:
     """Show the number of keys, slots and replicas of each primary."""
     with closing(_connect(where, access)) as cluster:
         table = Table("primary", "id", "keys", "slots", "replicas")
-        total, spares = 0, Autopilot(cluster).spares()
+        total, spares = 0, AutopilotInfo(cluster).spares()
         primaries = [member for member in cluster.primaries if member not in spares]
         for member in sorted(primaries, key=lambda one: one.address):
             keys = sum(database_sizes(cluster.client(member)).values())
@@ -278,7 +278,7 @@ def reshard(
     options = MoveOptions(method, parse_bytes(max_bandwidth), slots_at_once, pipeline, dry_run)
     with closing(_connect(where, access)) as cluster:
         if not dry_run:
-            Autopilot(cluster, say).allow_slot_moves()
+            AutopilotInfo(cluster, say).allow_slot_moves()
         _require_healthy(cluster)
         target = _primary(cluster, to)
         sources = _sources(cluster, source, target)
@@ -334,7 +334,7 @@ def rebalance(
     """Move slots until each primary has its share of the slots, keys, memory or load."""
     options = MoveOptions(method, parse_bytes(max_bandwidth), slots_at_once, BATCH_KEYS, dry_run)
     with closing(_connect(where, access)) as cluster:
-        autopilot = Autopilot(cluster, say)
+        autopilot = AutopilotInfo(cluster, say)
         if not dry_run:
             autopilot.allow_slot_moves()
         _require_healthy(cluster)
@@ -419,7 +419,7 @@ def fix(
 ) -> None:
     """Finish or undo interrupted slot migrations, and assign slots that have no owner."""
     with closing(_connect(where, access)) as cluster:
-        Autopilot(cluster, say).warn_if_working()
+        AutopilotInfo(cluster, say).warn_if_working()
         for each in cancel_failing(cluster):
             say(f"slots {show_ranges(each.slots)}: cancelled an atomic migration that kept failing")
         health = check_cluster(cluster)
@@ -459,7 +459,7 @@ def add_node(
 ) -> None:
     """Add an empty node to a cluster, as a primary without slots or as a replica."""
     with closing(_connect(where, access)) as cluster:
-        primary, autopilot = None, Autopilot(cluster, say)
+        primary, autopilot = None, AutopilotInfo(cluster, say)
         if replica or primary_id is not None:
             autopilot.require_paused("Add the node as a spare and use `starling scale --replicas`")
         if primary_id is not None:
@@ -491,7 +491,9 @@ def del_node(
     """Remove a node that owns no slots from the cluster, and reset it."""
     with closing(_connect(where, access)) as cluster:
         member = cluster.find(node, with_absent=True)
-        Autopilot(cluster, say).require_paused(f"Use `starling drain {where} {node}` and then stop the node")
+        AutopilotInfo(cluster, say).require_paused(
+            f"Use `starling drain {where} {node}` and then stop the node"
+        )
         membership.del_node(cluster, member, say)
     say(f"[OK] {member.title} was removed from the cluster")
 

@@ -13,7 +13,7 @@ from starling.tools.admin.waiting import when_loaded
 _PREFIX = "cluster_autopilot_"
 
 
-class Autopilot:
+class AutopilotInfo:
     """The autopilot of any cluster, as CLUSTER INFO shows it. Every check passes if there is none."""
 
     def __init__(self, cluster: Cluster, report: Callable[[str], None] = lambda _line: None) -> None:
