@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from dataclasses import replace
 from typing import Annotated
 
 import typer
@@ -157,9 +156,7 @@ def _set_shape(control: Control, given: dict[str, int | None]) -> None:
     try:
         control.scale(**given)
     except AdminError as error:
-        changed = {name: value for name, value in given.items() if value is not None}
-        shape = replace(control.status.shape, **changed)
-        if "nodes" not in changed and 0 < shape.nodes < shape.size:
+        if given["nodes"] is None and str(error).endswith(f" nodes, not {control.status.shape.nodes}"):
             raise AdminError(f"{error}. An earlier --nodes set that limit, and --nodes 0 lifts it") from error
         raise
 
