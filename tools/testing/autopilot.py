@@ -39,11 +39,14 @@ class Autopilot:
     def _statuses(self) -> Iterator[tuple[Node, AutopilotStatus]]:
         for node in self._reachable():
             try:
-                yield node, read_status(node.admin, with_members=True)
+                status = read_status(node.admin, with_members=True)
             except UnsupportedError:
                 return
             except (UnreachableError, ServerError):
                 continue
+            yield node, status
+            if not status.is_managed and len(status.members) > 1:
+                return  # One member's answer is enough for a cluster that is managed by hand.
 
     @property
     def is_on(self) -> bool:

@@ -172,9 +172,9 @@ class Cluster(RunningCluster):
         for node in self.nodes:
             node.wait_until_serving()
         clients = {node.admin.address: node.admin for node in self.nodes}
-        seated = len(clients) - options.spares
-        spares = [Assignment(address) for address in list(clients)[seated:]]
-        form([*assign_roles(list(clients)[:seated], options.replicas), *spares], clients)
+        in_shards = len(clients) - options.spares
+        spares = [Assignment(address) for address in list(clients)[in_shards:]]
+        form([*assign_roles(list(clients)[:in_shards], options.replicas), *spares], clients)
         if options.managed:
             wanted = {**UNMANAGED, **options.directives, "cluster-shards": str(options.primaries)}
             start_managing(clients.values(), {name: wanted[name] for name in UNMANAGED}, TIMEOUT_S)
