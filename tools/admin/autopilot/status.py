@@ -33,8 +33,8 @@ class MemberStatus:
     """One member. `role` is primary, replica or spare, and `health` is ok, loading, pfail or fail.
 
     A primary that was replaced while it was down is a spare with its successor's `shard` id.
-    `leaving` says that the member is drained, by its id or its ordinal. Only the coordinator knows the fields
-    from `zone` on for all members; elsewhere they are None.
+    Only the coordinator knows the fields from `zone` on for all members; elsewhere they are None. `leaving`
+    says that the member is drained, by its id or, where that is known, by its ordinal.
     """
 
     id: str = ""
