@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 
 from starling.cluster.core.core import Core
@@ -13,9 +14,11 @@ _GAUGES = {
     "wanted_replicas": "Replicas that each shard should have",
     "spares": "Live members that are free to be used",
     "draining": "Members that are to be drained and are still in a shard",
-    "warnings": "Problems that the autopilot cannot put right; see starling status",
+    "warnings": "Problems that the autopilot cannot fix; see starling status",
     "term": "The coordinator's term, which rises with each election",
 }
+_COUNTDOWN = re.compile(r" in \d+ s$")
+"""As part of a label, it would start a new time series with every scrape."""
 
 Values = list[tuple[Mapping[str, object], float]]
 
@@ -29,7 +32,8 @@ def autopilot_metrics(core: Core, info: Mapping[str, object]) -> Iterator[tuple[
     states: Values = [({"state": state}, state == fields["state"]) for state in _STATES]
     # These labels change often, so a node leaves them to the coordinator if there is one.
     explains = autopilot.is_coordinator or not autopilot.coordinator_id
-    texts: Values = [({"step": fields["step"], "reason": fields["reason"]}, 1)] if explains else []
+    reason = _COUNTDOWN.sub("", fields["reason"])
+    texts: Values = [({"step": fields["step"], "reason": reason}, 1)] if explains else []
     steps: Values = [
         ({"kind": kind.name.lower(), "outcome": outcome}, counts[kind])
         for outcome, counts in (("done", autopilot.steps_done), ("failed", autopilot.steps_failed))
