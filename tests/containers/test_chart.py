@@ -9,6 +9,8 @@ import subprocess
 import pytest
 import yaml
 
+from starling.cluster.node import config_file
+from starling.cluster.spec.options import ServerOptions
 from tests.containers.conftest import unavailable
 from tests.containers.engine import run
 from tests.containers.kubernetes import programs
@@ -31,8 +33,8 @@ def helm():
 def render(helm):
     """Returns a function that gives the manifests by kind. Of the two Services it keeps the headless one."""
 
-    def manifests(release="cache", **values):
-        command = [helm, "template", release, CHART, "--namespace=shop", IMAGE, "--values=-"]
+    def manifests(release="cache", namespace="shop", **values):
+        command = [helm, "template", release, CHART, f"--namespace={namespace}", IMAGE, "--values=-"]
         return {each["kind"]: each for each in yaml.safe_load_all(run(command, stdin=json.dumps(values)))}
 
     return manifests
@@ -43,7 +45,10 @@ def pod_of(manifest):
 
 
 def config_of(manifests):
-    return manifests["ConfigMap"]["data"]["starling.conf"].splitlines()
+    """The config is part of the pod template, so a running pod never gets that of a later release."""
+    return manifests["StatefulSet"]["spec"]["template"]["metadata"]["annotations"][
+        "starling/config"
+    ].splitlines()
 
 
 def run_script(manifest, folder, **variables):
@@ -88,10 +93,12 @@ def test_directives_of_every_yaml_type_are_written_as_in_redis_conf(render):
         ("shards=many", "shards"),
         ("shard=5", "shard"),
         ("replicas=-1", "replicas"),
+        ("replicas=65", "replicas"),
         ("image.repository=", "Set image.repository"),
         ("tls.enabled=true", "existingSecret"),
         ("podAntiAffinity=hard", "podAntiAffinity"),
         ("config.requirepass=secret", "config.requirepass cannot be set"),
+        ("config.requirepass-file=/secret", "config.requirepass-file cannot be set"),
         ("config.cluster-write-acks=2", "higher than replicas"),
     ],
 )
@@ -129,18 +136,23 @@ def test_the_zone_comes_from_the_values_or_the_label_or_the_node_name(render, tm
     assert f" --availability-zone {zone} " in run_script(manifest, tmp_path, NODE_NAME=node, POD_ZONE=label)
 
 
-def test_an_existing_secret_replaces_the_generated_one(render):
-    manifests = render(auth={"existingSecret": "mine", "passwordKey": "pw"})
+@pytest.mark.parametrize("enabled", [True, None, False])
+def test_an_existing_secret_has_the_password_unless_that_is_turned_off(render, enabled):
+    manifests = render(auth={"enabled": enabled, "existingSecret": "2026", "passwordKey": "1"})
     sources = [
         variable["valueFrom"].get("secretKeyRef")
         for kind in ("StatefulSet", "Job")
         for variable in pod_of(manifests[kind])["containers"][0]["env"]
     ]
+    keys = ["cluster-secret"] if enabled is False else ["cluster-secret", "1"]
     assert "Secret" not in manifests
-    assert {(each["name"], each["key"]) for each in sources if each} == {
-        ("mine", "pw"),
-        ("mine", "cluster-secret"),
-    }
+    assert {(each["name"], each["key"]) for each in sources if each} == {("2026", key) for key in keys}
+    assert ("protected-mode no" in config_of(manifests)) == (enabled is False)
+
+
+def test_a_numeric_image_tag_is_not_written_as_a_float(render):
+    pod = pod_of(render(image={"tag": 20260101})["StatefulSet"])
+    assert pod["containers"][0]["image"] == "example/starling:20260101"
 
 
 def test_selectors_match_the_nodes_and_not_the_job(render):
@@ -184,7 +196,12 @@ def test_optional_pod_settings_reach_the_pods(render):
     assert list(avoided) == ["requiredDuringSchedulingIgnoredDuringExecution"]
 
 
-def test_the_longest_release_name_gives_valid_names(render):
-    names = {kind: each["metadata"]["name"] for kind, each in render("a" * 53).items()}
+def test_the_longest_release_and_namespace_names_give_valid_names_and_directives(render):
+    manifests = render("a" * 53, "b" * 63)
+    text = "\n".join([*config_of(manifests), manifests["ConfigMap"]["data"]["shape.conf"]])
+    options = ServerOptions()
+    config_file.load(options, text, read=lambda _path: "", enter=lambda _path: None)
+    assert f"cluster-name {options.cluster_name}" not in config_of(render("a" * 53, "b" * 62))
+    names = {kind: each["metadata"]["name"] for kind, each in manifests.items()}
     assert len(names["StatefulSet"]) <= 52
     assert max(map(len, names.values())) <= 63

@@ -22,6 +22,8 @@ config:
   cluster-node-timeout: 5000
 
 auth:
+  # With false, clients need no password. The cluster bus keeps its secret.
+  enabled: true
   # A Secret with the clients' password and the cluster bus secret. If empty, the chart generates one at
   # install and keeps it across upgrades. Tools that use `helm template`, such as Argo CD, need this value.
   existingSecret: ""

@@ -5,12 +5,15 @@
 {{- if gt (get .Values.config "cluster-write-acks" | int) (int .Values.replicas) -}}
 {{- fail "config.cluster-write-acks is higher than replicas, so the cluster would refuse all writes" -}}
 {{- end -}}
+include /etc/starling/shape.conf
 dir /data
 metrics-port 9121
 shutdown-on-sigterm failover
 cluster-enabled yes
 cluster-port 16379
-cluster-name {{ $name }}.{{ .Release.Namespace }}
+{{- /* A cluster-name has at most 64 characters. */}}
+{{- $cluster := printf "%s.%s" $name .Release.Namespace }}
+cluster-name {{ le (len $cluster) 64 | ternary $cluster (printf "%.55s-%.8s" $cluster (sha256sum $cluster)) }}
 {{- /* Every shape has these three pods, so the list never changes. */}}
 cluster-seeds "{{ $name }}-0.{{ $domain }}:6379 {{ $name }}-1.{{ $domain }}:6379 {{ $name }}-2.{{ $domain }}:6379"
 {{- if .Values.tls.enabled }}
@@ -28,9 +31,13 @@ cluster-preferred-endpoint-type hostname
 {{- else }}
 port 6379
 {{- end }}
+{{- if not (include "starling.hasPassword" .) }}
+protected-mode no
+{{- end }}
 {{- $reserved := list "port" "tls-port" "dir" "daemonize" "metrics-port" "cluster-enabled" "cluster-port"
   "cluster-name" "cluster-seeds" "cluster-shards" "cluster-replicas" "cluster-ordinal" "cluster-announce-hostname"
-  "availability-zone" "requirepass" "masterauth" "primaryauth" "cluster-secret" }}
+  "availability-zone" "requirepass" "masterauth" "primaryauth" "cluster-secret" "requirepass-file"
+  "masterauth-file" "cluster-secret-file" }}
 {{- range $directive, $setting := .Values.config }}
 {{- if has $directive $reserved }}
 {{- fail (printf "config.%s cannot be set, because the chart manages it; see values.yaml" $directive) }}

@@ -37,9 +37,14 @@ app.kubernetes.io/component: node
 {{- .Values.auth.existingSecret | default (include "starling.name" .) -}}
 {{- end -}}
 
-{{/* Identifies the chart and values that a manifest was rendered from. */}}
+{{/* Empty only if auth.enabled is false. The value is missing after --reuse-values from an earlier chart. */}}
+{{- define "starling.hasPassword" -}}
+{{- if ne (toString .Values.auth.enabled) "false" }}yes{{ end -}}
+{{- end -}}
+
+{{/* Identifies the release that a manifest was rendered for. Under `helm template` the revision is always 1. */}}
 {{- define "starling.checksum" -}}
-{{- list .Chart.Version .Values | toJson | sha256sum -}}
+{{- list .Release.Revision .Chart.Version .Values | toJson | sha256sum -}}
 {{- end -}}
 
 {{/* The TLS options of the admin subcommands, with a leading space. */}}
@@ -62,7 +67,9 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{/* The container fields that the nodes and the scale Job share. */}}
 {{- define "starling.containerFields" -}}
 {{- $repository := required "Set image.repository to an image built from Starling's Dockerfile" .Values.image.repository -}}
-image: {{ printf "%s:%v" $repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- /* Helm would print the tag 20260101 from a values file as 2.0260101e+07. */ -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+image: {{ printf "%s:%v" $repository (kindIs "string" $tag | ternary $tag (int64 $tag)) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError

@@ -6,10 +6,9 @@ metadata:
   labels: {{- include "starling.labels" . | nindent 4 }}
 data:
   {{- /* The shape here counts only when the cluster is founded. Afterwards the scale Job sets it. */}}
-  starling.conf: |
+  shape.conf: |
     cluster-shards {{ int .Values.shards }}
     cluster-replicas {{ int .Values.replicas }}
-    {{- include "starling.config" . | nindent 4 }}
   {{- /* These two show the scale Job which release is applied. */}}
   pods: {{ include "starling.pods" . | quote }}
   checksum: {{ include "starling.checksum" . | quote }}

@@ -58,12 +58,14 @@ spec:
               valueFrom: {configMapKeyRef: {name: {{ $name }}, key: checksum, optional: true}}
             - name: APPLIED_PODS
               valueFrom: {configMapKeyRef: {name: {{ $name }}, key: pods, optional: true}}
+            {{- if include "starling.hasPassword" . }}
             - name: REDISCLI_AUTH
               valueFrom:
                 secretKeyRef:
-                  name: {{ include "starling.secretName" . }}
-                  key: {{ .Values.auth.passwordKey }}
+                  name: {{ include "starling.secretName" . | quote }}
+                  key: {{ quote .Values.auth.passwordKey }}
                   optional: true
+            {{- end }}
           resources: {{- toYaml .Values.scaleJob.resources | nindent 12 }}
           {{- if .Values.tls.enabled }}
           volumeMounts:

@@ -10,6 +10,6 @@ metadata:
 type: Opaque
 data:
   {{- range $key := list .Values.auth.passwordKey .Values.auth.clusterSecretKey }}
-  {{ $key }}: {{ get $current $key | default (randAlphaNum 40 | b64enc) | quote }}
+  {{ quote $key }}: {{ get $current $key | default (randAlphaNum 40 | b64enc) | quote }}
   {{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- $name := include "starling.name" . }}
+{{- $secret := include "starling.secretName" . | quote }}
 {{- $selector := include "starling.selector" . | fromYaml }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -18,7 +19,9 @@ spec:
     metadata:
       labels: {{- merge (dict) $selector .Values.podLabels | toYaml | nindent 8 }}
       annotations:
-        checksum/config: {{ include "starling.config" . | sha256sum | quote }}
+        {{- /* In a ConfigMap, a bad directive would also stop each pod that restarts before the rollback. */}}
+        starling/config: |
+          {{- include "starling.config" . | nindent 10 }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -67,15 +70,17 @@ spec:
             {{- with .Values.availabilityZone.podLabel }}
             - {name: POD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}}}
             {{- end }}
+            {{- if include "starling.hasPassword" . }}
             {{- /* REDISCLI_AUTH is for the admin subcommands in `kubectl exec`. */}}
             {{- range list "STARLING_REQUIREPASS" "STARLING_MASTERAUTH" "REDISCLI_AUTH" }}
             - name: {{ . }}
               valueFrom:
-                secretKeyRef: {name: {{ include "starling.secretName" $ }}, key: {{ $.Values.auth.passwordKey }}}
+                secretKeyRef: {name: {{ $secret }}, key: {{ quote $.Values.auth.passwordKey }}}
+            {{- end }}
             {{- end }}
             - name: STARLING_CLUSTER_SECRET
               valueFrom:
-                secretKeyRef: {name: {{ include "starling.secretName" . }}, key: {{ .Values.auth.clusterSecretKey }}}
+                secretKeyRef: {name: {{ $secret }}, key: {{ quote .Values.auth.clusterSecretKey }}}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: bus, containerPort: 16379}
@@ -99,7 +104,11 @@ spec:
             {{- end }}
       volumes:
         - name: config
-          configMap: {name: {{ $name }}, items: [{key: starling.conf, path: starling.conf}]}
+          projected:
+            sources:
+              - configMap: {name: {{ $name }}, items: [{key: shape.conf, path: shape.conf}]}
+              - downwardAPI:
+                  items: [{path: starling.conf, fieldRef: {fieldPath: "metadata.annotations['starling/config']"}}]
         {{- if not .Values.persistence.enabled }}
         - {name: data, emptyDir: {}}
         {{- end }}
