@@ -10,9 +10,12 @@ COPY docs/course docs/course
 RUN pip wheel --no-cache-dir --wheel-dir /wheels .
 
 FROM python:3.12-slim
+# The base image has no bytecode for the standard library, and a container cannot save it. The imports write it
+# here, or every start would compile those modules again.
 # Existing volumes belong to user 999, so the number must not change.
 RUN --mount=type=bind,from=build,source=/wheels,target=/wheels \
     pip install --no-cache-dir --no-index --find-links /wheels starling-kv \
+    && python -c 'import starling.cluster.node.process, starling.tools.subcommands' \
     && groupadd --system --gid 999 starling \
     && useradd --system --uid 999 --gid 999 --home-dir /data starling \
     && install -d -o starling -g starling /data
