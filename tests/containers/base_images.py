@@ -18,9 +18,13 @@ ROOT = Path(__file__).parents[2]
 PYTHON = "3.12"
 REDIS_IMAGE = "redis:8"
 
+_UNUSED = ("conda-meta", "include", "lib/libpython*", "lib/*tcl*", "lib/*tk8*", "lib/python*/config-*")
+"""Every byte of the image is copied and hashed several times, so these are left out."""
+_EXCLUDES = " ".join(f"--exclude='./usr/local/{name}'" for name in _UNUSED)
+
 INSTALL = f"""
 path='ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin'
-tar -c -C "$1" . | docker import --change "$path" - python:{PYTHON}-slim
+tar -c -C "$1" {_EXCLUDES} . | docker import --change "$path" - python:{PYTHON}-slim
 docker build --quiet --tag python:{PYTHON} --file - "$2" <<END
 FROM python:{PYTHON}-slim
 COPY . /wheelhouse

@@ -61,6 +61,15 @@ class Project:
         self.compose("down", "--volumes", "--timeout=0", "--remove-orphans")
         self.docker("image", "rm", self.image, check=False)
 
+    def start_nodes(self) -> None:
+        """Starts the nodes without `admin`, which waits up to 5 s longer for the next health check."""
+        self.compose("up", "--detach", *NODES)
+        self.wait_until_healthy()
+
+    def diagnosis(self) -> str:
+        """Returns the end of the containers' logs."""
+        return self.compose("logs", "--no-color", "--tail=40", check=False)
+
     def container(self, service: str) -> str:
         return f"{self.name}-{service}-1"
 

@@ -38,7 +38,6 @@ class Release:
     def __init__(self, kubernetes: Kubernetes, namespace: str) -> None:
         self.kubernetes = kubernetes
         self._scope = f"--namespace={namespace}"
-        self._domain = f"{NAME}-nodes.{namespace}.svc.cluster.local"
         kubernetes.kubectl("create", "namespace", namespace)
         kubernetes.kubectl("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
 
@@ -77,7 +76,11 @@ class Release:
 
     def cli(self, pod: str, *args: str | Path) -> str:
         """Runs redis-cli against a pod, and returns the reply or the connection error."""
-        command = ("timeout", "10", "redis-cli", "-h", f"{pod}.{self._domain}", *args)
+        # For some seconds after a restart, the pod's name still resolves to its old address.
+        address = self.kubectl("get", "pod", pod, "--ignore-not-found", "--output=jsonpath={.status.podIP}")
+        if not address:
+            return f"{pod} has no address"
+        command = ("timeout", "10", "redis-cli", "-h", address, *args)
         return run(self.kubernetes.inside(f"REDISCLI_AUTH={self.password}", *command), check=False)
 
     def shards(self) -> list[list[str]]:

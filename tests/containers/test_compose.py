@@ -14,6 +14,7 @@ from tests.containers.base_images import ROOT
 from tests.containers.client import KEYS
 from tests.containers.engine import SandboxEngine, wait_for
 from tests.containers.project import COMPOSE_FILE, NODES, Project, free_port_prefix
+from tests.containers.upgrade import upgrade_and_check_keys
 
 # With the official base images, the first test compiles Starling.
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("containers")]
@@ -35,12 +36,18 @@ def started(engine):
         project.remove()
 
 
+@pytest.fixture(scope="module")
+def upgrade(engine, shared):
+    """The future of an upgrade from the previous image, which mostly waits and so runs beside other tests."""
+    with ThreadPoolExecutor(1) as pool:
+        yield pool.submit(upgrade_and_check_keys, engine, shared)
+
+
 @pytest.fixture
 def project(started):
-    """The healthy cluster that the tests share. A failed test shows the end of its logs."""
+    """The healthy cluster that the tests share."""
     started.wait_until_healthy()
-    yield started
-    print(started.compose("logs", "--no-color", "--tail=40"))
+    return started
 
 
 @pytest.fixture(params=["host", "desktop", "container"])
@@ -146,6 +153,7 @@ def test_the_health_check_needs_no_python_and_fails_without_a_node(project):
         project.docker("run", "--rm", "--network=none", f"--entrypoint={program}", project.image, *args)
 
 
+@pytest.mark.usefixtures("upgrade")  # It starts here, because the tests from here on leave the CPU idle.
 def test_a_killed_primary_is_replaced_and_returns_as_a_replica(project):
     project.write("kill")
     victim = project.primary()
@@ -183,7 +191,7 @@ def test_a_node_whose_volume_is_lost_replaces_its_former_self(project):
     old_id = project.cli("node1", "CLUSTER MYID")
     project.compose("rm", "--stop", "--force", "node1")
     project.docker("volume", "rm", f"{project.name}_data1")
-    project.compose("up", "--detach")
+    project.compose("up", "--detach", "node1")
     wait_for("the old id to be removed", lambda: old_id not in project.cli("node2", "CLUSTER NODES"))
     project.wait_until_healthy()
     assert project.count("lost") == KEYS
@@ -203,7 +211,7 @@ def test_down_and_up_keep_the_keys_although_the_addresses_change(project):
     project.compose("down")
     # Docker hands out addresses in the order in which containers start.
     project.compose("up", "--detach", last)
-    project.compose("up", "--detach")
+    project.start_nodes()
     assert address_of(project, last) != before
     assert project.count("down") == KEYS
     assert project.redis_py(project.in_container, "get", "down")["found"] == KEYS
@@ -242,6 +250,10 @@ def test_up_finishes_a_first_start_that_was_interrupted(project):
     project.compose("kill")
     project.compose("down")
 
-    project.compose("up", "--detach")
+    project.start_nodes()
     project.write("finished")
     assert sorted(project.cli(node, "ROLE").split()[0] for node in NODES) == ["master"] * 3 + ["slave"] * 3
+
+
+def test_the_volumes_of_the_previous_image_keep_their_keys(upgrade):
+    upgrade.result()

@@ -44,9 +44,8 @@ def report(installed):
 
 @pytest.fixture
 def release(installed, report):
-    """The shared release. A failed test shows the pods and the end of their logs."""
-    yield installed
-    print(installed.diagnosis())
+    """The shared release, under a writer."""
+    return installed
 
 
 def has_shape(release, shards):

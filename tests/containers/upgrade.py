@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import pytest
 import yaml
 
 from tests.containers.client import KEYS
 from tests.containers.project import NODES, Project, free_port_prefix
 from tests.support.releases import unpack
-
-pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("containers")]
 
 PREVIOUS = "84f0034b34aecb473cf9cf94806f04f4597c5ec8"
 """A commit whose image had a named user, and whose nodes saved only snapshots."""
@@ -34,7 +31,8 @@ def previous_compose_file(project, folder):
     return file
 
 
-def test_the_volumes_of_the_previous_image_keep_their_keys(engine, shared):
+def upgrade_and_check_keys(engine, shared):
+    """Runs the upgrade in a Compose project of its own."""
     project = Project(engine, "old password", free_port_prefix())
     (shared / "previous").mkdir()
     previous = previous_compose_file(project, shared / "previous")
@@ -58,10 +56,12 @@ def test_the_volumes_of_the_previous_image_keep_their_keys(engine, shared):
         # The old snapshot must not replace the AOF at later starts.
         project.write("new")
         project.compose("kill")
-        project.compose("up", "--detach")
+        project.start_nodes()
         assert (project.count("old"), project.count("new")) == (KEYS, KEYS)
+    except AssertionError as error:
+        error.add_note(project.diagnosis())
+        raise
     finally:
-        print(project.compose("logs", "--tail=40", check=False))
         project.remove()
         for volume in anonymous_volumes:
             project.docker("volume", "rm", "--force", volume)
