@@ -25,6 +25,8 @@ UNCHANGED_MS = 60_000
 """How long `used_memory` and hashes with field TTLs are assumed to stay the same without a write."""
 EXACT_KEYS_MAX = 2000
 """With so few keys, `used_memory` is mostly overhead and a sweep is cheap."""
+FLUSHED_KEYS_MIN = 100
+"""Fewer keys come and go all the time, and their sweep is never far away."""
 IMPORT_NOTICED_MS = 5000
 """The meter sees the slots of an import within this time of its end, even if the cron runs late."""
 LOAD_WINDOW_SETTLES = 3
@@ -62,6 +64,8 @@ class UsageMeter:
         self._sweep_due_ms = 0
         self._swept_version: object = None
         self._drift_bytes = 0
+        self._keys = 0
+        """The number of keys at the last tick."""
 
     def usage(self) -> Usage:
         node = self._node
@@ -103,6 +107,7 @@ class UsageMeter:
             period_ms = max(LOAD_WINDOW_SETTLES * settle_ms // SAMPLES_PER_WINDOW, INTERVAL_MS)
             if self._load.sample(node.server.slot_stats.cpu_ns, now_ms, period_ms):
                 self._summarize()
+        self._notice_flush(now_ms)
         if self._sweeps() and not self._is_sweeping and (self._unswept or now_ms >= self._sweep_due_ms):
             self._start_sweep()
 
@@ -174,6 +179,15 @@ class UsageMeter:
         return self._metric is Metric.MEMORY or (
             node.options.maxmemory > 0 and len(node.server.databases[0]) <= EXACT_KEYS_MAX
         )
+
+    def _notice_flush(self, now_ms: int) -> None:
+        """Distrusts the sizes once most keys are gone, as after FLUSHALL. The next sweep could be minutes
+        away, and until then the coordinator would plan moves of data that no longer exists.
+        """
+        before, self._keys = self._keys, len(self._node.server.databases[0])
+        if self._metric is Metric.MEMORY and before - self._keys > max(self._keys, FLUSHED_KEYS_MIN):
+            self._drift_bytes, self._sweep_due_ms = sum(self.sizes.values()), now_ms
+            self._summarize()
 
     def _start_sweep(self) -> None:
         if self._owned and (self._unswept or self._data_version() != self._swept_version):

@@ -40,6 +40,17 @@ def test_growth_makes_the_weights_uncertain_until_it_ends():
     cluster.until(lambda: not cluster.meter.usage().weights.total, 2000)
 
 
+def test_a_flush_ends_the_pause_between_sweeps():
+    cluster = Balancing("memory")
+    cluster.put(7, *[100] * 200)
+    cluster.until(lambda: cluster.meter.usage().data_bytes > 20_000)
+    cluster.run(2000)
+    cluster.meter._sweep_due_ms += 100_000  # A large shard pauses this long.
+    cluster.source.call("FLUSHALL")
+    cluster.until(lambda: not cluster.meter.usage().weights.total, 300)
+    assert cluster.meter.usage().weights.uncertainty > 20_000
+
+
 @pytest.mark.parametrize("has_later_ttl", [False, True])
 def test_expired_hash_fields_are_noticed_without_a_write(monkeypatch, has_later_ttl):
     monkeypatch.setattr(usage, "UNCHANGED_MS", 5000 if has_later_ttl else 1 << 40)
