@@ -112,12 +112,13 @@ class Coordinator:
         if before.term:
             self._log.config_changed(before.config, record.config)
         self._reporter.apply(record.config)
+        is_inherited = record.step is not None and not before.term
         if record.step is not None and self._open is None:
             self._open = OpenStep(
                 state, self._outbox, self.polling, self.observer, record.step, self._elected_ms
             )
-            self._log.step_started(record.step, is_inherited=not before.term)
-        if record.step != self.polling.progress.step:
+            self._log.step_started(record.step, is_inherited=is_inherited)
+        if is_inherited or record.step != self.polling.progress.step:
             self.polling.publish(
                 replace(self.polling.progress, step=record.step, activity=Activity.WORKING, reason="")
             )
