@@ -50,7 +50,7 @@ def _free_a_node(survey: Survey, reason: str) -> Iterator[Step]:
     steps = chain(
         release_orphans(survey),
         release_any(survey, survey.leftover, reason),
-        release_surplus(survey),
+        release_surplus(survey, is_urgent=True),
         release_any(survey, filter(survey.surplus, survey.retiring), reason),
         release_any(survey, reversed(survey.forming), reason),
     )

@@ -42,13 +42,16 @@ def drain_replicas(survey: Survey) -> Iterator[Step]:
                 yield release(replica, shard, f"{replica.address} is being drained")
 
 
-def release_surplus(survey: Survey) -> Iterator[Step]:
+def release_surplus(survey: Survey, *, is_urgent: bool = False) -> Iterator[Step]:
     """Takes a member out of a shard that has more than the shape asks for."""
     for shard in survey.final:
         # A leaving primary hands over first, so that its only possible successor is not released.
         if not survey.surplus(shard) or survey.is_leaving(shard.primary):
             continue
         member, _ = choose_surplus(survey, shard)
+        # The shard may have been kept for this seed, and without it could change fates with a retiring one.
+        if member.is_seed and survey.retiring and not is_urgent:
+            continue
         reason = f"{shard.name} has a member too many"
         if member is shard.primary:
             yield from promotions(survey, shard, shard.successors, reason)

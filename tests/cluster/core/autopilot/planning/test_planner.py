@@ -188,6 +188,15 @@ def test_shrinking_keeps_the_seeds_although_their_shards_have_fewer_keys():
     assert model.groups() == {frozenset(each) for each in ((0, 5), (1, 6), (2, 12))}
 
 
+def test_a_shard_that_is_kept_for_its_seed_stays_although_the_zones_replace_the_seed():
+    model = Model("4a | 2b | 1a | 0b | 3d | 5d", Shape(3, 0))
+    for seed in range(3):
+        model.set(seed, is_seed=True)
+    model.run()
+    assert {shard[0].shard_id for shard in model.shards()} == {"shard 0", "shard 1", "shard 2"}
+    assert is_safe(model.zones())
+
+
 @pytest.mark.parametrize("dead", [3, 9])
 def test_shrinking_goes_on_while_a_node_is_dead(dead):
     model = Model("0 9 | 6 7 | 1 2 | 8 3 | 4 5", Shape(3, 1, nodes=6))
