@@ -134,6 +134,7 @@ class Export(Job):
         # The acks bound this connection's output, so the limits for clients do not apply.
         connection.pending_stream_bytes = lambda: 0
         connection.session.no_evict = True
+        self._node.replication.export_buffers.add(self._buffered_bytes)
         self._heard_ms = self._sent_ms = self._world.now_ms()
         self._enter(TaskState.SNAPSHOT)
         self._answer_caller("")
@@ -241,7 +242,7 @@ class Export(Job):
             self._writes[-1] += data
         else:
             self._writes.append(bytearray(data))
-        self._count_queued(len(data))
+        self.task.queued_bytes += len(data)
         if self.task.queued_bytes > (
             self._options.client_output_buffer_limit["slave"][0] or BUFFER_BYTES_MAX
         ):
@@ -249,9 +250,10 @@ class Export(Job):
         elif self.task.state is TaskState.STREAMING:
             self.wake()
 
-    def _count_queued(self, size_bytes: int) -> None:
-        self.task.queued_bytes += size_bytes
-        self._node.replication.migration_bytes += size_bytes
+    def _buffered_bytes(self) -> int:
+        """Returns the unsent bytes. If they counted toward `maxmemory`, a full node would evict keys."""
+        unsent_bytes = self.connection.unsent_bytes() if self.connection is not None else 0
+        return self.task.queued_bytes + self._frames_bytes + unsent_bytes
 
     def _send_queued(self) -> None:
         task = self.task
@@ -275,7 +277,7 @@ class Export(Job):
             self._frames_bytes -= frame.size_bytes
         else:
             frame = Frame(FrameKind.COMMANDS, bytes(self._writes.popleft()))
-            self._count_queued(-len(frame.payload))
+            self.task.queued_bytes -= len(frame.payload)
         task = self.task
         if task.sent_bytes == self._replicated_bytes:
             self._advanced_ms = self._world.now_ms()
@@ -338,7 +340,7 @@ class Export(Job):
         self._send_next()
 
     def _release(self, reason: str) -> None:
-        self._node.replication.migration_bytes -= sum(map(len, self._writes))
+        self._node.replication.export_buffers.discard(self._buffered_bytes)
         self._writes.clear()
         self._frames.clear()
         if self._child is not None:

@@ -99,7 +99,16 @@ def test_buffered_writes_are_bounded():
     moving.start_slowly()
     moving.client(moving.source).pipeline(*[["SET", f"{TAG}0", "x" * 10_000]] * 10)
     assert "client-output-buffer-limit" in moving.fail()
-    assert moving.source.node.replication.migration_bytes == 0
+    assert moving.source.node.server.waiting_bytes() == 0
+
+
+def test_the_unsent_snapshot_does_not_count_toward_maxmemory():
+    moving = Moving()
+    moving.start_slowly()
+    moving.until(lambda: moving.source.node.server.waiting_bytes() > 0)
+    moving.speed_up()
+    moving.complete()
+    assert moving.source.node.server.waiting_bytes() == 0
 
 
 def test_a_move_that_cannot_catch_up_with_the_writes_fails():
