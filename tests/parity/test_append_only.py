@@ -188,7 +188,8 @@ def test_keys_do_not_expire_while_an_aof_is_loaded(tmp_path: Path) -> None:
 def test_published_messages_are_not_written_to_the_aof(tmp_path: Path) -> None:
     written = []
     for kind in ("redis-server", "starling"):
-        server = ServerProcess(kind, tmp_path / kind, "--appendonly", "yes")
+        # With everysec, Redis replies before it writes while an fsync is slow.
+        server = ServerProcess(kind, tmp_path / kind, "--appendonly", "yes", "--appendfsync", "always")
         for request in (
             ("PUBLISH", "a", "b"),
             ("SET", "k", "v"),

@@ -67,6 +67,7 @@ def test_redis_cli_finishes_a_migration_after_both_sides_have_failed_over(tmp_pa
 @pytest.mark.parametrize("preamble", ["yes", "no"])
 def test_redis_server_replicates_and_loads_data_with_open_slots(tmp_path, request, preamble):
     options = {"appendonly": "yes", "aof-use-rdb-preamble": preamble, "cluster-node-timeout": "60000"}
+    options["appendfsync"] = "always"  # The files are copied while the node runs.
     cluster = RunningCluster(tmp_path / "cluster", 3, 0, **options)
     request.addfinalizer(cluster.stop)
 
