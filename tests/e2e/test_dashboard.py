@@ -16,6 +16,7 @@ from starling.tools.admin.slots import even_shares
 from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.server import PageServer
 from tests.e2e.cluster import RunningCluster
+from tests.e2e.conftest import plain_and_tls
 from tests.support.browser import browsing, dashboard, needs_browser
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_browser]
@@ -55,6 +56,7 @@ def test_slots_change_colour_when_a_replica_takes_over(cluster: RunningCluster) 
         expect(page.locator("#rumors")).to_contain_text(f"{lost.address[1]} is dead")
 
 
+@plain_and_tls
 def test_slot_and_node_details(cluster: RunningCluster) -> None:
     cluster.redis().set("user:<b>1</b>", "Ada")
     with dashboard(cluster) as url, browsing() as page:
