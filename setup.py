@@ -10,18 +10,20 @@ from __future__ import annotations
 import json
 import os
 import sys
-from concurrent.futures import ProcessPoolExecutor
+from collections.abc import Callable
+from concurrent.futures import Executor, ProcessPoolExecutor, ThreadPoolExecutor
 from contextlib import chdir
 from functools import partial
 from importlib.machinery import EXTENSION_SUFFIXES
-from itertools import count
 from pathlib import Path
 from shutil import copy, copytree, ignore_patterns, rmtree
 from textwrap import shorten
+from typing import Any
 
 from setuptools import Extension, find_packages, setup
 from setuptools.command.build_ext import build_ext
 from setuptools.errors import BaseError, CCompilerError
+from setuptools.modified import newer_group
 
 ROOT = Path(__file__).absolute().parent
 sys.path.insert(0, str(ROOT))
@@ -31,9 +33,11 @@ from starling.hot_path import (  # noqa: E402
     FOLDERS,
     IS_COMPILED,
     IS_SANITIZED,
+    LIBRARY,
     MANIFEST,
     VARIABLE,
     digest,
+    entry_point,
 )
 
 
@@ -49,10 +53,8 @@ CYTHON = modules_with(".pyx")
 PYTHON = [name for name in modules_with(".pxd") if name not in CYTHON]
 """Modules that Cython compiles from their .py file, with the C types that their .pxd file declares."""
 
-OPTIMISATION = {".py": "-O1", ".pyx": "-O2"}
-"""Code from .py files mostly calls the Python runtime. -O2 would take twice as long to compile it."""
-
-C_FLAGS = ["-g0", "-w", "-DCYTHON_CLINE_IN_TRACEBACK=0"]
+C_FLAGS = ["-O2", "-fno-plt", "-g0", "-w", "-DCYTHON_CLINE_IN_TRACEBACK=0"]
+"""The modules mostly call the Python runtime, and -fno-plt saves a jump in each such call."""
 
 SANITIZERS = ["-fsanitize=address,undefined", "-fno-sanitize-recover=all"]
 SANITIZED_C_FLAGS = [*SANITIZERS, "-O0", "-g1", "-fno-wrapv"]
@@ -67,6 +69,7 @@ AddressSanitizer would report if it held redzones.
 
 DIRECTIVES = {
     "annotation_typing": False,  # Annotated bytes may be a subclass, and an int may exceed 64 bits.
+    "auto_pickle": False,
     "binding": False,
     "always_allow_keywords": False,
     "initializedcheck": False,
@@ -75,7 +78,7 @@ DIRECTIVES = {
 
 
 class Compile(build_ext):
-    """Builds the extensions into starling/compiled/, with a manifest of their sources."""
+    """Builds the modules into one library in starling/compiled/, with a manifest of their sources."""
 
     def run(self) -> None:
         if os.environ.get(VARIABLE) == "interpreted":
@@ -83,66 +86,76 @@ class Compile(build_ext):
         self._folder = COMPILED if self.inplace else Path(self.build_lib) / "starling" / "compiled"
         self._folder.mkdir(parents=True, exist_ok=True)
         if IS_COMPILED and not self.inplace:
-            for made in COMPILED.glob(f"*{EXTENSION_SUFFIXES[0]}*"):
-                copy(made, self._folder)
+            for name in (LIBRARY, MANIFEST):
+                copy(COMPILED / name, self._folder)
             return
-        (self._folder / MANIFEST).unlink(missing_ok=True)
+        for outdated in self._folder.glob(f"*{EXTENSION_SUFFIXES[0]}*"):
+            outdated.unlink()
         source_digest = digest(sources())
         self.inplace = False
         if IS_SANITIZED:
             self.build_temp = str(COMPILED / "objects")
-        self.parallel = os.cpu_count()
         try:
-            self.extensions = self._to_c()
+            self._c_files = to_c()
             super().run()
         except (ImportError, BaseError, CCompilerError) as error:
             reason = shorten(str(error), 100, placeholder=" ...")
             print(f"Compilation failed; using the pure-Python build: {reason}", file=sys.stderr)
             self.extensions = []
             return
-        made = {"modules": [*PYTHON, *CYTHON], "sources": sources(), "digest": source_digest}
+        made = {"modules": [*self._c_files], "sources": sources(), "digest": source_digest}
         (self._folder / MANIFEST).write_text(json.dumps(made, indent=1))
 
-    def _to_c(self) -> list[Extension]:
-        from Cython.Build import cythonize
-
-        translate = partial(
-            cythonize,
-            build_dir=str(ROOT / "build" / "cython"),
-            language_level=3,
-            compiler_directives=DIRECTIVES,
-            quiet=True,
-        )
-        wanted = [
-            Extension(name, [path_of(name, suffix)], extra_compile_args=[OPTIMISATION[suffix], *C_FLAGS])
-            for suffix, names in ((".py", PYTHON), (".pyx", CYTHON))
-            for name in names
-        ]
-        made: list[Extension] = []
-        with chdir(staged_sources()), ProcessPoolExecutor(self.parallel or 1) as pool:
-            for (extension,) in pool.map(translate, wanted):
-                extension._needs_stub = False  # setuptools sets this only on extensions passed to setup().
-                made.append(extension)
-                show_progress("Translating to C", len(made), len(wanted))
-        return made
-
-    def build_extensions(self) -> None:
-        self._built = count(1)
-        super().build_extensions()
-
     def build_extension(self, ext: Extension) -> None:
-        if IS_SANITIZED:
-            stack = f"--param=asan-stack={int(ext.name in STACK_CHECKED)}"
-            ext.extra_compile_args = [*ext.extra_compile_args, *SANITIZED_C_FLAGS, stack]
-            ext.extra_link_args = SANITIZERS
+        with ThreadPoolExecutor(os.cpu_count()) as pool:
+            ext.extra_objects = in_parallel("Compiling", pool, self._compile, [*self._c_files])
+        ext.extra_link_args = SANITIZERS if IS_SANITIZED else []
         super().build_extension(ext)
-        show_progress("Compiling", next(self._built), len(self.extensions))
 
-    def get_ext_fullpath(self, ext_name: str) -> str:
-        return str(self._folder / self.get_ext_filename(ext_name))
+    def _compile(self, name: str) -> str:
+        """Compiles a module unless its object file is up to date, and returns the path of that file."""
+        source = self._c_files[name]
+        (made,) = self.compiler.object_filenames([source], output_dir=self.build_temp)
+        if not newer_group([source, __file__], made):
+            return str(made)
+        flags = [*C_FLAGS, f"-DPyInit_{name.rpartition('.')[2]}=PyInit_{entry_point(name)}"]
+        if IS_SANITIZED:
+            flags += [*SANITIZED_C_FLAGS, f"--param=asan-stack={int(name in STACK_CHECKED)}"]
+        return str(self.compiler.compile([source], self.build_temp, extra_postargs=flags)[0])
 
-    def get_ext_filename(self, fullname: str) -> str:
-        return fullname + EXTENSION_SUFFIXES[0]
+    def get_ext_fullpath(self, _ext_name: str) -> str:
+        return str(self._folder / LIBRARY)
+
+
+def to_c() -> dict[str, str]:
+    """Translates the modules that have changed, and returns the path of each module's C file."""
+    from Cython.Build import cythonize
+
+    translate = partial(
+        cythonize,
+        build_dir=str(ROOT / "build" / "cython"),
+        language_level=3,
+        compiler_directives=DIRECTIVES,
+        quiet=True,
+    )
+    wanted = [
+        Extension(name, [path_of(name, suffix)])
+        for suffix, names in ((".py", PYTHON), (".pyx", CYTHON))
+        for name in names
+    ]
+    with chdir(staged_sources()), ProcessPoolExecutor() as pool:
+        return {
+            each.name: each.sources[0] for (each,) in in_parallel("Translating to C", pool, translate, wanted)
+        }
+
+
+def in_parallel(step: str, pool: Executor, work: Callable[[Any], Any], modules: list[Any]) -> list[Any]:
+    """Returns the result of `work` for each module, and shows the progress."""
+    results = []
+    for result in pool.map(work, modules):
+        results.append(result)
+        show_progress(step, len(results), len(modules))
+    return results
 
 
 def show_progress(step: str, done: int, total: int) -> None:
@@ -202,7 +215,7 @@ if __name__ == "__main__":
     setup(
         packages=list(folders),
         package_dir=folders,
-        # A placeholder extension makes setuptools run build_ext and tag the wheel as binary.
-        ext_modules=[Extension("starling.compiled", [])],
+        # Compile supplies the library's object files.
+        ext_modules=[Extension("starling.compiled.modules", [])],
         cmdclass={"build_ext": Compile},
     )

@@ -31,8 +31,27 @@ the build of `make test-sanitizers`.
 
 IS_SANITIZED = os.environ.get(VARIABLE) == "sanitized"
 COMPILED = PACKAGE.parent / "build" / "sanitized" if IS_SANITIZED else PACKAGE / "compiled"
-MANIFEST = f"sources{EXTENSION_SUFFIXES[0]}.json"
-"""Lists the compiled modules and the digest of their sources. Each Python version has its own."""
+LIBRARY = f"modules{EXTENSION_SUFFIXES[0]}"
+"""Holds all compiled modules, which then share pages and symbol tables. Each Python version has its own."""
+MANIFEST = f"{LIBRARY}.json"
+"""Lists the compiled modules and the digest of their sources."""
+
+
+def entry_point(name: str) -> str:
+    """Returns what follows `PyInit_` in the name of the C function that creates a module."""
+    return name.replace(".", "_")
+
+
+class LibraryLoader(ExtensionFileLoader):
+    """Loads a module from LIBRARY. Python finds a module's entry point by the last part of its name, which is
+    not unique there.
+    """
+
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        alias = ModuleSpec(f"{spec.parent}.{entry_point(spec.name)}", self, origin=spec.origin)
+        module = super().create_module(alias)
+        module.__name__ = spec.name
+        return module
 
 
 class CompiledFinder:
@@ -41,15 +60,15 @@ class CompiledFinder:
     """
 
     def __init__(self, names: Sequence[str]) -> None:
-        self._files = {name: str(COMPILED / (name + EXTENSION_SUFFIXES[0])) for name in names}
+        self._names = frozenset(names)
+        self._file = str(COMPILED / LIBRARY)
 
     def find_spec(
         self, fullname: str, _path: Sequence[str] | None, _target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        file = self._files.get(fullname)
-        if file is None:
+        if fullname not in self._names:
             return None
-        return spec_from_file_location(fullname, file, loader=ExtensionFileLoader(fullname, file))
+        return spec_from_file_location(fullname, self._file, loader=LibraryLoader(fullname, self._file))
 
 
 def digest(sources: Sequence[str]) -> str:

@@ -6,7 +6,6 @@ import json
 import os
 import subprocess
 import sys
-from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
 import pytest
@@ -39,7 +38,7 @@ def test_a_compiled_module_is_preferred_to_its_source(package: Path) -> None:
     (finder,) = sys.meta_path
     spec = finder.find_spec("it.module", None)
     assert spec is not None
-    assert spec.origin == str(package / f"it.module{EXTENSION_SUFFIXES[0]}")
+    assert spec.origin == str(package / hot_path.LIBRARY)
     assert finder.find_spec("it.other", None) is None
 
 

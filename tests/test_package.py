@@ -33,10 +33,10 @@ OFFLINE = ("--no-index", "--no-deps", "--no-build-isolation")
 PURE_PYTHON = {"STARLING_HOT_PATH": "interpreted"}  # Compiling takes minutes.
 BUILD_SDIST = "import sys, setuptools.build_meta as build; build.build_sdist(sys.argv[1])"
 BUILD_ONE_MODULE = """
-import setup, setuptools
+import setup
 print(*setup.sources())
 setup.PYTHON[:], setup.CYTHON[:] = ["starling.protocol.resp.reader"], []
-setup.Compile(setuptools.Distribution())._to_c()
+setup.to_c()
 """
 
 

@@ -1,4 +1,3 @@
-# cython: auto_pickle=False
 """Cython version of slot_stats.py. A slot's counters are adjacent, so a request touches one cache line."""
 
 cimport cython

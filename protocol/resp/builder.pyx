@@ -1,4 +1,4 @@
-# cython: boundscheck=False, wraparound=False, cdivision=True, auto_pickle=False
+# cython: boundscheck=False, wraparound=False, cdivision=True
 """Cython version of builder.py.
 
 A builder that encodes writes RESP into its own buffer, and finish() returns the builder itself, which

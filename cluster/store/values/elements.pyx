@@ -1,4 +1,4 @@
-# cython: boundscheck=False, wraparound=False, cdivision=True, auto_pickle=False
+# cython: boundscheck=False, wraparound=False, cdivision=True
 """Cython version of elements.py: a linked list of blocks of listpack entries, like Redis's quicklist.
 
 A block grows up to BLOCK_BYTES and keeps its free space on the side that was last pushed to. No block is

@@ -1,4 +1,4 @@
-# cython: boundscheck=False, wraparound=False, cdivision=True, auto_pickle=False
+# cython: boundscheck=False, wraparound=False, cdivision=True
 """Cython version of field_table.py.
 
 A record's payload is the value's length, the value and, for a field with a TTL, the four-byte position of

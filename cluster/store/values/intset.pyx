@@ -1,4 +1,4 @@
-# cython: boundscheck=False, wraparound=False, cdivision=True, auto_pickle=False
+# cython: boundscheck=False, wraparound=False, cdivision=True
 """Cython version of intset.py. As in Redis's intset, the buffer is a sorted array of 2, 4 or 8-byte integers.
 
 The header has the INTSET flag. A position is HEADER_BYTES plus an index.

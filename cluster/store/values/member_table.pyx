@@ -1,4 +1,4 @@
-# cython: boundscheck=False, wraparound=False, cdivision=True, auto_pickle=False
+# cython: boundscheck=False, wraparound=False, cdivision=True
 """Cython version of member_table.py, without a Python object per member.
 
 Each member is one allocation (a Record), and `records` is the dense array of these. A record with a payload

@@ -1,4 +1,4 @@
-# cython: boundscheck=False, wraparound=False, cdivision=True, auto_pickle=False
+# cython: boundscheck=False, wraparound=False, cdivision=True
 """Cython version of packed.py. The buffer is a PackedData header followed by the entries of a Redis listpack.
 
 A position is an entry's byte offset in the buffer. Every element has exactly one encoding, so a search

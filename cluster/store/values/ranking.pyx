@@ -1,4 +1,4 @@
-# cython: boundscheck=False, wraparound=False, cdivision=True, auto_pickle=False
+# cython: boundscheck=False, wraparound=False, cdivision=True
 """Cython version of ranking.py. The order is a B+ tree whose branches count the items below each child.
 
 An item is a score and the address of the member's record in the table. A search reads a record only to break

@@ -1,4 +1,4 @@
-# cython: boundscheck=False, wraparound=False, cdivision=True, auto_pickle=False
+# cython: boundscheck=False, wraparound=False, cdivision=True
 """Cython version of stream_pending.py. It keeps fixed-size records in sorted chunks, without Python objects.
 
 A lookup is two binary searches: for the chunk, and within it. New ids are nearly always the highest, so
