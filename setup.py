@@ -53,8 +53,13 @@ CYTHON = modules_with(".pyx")
 PYTHON = [name for name in modules_with(".pxd") if name not in CYTHON]
 """Modules that Cython compiles from their .py file, with the C types that their .pxd file declares."""
 
-C_FLAGS = ["-O2", "-fno-plt", "-g0", "-w", "-DCYTHON_CLINE_IN_TRACEBACK=0"]
+C_FLAGS = ["-O2", "-fno-plt", "-ffunction-sections", "-g0", "-w", "-DCYTHON_CLINE_IN_TRACEBACK=0"]
 """The modules mostly call the Python runtime, and -fno-plt saves a jump in each such call."""
+
+LINK_FLAGS = ["-Wl,--sort-section=name"] if sys.platform == "linux" else []
+"""Cython names C functions by kind. Sorting them keeps startup code, typed code and Python wrappers on
+separate pages, of which a node then uses fewer.
+"""
 
 SANITIZERS = ["-fsanitize=address,undefined", "-fno-sanitize-recover=all"]
 SANITIZED_C_FLAGS = [*SANITIZERS, "-O0", "-g1", "-fno-wrapv"]
@@ -109,7 +114,7 @@ class Compile(build_ext):
     def build_extension(self, ext: Extension) -> None:
         with ThreadPoolExecutor(os.cpu_count()) as pool:
             ext.extra_objects = in_parallel("Compiling", pool, self._compile, [*self._c_files])
-        ext.extra_link_args = SANITIZERS if IS_SANITIZED else []
+        ext.extra_link_args = SANITIZERS if IS_SANITIZED else LINK_FLAGS
         super().build_extension(ext)
 
     def _compile(self, name: str) -> str:

@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -72,6 +73,14 @@ def test_cython_workers_can_import_setup_py() -> None:
     """From Python 3.14 on, worker processes are not forked, and each imports setup.py as __mp_main__."""
     read = "import runpy; runpy.run_path('setup.py', run_name='__mp_main__')"
     subprocess.run([sys.executable, "-c", read], cwd=Path(__file__).parent.parent, check=True)
+
+
+@pytest.mark.skipif(not hot_path.IS_COMPILED, reason="the compiled build is not available")
+def test_modules_with_the_same_last_name_load_from_one_library() -> None:
+    for name in ("starling.cluster.store.eviction", "starling.cluster.engine.eviction"):
+        module = import_module(name)
+        assert (module.__name__, module.__package__) == (name, name.rpartition(".")[0])
+        assert module.__file__ == str(hot_path.COMPILED / hot_path.LIBRARY)
 
 
 @pytest.mark.skipif(not hot_path.IS_COMPILED, reason="the compiled build is not available")
