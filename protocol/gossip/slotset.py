@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from itertools import chain, compress
+from itertools import accumulate, chain, islice
 
 SLOTS = 16384
 ALL_SLOTS = (1 << SLOTS) - 1
@@ -14,8 +14,6 @@ FEW_RANGES = 8
 Each extraction costs a pass over the whole integer, which is too slow for the thousands of ranges of randomly
 assigned slots.
 """
-_SLOT_NUMBERS = tuple(range(SLOTS))
-_DIGITS = bytes.maketrans(b"01", b"\0\1")
 
 
 def from_slots(slots: Iterable[int]) -> int:
@@ -71,7 +69,8 @@ def few_ranges(mask: int) -> list[tuple[int, int]] | None:
 
 def _listed(mask: int) -> Iterator[int]:
     """Yields the slot numbers in a bitmap in ascending order, testing every bit in C instead of in Python."""
-    return compress(_SLOT_NUMBERS, f"{mask:b}"[::-1].encode().translate(_DIGITS))
+    runs = f"{mask:b}"[::-1].replace("1", "1 ").split(" ")[:-1]  # Each ends with a set bit.
+    return islice(accumulate(map(len, runs), initial=-1), 1, None)
 
 
 def ranges_text(ranges: Iterable[tuple[int, int]], separator: str, *, is_short: bool = False) -> str:
