@@ -76,7 +76,8 @@ def digest(sources: Sequence[str]) -> str:
     folder = PACKAGE.parent if LACKS_LINKS else PACKAGE
     checksum = sha256()
     for name in sources:
-        checksum.update((folder / name).read_bytes())
+        with open(f"{folder}/{name}", "rb", buffering=0) as file:  # noqa: PTH123 - pathlib doubles the time
+            checksum.update(file.read())
     return checksum.hexdigest()
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable
-from dataclasses import dataclass
 from itertools import count
 from math import isfinite
 from pkgutil import get_data
@@ -29,6 +28,7 @@ from starling.cluster.scripting.values import (
 )
 from starling.cluster.spec.version import REDIS_VERSION, REDIS_VERSION_NUMBER
 from starling.protocol.resp.types import ErrorReply, Reply
+from starling.protocol.values import value
 
 HOOK_STEPS = 10_000
 """A running script checks after this many Lua instructions whether it must yield to the event loop or stop.
@@ -43,7 +43,7 @@ cycle is only found by the next.
 """
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class Script:
     """A Lua function that Bridge.run() can find by its number, for as long as this object exists.
 

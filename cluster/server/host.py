@@ -5,7 +5,6 @@ network connections and the log.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
 from starling.cluster.server.memory_accounting import Allocated
@@ -13,6 +12,7 @@ from starling.cluster.server.migration.tasks import Migrator
 from starling.cluster.session.session import Session
 from starling.protocol.gossip.autopilot_state import Change
 from starling.protocol.resp.types import Reply
+from starling.protocol.values import value
 
 
 class Usage(NamedTuple):
@@ -40,7 +40,7 @@ class SocketState(NamedTuple):
     is_reading: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class Migration:
     """The validated arguments of a MIGRATE command: the keys to copy or move, and the target node."""
 
@@ -55,7 +55,7 @@ class Migration:
     password: bytes | None
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class BusLink:
     """An open TCP link of the cluster bus.
 

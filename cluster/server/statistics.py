@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.spec.command import CommandStats
+from starling.protocol.values import value
 
 CODE_BYTES_MAX = 30
 _ONE_LINE = bytes.maketrans(b"\r\n", b"  ")
@@ -30,7 +31,7 @@ class Rates(NamedTuple):
     cycle_usec: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class SlowEntry:
     """One entry of SLOWLOG GET. `argv` is truncated as the `slowlog-entry-max-*` directives say."""
 

@@ -22,6 +22,7 @@ from typing import Any, TypeVar
 
 from starling.cluster.spec import syntax
 from starling.cluster.spec.syntax import Argument
+from starling.protocol.values import value
 
 Handler = Callable[..., Any]
 _H = TypeVar("_H", bound=Handler)
@@ -47,7 +48,7 @@ _CATEGORY_OF_GROUP = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class KeySpec:
     """A Redis key specification: where some of a command's keys are, and how the command uses them.
 

@@ -6,7 +6,6 @@ Source: https://redis.io/docs/latest/commands/lmovem/ and blmovem/
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.commands.arguments import integer_between
@@ -19,6 +18,7 @@ from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.string import INT64_MAX
 from starling.protocol.resp.types import LATER, NULL_ARRAY, Reply
+from starling.protocol.values import value
 
 _SIDES: Final = "source:key destination:key wherefrom={LEFT | RIGHT} whereto={LEFT | RIGHT}"
 _HOW_MANY: Final = (
@@ -28,7 +28,7 @@ _KEYS: Final = "RW ACCESS DELETE; RW INSERT"
 _EACH: Final = "O(N) for N elements moved"
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class _Move:
     """The parsed arguments of LMOVEM or BLMOVEM, which move several elements between lists.
 

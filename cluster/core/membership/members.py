@@ -36,6 +36,7 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
 from starling.protocol.gossip.discovery import MeetRefused
 from starling.protocol.gossip.messages import ClaimFact, Meet, MemberFact, Message, Welcome, is_credible
+from starling.protocol.values import value
 
 FORGET_BAN_MS = 60_000
 HANDSHAKE_MIN_MS = 1000
@@ -65,7 +66,7 @@ def make_node_id(rng: random.Random) -> str:
     return f"{rng.getrandbits(160):040x}"
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class MembershipListener:
     """The callbacks that tell other components that members have joined, changed or been removed."""
 

@@ -38,6 +38,7 @@ from starling.cluster.core.membership.tcp_fallback import TcpFallback
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectAck, Probe, ProbeRequest
+from starling.protocol.values import value
 
 SMALL_CLUSTER = 64
 PERIOD_MAX_MS = 1000
@@ -81,7 +82,7 @@ class _PendingProbe:
     doubted: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class ProbeListener:
     """The callbacks that report acked and missed probes to other components."""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from array import array
 from collections import deque
 from collections.abc import Sequence
-from statistics import median_low
 
 from starling.protocol.gossip import slotset
 
@@ -45,7 +44,8 @@ class SlotLoad:
         """How far the average is from the median sample. That is all that a short burst has added to the
         average, so a burst moves no slots. Random noise affects both alike.
         """
-        return abs(sum(self.averages.values()) - median_low(self._totals or [0]))
+        totals = sorted(self._totals or [0])  # Importing statistics would cost every node 600 kB.
+        return abs(sum(self.averages.values()) - totals[(len(totals) - 1) // 2])
 
     def own(self, owned: int, counters: Sequence[int], now_ms: int) -> None:
         """Sets the bitmap of the slots to watch. The time since the last sample is not counted."""

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from difflib import get_close_matches
-
 from starling.cluster.spec.options import BY_NAME
 
 
@@ -20,6 +18,8 @@ def advice_for(args: list[str], *, is_command_line: bool) -> str:
 
 
 def _unknown_name(name: str, *, is_command_line: bool) -> str:
+    from difflib import get_close_matches  # Imported here, because a valid config does not need it.
+
     prefix = "--" if is_command_line else ""
     bare, equals, value = name.lstrip("-").partition("=")
     close = get_close_matches(bare.lower().strip(":"), BY_NAME, 1, cutoff=0.7)

@@ -14,11 +14,11 @@ import hashlib
 import os
 import ssl
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 
 from starling.cluster.node.world import TLS_FAILED, TlsError, TlsPeerKind
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.values import value
 
 _VERSIONS = {
     "tlsv1": ssl.TLSVersion.TLSv1,
@@ -29,7 +29,7 @@ _VERSIONS = {
 _VERIFY_MODES = {"no": ssl.CERT_NONE, "optional": ssl.CERT_OPTIONAL, "yes": ssl.CERT_REQUIRED}
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class TlsContexts:
     """The three SSL contexts for new connections: from clients, from other cluster nodes, and outgoing."""
 

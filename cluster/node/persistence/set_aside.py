@@ -6,8 +6,6 @@ request until it has been carried out, and every step can be repeated after a cr
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
@@ -17,12 +15,13 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.aof_manifest import Manifest
+from starling.protocol.values import value
 
 COPIES_MAX = 5
 """The most `removed-N` directories. With all in use, the node waits until an administrator deletes one."""
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class DataArchiver:
     """Moves the RDB file and the AOF directory into a `removed-N` directory."""
 

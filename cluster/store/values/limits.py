@@ -7,8 +7,9 @@ them is converted permanently, even if it shrinks again.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, Protocol
+
+from starling.protocol.values import value
 
 
 class Limits(Protocol):
@@ -30,7 +31,7 @@ class Limits(Protocol):
     def zset_max_listpack_value(self) -> int: ...
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class FixedLimits:
     """Listpack and intset limits that no node's configuration affects. The defaults are Redis's."""
 
