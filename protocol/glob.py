@@ -61,6 +61,11 @@ class Glob:
         """The segments: their text if the pattern has no special character but `*`, else expressions."""
         self._last_length = 0
 
+    @property
+    def initial(self) -> int:
+        """The first byte of every text that matches, or 0 if that may vary."""
+        return self._pattern[0] if self._pattern and is_plain(self._pattern[:1]) else 0
+
     def matches(self, text: bytes) -> bool:
         """Returns whether the whole text matches. As in Redis, `*` does not match the empty text."""
         prefix = self._prefix

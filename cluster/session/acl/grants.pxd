@@ -7,11 +7,12 @@ from starling.protocol.glob cimport Glob
 cdef class _Arguments:
     cdef Py_ssize_t first, last, step, count_index
     cdef list patterns
+    cdef bytes initials
     cdef object finder
 
     @cython.locals(index=Py_ssize_t, last=Py_ssize_t, count=Py_ssize_t)
     cdef bint match(self, list argv) except -1
-    @cython.locals(pattern=Glob)
+    @cython.locals(pattern=Glob, index=Py_ssize_t, initial=cython.uchar)
     cdef bint _matches(self, bytes name) except -1
 
 

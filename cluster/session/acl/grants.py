@@ -20,7 +20,7 @@ class _Arguments:
     if it is negative. With a `count_index`, the argument at that index gives their number.
     """
 
-    __slots__ = ("count_index", "finder", "first", "last", "patterns", "step")
+    __slots__ = ("count_index", "finder", "first", "initials", "last", "patterns", "step")
 
     def __init__(
         self,
@@ -32,6 +32,8 @@ class _Arguments:
         finder: Callable[[list[bytes]], list[int]] | None = None,
     ) -> None:
         self.patterns, self.finder = patterns, finder
+        self.initials = bytes(pattern.initial for pattern in patterns)
+        """Rules out most patterns without a look at them."""
         self.first, self.last, self.step, self.count_index = first, last, step, count_index
 
     def match(self, argv: list[bytes]) -> bool:
@@ -53,9 +55,11 @@ class _Arguments:
         return True
 
     def _matches(self, name: bytes) -> bool:
-        for pattern in self.patterns:  # noqa: SIM110 - a generator would be slower
-            if pattern.matches(name):
-                return True
+        for index, initial in enumerate(self.initials):
+            if not initial or (name and initial == name[0]):
+                pattern = self.patterns[index]
+                if pattern.matches(name):
+                    return True
         return False
 
 

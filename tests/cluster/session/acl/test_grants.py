@@ -49,6 +49,7 @@ def test_a_covered_request_is_allowed_by_some_selector(rules: str) -> None:
         ("+get ~a:* (+set ~b:*)", "SET b:1 v"),
         ("+@all &news:*", "SPUBLISH news:1 text"),
         ("+multi", "MULTI"),
+        *((f"~a:* ~{pattern} +get", "GET k:1") for pattern in ("*:1", "?:1", "[jk]:*", "\\k:1", "k:1")),
     ],
 )
 def test_usual_requests_need_no_full_check(rules: str, request_text: str) -> None:
