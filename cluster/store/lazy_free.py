@@ -13,11 +13,9 @@ from typing import Final
 from starling.cluster.store.key_entry import IS_PACKED, collection_in
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.table import Slot
-from starling.cluster.store.values.storage import Freeable, LargeStorage
+from starling.cluster.store.values.storage import STEP_ELEMENTS, Freeable, LargeStorage
 from starling.cluster.store.values.stream import Stream
 
-STEP_ELEMENTS = 500
-"""Keys or elements freed per step. A collection no larger than this is freed immediately."""
 LARGE_BLOCK_BYTES = 1024
 """The assumed size of a collection's allocations that are too large for Python's pools."""
 REMAINING_DIVISOR = 32

@@ -19,7 +19,7 @@ from starling.cluster.store.ledger import Ledger
 from starling.cluster.store.random_keys import RandomKeys
 from starling.cluster.store.scan import key_batches, scan_slots
 from starling.cluster.store.table import Slot
-from starling.cluster.store.values.storage import Freeable
+from starling.cluster.store.values.storage import STEP_ELEMENTS, Freeable
 from starling.cluster.store.values.types import Value
 from starling.protocol.keyslot import SLOTS, key_slot
 
@@ -114,7 +114,7 @@ class SlotTables:
 
     def _free_lazily(self, value: Freeable) -> None:
         """Queues a removed collection to be freed in small steps, if this database has such a queue."""
-        if self.lazy_free is not None:
+        if self.lazy_free is not None and len(value) > STEP_ELEMENTS:
             self.lazy_free.add(value)
 
     def _create_slot(self, number: int) -> Slot:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from sys import getsizeof
 from typing import Any, Final, Protocol
 
+STEP_ELEMENTS: Final = 500
+"""Keys or elements freed per step. A collection no larger than this is freed immediately."""
 _OVERSIZED_BYTES: Final = 256
 """Bytes per member above which a dict is worth shrinking. A dict without removals uses at most 104."""
 _SMALL_BYTES: Final = 1024
