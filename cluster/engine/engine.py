@@ -130,6 +130,8 @@ class Engine:
             session.slot = entry.slot(argv) if entry.may_cross_slots else _NO_KEYS
         elif not self._serves_keys(session, entry, argv):
             return self._serve_checked(session, argv)
+        if self._slot_stats.is_enabled:
+            self._slot_stats.prefetch(session.slot)
         if session.queue is not None:
             return self._serve_in_transaction(session, entry, argv)
         if server.near_limit and not entry.only_reads:

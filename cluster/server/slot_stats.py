@@ -31,6 +31,9 @@ class SlotStats:
         if self.is_enabled:
             self.cpu_ns[slot] = self.bytes_in[slot] = self.bytes_out[slot] = 0
 
+    def prefetch(self, slot: int) -> None:
+        """In the compiled build, loads a slot's counters into the CPU cache while its command runs."""
+
     def add(self, slot: int, cpu_ns: int, bytes_in: int, bytes_out: int) -> None:
         """Adds to a slot's counters. Does nothing for a negative slot, which stands for no single slot."""
         if self.is_enabled and slot >= 0:

@@ -3,6 +3,8 @@
 cimport cython
 from cpython.bytearray cimport PyByteArray_AS_STRING
 
+from starling.cluster.store.key_entry cimport fetch
+
 cdef enum:
     SLOTS = 16384
     COUNTERS = 3
@@ -22,6 +24,10 @@ cdef class SlotStats:
     def reset(self, slot):
         if self.is_enabled:
             self.cpu_ns[slot] = self.bytes_in[slot] = self.bytes_out[slot] = 0
+
+    cpdef void prefetch(self, int slot) noexcept:
+        if self.is_enabled and 0 <= slot < SLOTS:
+            fetch(self._counters + COUNTERS * slot)
 
     cpdef int add(self, int slot, long long cpu_ns, long long bytes_in, long long bytes_out) except -1:
         cdef long long* counters
