@@ -64,6 +64,9 @@ cdef inline char* write_bulk(char* at, const char* data, Py_ssize_t size) noexce
     return at + size + 2
 
 
+cpdef bytearray new_buffer(Py_ssize_t expected_bytes)
+cpdef bytearray trimmed(bytearray out)
+cpdef add_bytes(bytearray out, bytes data)
 cpdef add_bulk(bytearray out, object value)
 cpdef bint add_bulks(bytearray out, object values) except -1
 cpdef add_integer(bytearray out, object value)

@@ -14,6 +14,19 @@ _INTEGERS: Final = tuple(b":%d\r\n" % value for value in range(_SMALL))
 _JOINED_MAX: Final = 4096
 """The most values that add_bulks() joins at once, because join() uses 80 bytes of memory per line."""
 
+add_bytes = bytearray.extend
+"""The Cython version over-allocates more, so that a growing buffer is copied less often."""
+
+
+def new_buffer(_expected_bytes: int) -> bytearray:
+    """Returns an empty buffer. The Cython version reserves room for about the expected size."""
+    return bytearray()
+
+
+def trimmed(out: bytearray) -> bytearray:
+    """Returns `out`, or a copy if most of its room is unused. Output buffer limits do not count that room."""
+    return out
+
 
 def add_bulk(out: bytearray, value: bytes) -> None:
     """Appends a bulk string. `value` may also be a bytearray."""

@@ -1,7 +1,9 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
 """Cython version of primitives.py."""
 
-from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_GET_SIZE, PyByteArray_Resize
+from cpython.bytearray cimport (
+    PyByteArray_AS_STRING, PyByteArray_FromStringAndSize, PyByteArray_GET_SIZE, PyByteArray_Resize
+)
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.long cimport PyLong_AsLongLongAndOverflow
 from libc.string cimport memcpy
@@ -16,6 +18,19 @@ cdef extern from "Python.h":
 cdef enum:
     SPARE_BYTES = 400
     DOUBLING_BYTES_MAX = 32768
+    RESERVED_BYTES_MAX = 1 << 19
+
+
+cpdef bytearray new_buffer(Py_ssize_t expected_bytes):
+    cdef Py_ssize_t size = SPARE_BYTES if expected_bytes < SPARE_BYTES else expected_bytes * 3 // 2
+    cdef bytearray out = PyByteArray_FromStringAndSize(NULL, min(size, RESERVED_BYTES_MAX))
+    Py_SET_SIZE(<PyByteArrayObject*>out, 0)
+    PyByteArray_AS_STRING(out)[0] = 0
+    return out
+
+
+cpdef bytearray trimmed(bytearray out):
+    return out[:] if (<PyByteArrayObject*>out).ob_alloc > 3 * (len(out) + SPARE_BYTES) else out
 
 
 cdef char* extend(bytearray out, Py_ssize_t size) except NULL:
@@ -46,6 +61,10 @@ cdef inline Py_ssize_t bulk_size(Py_ssize_t size) noexcept:
         rest //= 10
         digits += 1
     return digits + size + 5
+
+
+cpdef add_bytes(bytearray out, bytes data):
+    memcpy(extend(out, len(data)), PyBytes_AS_STRING(data), len(data))
 
 
 cpdef add_bulk(bytearray out, object value):

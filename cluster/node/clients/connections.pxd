@@ -12,6 +12,7 @@ from starling.cluster.server.slot_stats cimport SlotStats
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.clock cimport Clock
 from starling.protocol.resp.builder cimport ReplyBuilder
+from starling.protocol.resp.primitives cimport new_buffer, trimmed
 from starling.protocol.resp.reader cimport RequestReader
 from starling.protocol.resp.writer cimport encode
 
@@ -36,7 +37,7 @@ cdef class ClientConnection:
     cdef bytearray _out, _awaiting_stream
     cdef object _origin, _link_write, _link_unsent_bytes
     cdef bint _was_connected, _waiting, _resumed
-    cdef long long _bytes_unread, _began_offset, _slice_ends_ns, _unsent_before_bytes
+    cdef long long _bytes_unread, _began_offset, _slice_ends_ns, _unsent_before_bytes, _replied_bytes
     cdef object __weakref__
 
     cdef bytes _refusal(self, object link)

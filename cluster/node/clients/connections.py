@@ -26,6 +26,7 @@ from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.protocol.resp.builder import ReplyBuilder
+from starling.protocol.resp.primitives import new_buffer, trimmed
 from starling.protocol.resp.reader import ProtocolError, QueryBufferExceeded, RequestReader
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
@@ -72,6 +73,7 @@ class ClientConnection:
         "_out",
         "_output_limit",
         "_reader",
+        "_replied_bytes",
         "_resumed",
         "_slice_ends_ns",
         "_slot_stats",
@@ -103,6 +105,8 @@ class ClientConnection:
         self._resumed = False
         self._bytes_unread = 0
         self._output_limit = OutputLimit()
+        self._replied_bytes = 0
+        """The size of the last batch of replies. The next one is likely to be as large."""
         self._slice_ends_ns = 0
         self._unsent_before_bytes = 0
         self._held = HeldReplies()
@@ -338,7 +342,7 @@ class ClientConnection:
         if not 0 < began_ns - self._clients.checked_ns < RECHECK_NS:
             self._clients.checked_ns = began_ns
             self._clients.host.before_requests()
-        self._out = bytearray()
+        self._out = new_buffer(self._replied_bytes)
         while True:
             try:
                 if self._acks.is_on or self._held.size_bytes:
@@ -352,7 +356,8 @@ class ClientConnection:
             if not self._resumed:
                 break
             self._resumed = False
-        out, self._out = self._out, None
+        out, self._out = trimmed(self._out), None
+        self._replied_bytes = len(out)
         if not self._waiting:
             # Drop the arguments: they would keep a written value in memory even after its key is evicted.
             context: Context = self.session.context

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from sys import getsizeof
+
 import hiredis
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from starling.protocol.resp import primitives
 from starling.protocol.resp.primitives import add_bulk, add_header, add_integer, add_line, encode_command
 from starling.protocol.resp.types import ErrorReply, Status
 
@@ -48,3 +51,20 @@ def test_a_line_break_in_a_line_becomes_a_space() -> None:
     add_line(out, b"-", ErrorReply(b"ERR a\rb\nc\r\n"))
     add_line(out, b"+", b"")
     assert out == b":1\r\n-ERR a b c  \r\n+\r\n"
+
+
+@pytest.mark.parametrize("expected_bytes", [0, 399, 400, 5000, 1 << 40])
+def test_a_new_buffer_is_empty_and_grows_past_the_expected_size(expected_bytes):
+    out = primitives.new_buffer(expected_bytes)
+    assert out == b""
+    for size in (1, 600, 1 << 20):
+        primitives.add_bytes(out, b"x" * size)
+        out += b"y"
+    assert out == b"xy" + b"x" * 600 + b"y" + b"x" * (1 << 20) + b"y"
+
+
+def test_a_short_reply_does_not_keep_the_room_for_a_long_one():
+    out = primitives.new_buffer(100_000)
+    add_integer(out, 1)
+    assert primitives.trimmed(out) == b":1\r\n"
+    assert getsizeof(primitives.trimmed(out)) < 1000
