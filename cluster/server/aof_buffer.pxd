@@ -1,14 +1,17 @@
+cimport cython
+
 from starling.cluster.store.clock cimport Clock
+from starling.protocol.resp.primitives cimport add_bytes
 
 
+@cython.final
 cdef class AofBuffer:
-    cdef public bint is_open
+    cdef public bint is_open, has_timestamps
     cdef public str error
     cdef public bytearray pending
     cdef public long long taken_bytes, synced_bytes
     cdef Clock _clock
-    cdef object _options
     cdef int _database
     cdef long long _stamped_s
 
-    cpdef feed(self, object data, int database=*)
+    cpdef feed(self, bytes data, int database=*)

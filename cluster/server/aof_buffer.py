@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.protocol.aof import timestamp_line
-from starling.protocol.resp.primitives import encode_command
+from starling.protocol.resp.primitives import add_bytes, encode_command
 
 NO_DATABASE = -1
 
@@ -18,14 +17,15 @@ class AofBuffer:
     `synced_bytes` of those fsynced.
     """
 
-    def __init__(self, clock: Clock, options: ServerOptions) -> None:
+    def __init__(self, clock: Clock, *, has_timestamps: bool) -> None:
+        self.has_timestamps = has_timestamps
+        """The value of `aof-timestamp-enabled`."""
         self.is_open = False
         self.error = ""
         self.pending = bytearray()
         self.taken_bytes = 0
         self.synced_bytes = 0
         self._clock = clock
-        self._options = options
         self._database = NO_DATABASE
         self._stamped_s = 0
 
@@ -39,11 +39,11 @@ class AofBuffer:
         self._database = NO_DATABASE
         self._stamped_s = 0
 
-    def feed(self, data: bytes | bytearray, database: int = 0) -> None:
+    def feed(self, data: bytes, database: int = 0) -> None:
         """Appends a RESP-encoded write, preceded by a timestamp annotation and a SELECT where needed."""
         if not self.is_open:
             return
-        if self._options.aof_timestamp_enabled:
+        if self.has_timestamps:
             now_s = self._clock.now_ms // 1000
             if now_s > self._stamped_s:
                 self._stamped_s = now_s
@@ -51,4 +51,4 @@ class AofBuffer:
         if database != self._database:
             self._database = database
             self.pending += encode_command([b"SELECT", b"%d" % database])
-        self.pending += data
+        add_bytes(self.pending, data)

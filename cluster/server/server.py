@@ -221,7 +221,7 @@ class Server:
         self.sentinel = SentinelEvents(core, options)
         self.sessions: dict[int, Session] = {}
         self.dirty = 0
-        self.aof_buffer = AofBuffer(clock, options)
+        self.aof_buffer = AofBuffer(clock, has_timestamps=options.aof_timestamp_enabled)
         self.slot_state = ReplicatedSlotState(core, replication, self.aof_buffer)
         self.slot_stats = SlotStats()
         self.slot_maps: dict[object, tuple[object, Reply]] = {}
@@ -510,6 +510,7 @@ class Server:
         self.replication.offset_frozen = not self._pauses.keys().isdisjoint(("failover", "shutdown"))
         is_replica = self.replication.primary is not None
         deletes = not (is_replica or self._pauses or self._loading or self.slot_state.import_stage)
+        self.aof_buffer.has_timestamps = options.aof_timestamp_enabled
         self.events.configure(options.notify_keyspace_events)
         self.update_keyspace_hooks()
         for database in self.databases:

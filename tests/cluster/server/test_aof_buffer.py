@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 from starling.cluster.server.aof_buffer import AofBuffer
-from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.protocol.resp.primitives import encode_command
 from tests.support.engine_harness import EngineHarness
@@ -9,12 +8,9 @@ from tests.support.engine_harness import EngineHarness
 SELECT = [encode_command([b"SELECT", b"%d" % number]) for number in range(4)]
 
 
-def open_buffer(**settings: str) -> tuple[Clock, AofBuffer]:
-    options = ServerOptions()
-    for name, value in settings.items():
-        options.set(name.replace("_", "-"), [value])
+def open_buffer(has_timestamps: bool = False) -> tuple[Clock, AofBuffer]:
     clock = Clock(5_000)
-    aof_buffer = AofBuffer(clock, options)
+    aof_buffer = AofBuffer(clock, has_timestamps=has_timestamps)
     aof_buffer.is_open = True
     return clock, aof_buffer
 
@@ -36,7 +32,7 @@ def test_select_is_written_on_each_database_change_and_in_each_new_file() -> Non
 
 
 def test_timestamps_are_written_at_most_once_a_second() -> None:
-    clock, aof_buffer = open_buffer(aof_timestamp_enabled="yes")
+    clock, aof_buffer = open_buffer(has_timestamps=True)
     for now_ms in (5_000, 5_999, 6_000):
         clock.now_ms = now_ms
         aof_buffer.feed(b"x")
