@@ -47,7 +47,7 @@ class DescriptorReserve:
     """Spare descriptors on /dev/null, closed one by one when the process runs out. resize() opens them."""
 
     def __init__(self) -> None:
-        self._size = self._highest = 0
+        self._size = self._highest = self._limit = 0
         self._spares: list[int] = []
 
     def resize(self, limit: int, *, has_bus: bool) -> None:
@@ -79,15 +79,16 @@ class DescriptorReserve:
     def admits(self, kind: PortKind | Literal["outgoing"], descriptor: int) -> bool:
         """Whether enough spare descriptors are left to keep a newly opened socket of this kind."""
         self._highest = max(self._highest, descriptor)
-        limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-        if len(self._spares) < self._size or self._highest + _AMPLE > limit:
-            self.refill()
+        if len(self._spares) >= self._size and self._highest + _AMPLE <= self._limit:
+            return True
+        self.refill()
         return len(self._spares) >= min(self._size, _SPARES_REQUIRED.get(kind, self._size))
 
     def refill(self) -> None:
         """Reopens as many spare descriptors as possible, while leaving _UNUSED descriptors free."""
         if not self._size:
             return
+        self._limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         with contextlib.suppress(OSError):
             while len(self._spares) < self._size + _UNUSED:
                 # Unlike dup(), open() also reserves an entry in the system-wide file table (ENFILE).
