@@ -7,6 +7,7 @@ from starling.cluster.engine.eviction cimport Eviction
 from starling.cluster.engine.executor cimport Executor
 from starling.cluster.engine.propagate cimport Propagation
 from starling.cluster.engine.scripts cimport ScriptCalls
+from starling.cluster.engine.sessions cimport Sessions
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.server cimport Server
 from starling.cluster.server.slot_stats cimport SlotStats
@@ -22,6 +23,7 @@ cdef int _NO_KEYS, _SEVERAL_SLOTS
 @cython.final
 cdef class Engine:
     cdef readonly Executor executor
+    cdef Sessions _sessions
     cdef public Server _server
     cdef Replication _replication
     cdef public CommandTable _table
@@ -37,6 +39,8 @@ cdef class Engine:
     cdef dict __dict__
     cdef object __weakref__
 
+    cpdef Session open(self, address, local_address, deliver, close)
+    cpdef close(self, Session session)
     @cython.locals(entry=CommandEntry, server=Server, user=User)
     cpdef object serve(self, Session session, list argv)
     @cython.locals(server=Server)
@@ -49,6 +53,7 @@ cdef class Engine:
     cdef object _enqueue(self, Session session, list argv)
     @cython.locals(slot=cython.int)
     cpdef bint _serves_keys(self, Session session, CommandEntry entry, list argv) except -1
+    cpdef _forget_client(self, Session session)
     cpdef apply(self, list argv)
     cpdef object _serve_checked(self, Session session, list argv)
     @cython.locals(entry=CommandEntry, found=CommandEntry, request=Request, server=Server)

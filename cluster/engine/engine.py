@@ -7,7 +7,7 @@ goes through the full list of checks in checks.py.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from starling.cluster.core.core import Core
@@ -82,10 +82,9 @@ class Engine:
         self._cron = EngineCron(
             server, self._eviction, propagation, self._unblocker, self._script_calls, self.retry_postponed
         )
-        sessions = Sessions(server, self._applier.session, self._forget_client)
+        self._sessions = sessions = Sessions(server, self._applier.session, self._forget_client)
 
         # The delegated methods are bound directly, so that delegation costs no extra call.
-        self.open, self.close = sessions.open, sessions.close
         self.open_primary, self.close_primary = sessions.open_primary, sessions.close_primary
         self.run, self.is_nested = executor.call_from_exec, executor.is_nested
         self.close_client, self.unblock = executor.close_client, self._unblocker.unblock
@@ -99,6 +98,16 @@ class Engine:
         server.tracking.deliver = server.pubsub.deliver
         install_expiry_callbacks(server, propagation)
         server.refresh()
+
+    def open(
+        self, address: str, local_address: str, deliver: Callable[[Reply], None], close: Callable[[], None]
+    ) -> Session:
+        """Creates the session of a new client."""
+        return self._sessions.open(address, local_address, deliver, close)
+
+    def close(self, session: Session) -> None:
+        """Drops the session of a disconnected client."""
+        self._sessions.close(session)
 
     # Dispatch
 
@@ -360,7 +369,8 @@ class Engine:
             self._server.host.soon(self.retry_postponed)
 
     def _forget_client(self, session: Session) -> None:
-        self._unblocker.forget(session)
+        if session.waiting is not None:
+            self._unblocker.forget(session)
         self._postponed.pop(session, None)
 
     # Topology changes

@@ -48,13 +48,16 @@ class HeldReplies:
     __slots__ = ("_queue", "size_bytes")
 
     def __init__(self) -> None:
-        self._queue: deque[tuple[bytes | bytearray, AckRequirement | None]] = deque()
+        self._queue: deque[tuple[bytes | bytearray, AckRequirement | None]] | None = None
+        """Created on first use, because even an empty deque takes 600 bytes."""
         self.size_bytes = 0
 
     def add(self, data: bytes | bytearray, requirement: AckRequirement | None) -> None:
         """Queues an encoded reply until the replica acknowledgement described by `requirement` has arrived.
         If that is None, the reply waits only for the replies ahead of it.
         """
+        if self._queue is None:
+            self._queue = deque()
         self._queue.append((data, requirement))
         self.size_bytes += len(data)
 

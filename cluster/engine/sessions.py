@@ -43,9 +43,11 @@ class Sessions:
         self._server.sessions.pop(session.id, None)
         self._server.watches.forget(session)
         self._server.pubsub_of(session).forget(session)
-        self._server.monitors.forget(session)
         self._server.maintenance.forget(session)
-        self._server.tracking.stop(session)
+        if session.monitors:
+            self._server.monitors.forget(session)
+        if session.tracking is not None:
+            self._server.tracking.stop(session)
         self._on_close(session)
 
     def open_primary(self, address: str, local_address: str, close: Callable[[], None]) -> Session:

@@ -405,12 +405,6 @@ class ServerNode:
         """
         return self._loaded_changes == (self.server.dirty, self.rdb.last_save_ms)
 
-    def is_protected(self) -> bool:
-        """Whether protected mode restricts clients to this machine: it is enabled and there is no
-        password.
-        """
-        return self.options.protected_mode and not self.server.users.default.needs_password
-
     def replication_advanced(self) -> None:
         """Called when a replica has acknowledged more of the replication stream. Replies to the CLUSTER
         SETSLOT commands that were waiting for that ack, and advances atomic slot migrations.

@@ -3,8 +3,11 @@ cimport cython
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.memory_accounting cimport MemoryAccounting
 from starling.cluster.server.aof_buffer cimport AofBuffer
+from starling.cluster.server.slot_stats cimport SlotStats
+from starling.cluster.session.acl.user cimport User
 from starling.cluster.session.keyspace_events cimport KeyspaceEvents
 from starling.cluster.session.monitors cimport Monitors
+from starling.cluster.session.pubsub cimport PubSub
 from starling.cluster.session.session cimport Session
 from starling.cluster.session.tracking cimport TrackingTable
 from starling.cluster.session.waiters cimport Waiters
@@ -24,7 +27,11 @@ cdef class Server:
     cdef public TrackingTable tracking
     cdef public Monitors monitors
     cdef public MemoryAccounting memory
-    cdef public object options, core, statistics, scripting, lazy_free, host, runner, pubsub, slot_state, slot_stats, random
+    cdef public PubSub pubsub
+    cdef public SlotStats slot_stats
+    cdef public object options, core, statistics, scripting, lazy_free, host, runner, slot_state, random
+    cdef public object users, maintenance
+    cdef public dict sessions
     cdef public list databases
     cdef public bint exports_slots, is_sharded, refuses_writes
     cdef public bint _loading
@@ -35,6 +42,12 @@ cdef class Server:
     cdef dict __dict__
     cdef object __weakref__
 
+    cpdef PubSub pubsub_of(self, Session session)
+    @cython.locals(user=User)
+    cpdef authenticate_as_default(self, Session session)
+    cpdef authenticate(self, Session session, User user, bint is_logged_in=*)
+    @cython.locals(user=User)
+    cpdef bint is_protected(self) except -1
     cpdef key_changed(self, object database, object key, object event, object by=*)
     @cython.locals(keyspace=Keyspace)
     cpdef bint is_hidden(self, object database, object key) except -1

@@ -286,16 +286,22 @@ class Server:
         """Assigns the default user to a new or reset client. It is authenticated only if that user needs no
         password.
         """
-        self.authenticate(session, self.users.default)
-        session.logged_in = session.authenticated = self.users.default.is_open
-        session.refresh()
+        user: User = self.users.default
+        self.authenticate(session, user, is_logged_in=user.is_open)
 
-    def authenticate(self, session: Session, user: User) -> None:
-        """Marks a client as authenticated as `user`."""
-        session.user = user.name.decode(errors="surrogateescape")
-        session.logged_in = session.authenticated = True
+    def authenticate(self, session: Session, user: User, is_logged_in: bool = True) -> None:
+        """Makes `user` the ACL user of a client."""
+        session.user = user.name.decode("utf-8", "surrogateescape")
+        session.logged_in = session.authenticated = is_logged_in
         session.restricted_user = user.restricted_user
         session.refresh()
+
+    def is_protected(self) -> bool:
+        """Whether protected mode restricts clients to this machine: it is enabled and there is no
+        password.
+        """
+        user: User = self.users.default
+        return not user.needs_password and self.options.protected_mode
 
     def acl_changed(self) -> None:
         """Applies changed ACL users to the connected clients.

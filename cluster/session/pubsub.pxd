@@ -9,6 +9,7 @@ cdef class PubSub:
     cdef public list deferred
     cdef dict _channels, _shard_channels, _patterns
 
+    cpdef forget(self, Session session)
     cpdef bint has_subscribers(self) except -1
     @cython.locals(sent=Py_ssize_t)
     cpdef Py_ssize_t publish(self, object channel, object message) except -1

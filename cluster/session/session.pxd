@@ -12,10 +12,12 @@ cdef class Session:
     cdef public list queue
     cdef public dict watched
     cdef public long long last_interaction_ms, write_offset, queued_bytes
-    cdef public object buffers, on_finish, channels, patterns, shard_channels, context
+    cdef public set channels, patterns, shard_channels
+    cdef public object buffers, on_finish, context
     cdef object __weakref__
 
     cpdef refresh(self)
+    cpdef detach(self)
     cpdef finish(self, object reply)
     cpdef enqueue(self, list argv)
     cpdef forget_transaction(self)

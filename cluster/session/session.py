@@ -37,6 +37,10 @@ class Kind(Enum):
     """The other primary of an atomic slot migration."""
 
 
+_NORMAL = Kind.NORMAL
+"""Cached because looking up an enum member costs as much as looking up a key."""
+
+
 def _ignore(_reply: Reply) -> None:
     """Discards a reply. It is the reply callback of a session that has no connection."""
 
@@ -214,7 +218,7 @@ class Session:
             and not self.asking
             and self.replies_on
             and not self.skips_next
-            and self.kind is Kind.NORMAL
+            and self.kind is _NORMAL
             and not self.monitors
             and not self.no_touch
             and not self.has_deferred_pushes

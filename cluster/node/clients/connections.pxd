@@ -8,6 +8,7 @@ from starling.cluster.node.clients.output_limit cimport OutputLimit, counted_rep
 from starling.cluster.node.clients.registry cimport Clients
 from starling.cluster.node.clients.traffic cimport Traffic
 from starling.cluster.server.context cimport Context
+from starling.cluster.server.server cimport Server
 from starling.cluster.server.slot_stats cimport SlotStats
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.clock cimport Clock
@@ -40,7 +41,11 @@ cdef class ClientConnection:
     cdef long long _bytes_unread, _began_offset, _slice_ends_ns, _unsent_before_bytes, _replied_bytes
     cdef object __weakref__
 
+    @cython.locals(context=Context, local_address=tuple)
+    cpdef connected(self, object link)
+    @cython.locals(server=Server)
     cdef bytes _refusal(self, object link)
+    cpdef close(self)
     cpdef received(self, bytes data)
     @cython.locals(began_ns=cython.longlong, context=Context, out=bytearray)
     cpdef _process(self)

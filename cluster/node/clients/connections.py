@@ -92,10 +92,10 @@ class ClientConnection:
         self._traffic = clients.traffic
         self._origin = origin
         self._was_connected = False
-        self._clock = clients.host.clock
-        self._acks = clients.host.write_acks
-        self._engine = clients.host.engine
-        self._slot_stats = clients.host.server.slot_stats
+        self._clock = clients.server.clock
+        self._acks = clients.write_acks
+        self._engine = clients.engine
+        self._slot_stats = clients.server.slot_stats
         self._link: Link | None = None
         self._link_write: Callable[[bytes | bytearray], object] = _no_link
         self._link_unsent_bytes: Callable[[], int] = _no_link
@@ -135,27 +135,29 @@ class ClientConnection:
         # Looking these up for every reply would cost about as much as calling them.
         self._link_write, self._link_unsent_bytes = link.write, link.unsent_bytes
         self._clock.refresh()
+        local_address = link.local_address
         self.session = self._engine.open(
-            format_address(link.peer_address), format_address(link.local_address), self.deliver, self._kill
+            format_address(link.peer_address), format_address(local_address), self.deliver, self._kill
         )
         self.session.on_finish = self._finished
-        by_ipv6 = bool(link.local_address[1]) and ":" in link.local_address[0]
+        by_ipv6 = bool(local_address[1]) and ":" in local_address[0]
         self.session.origin = self._origin._replace(by_ipv6=True) if by_ipv6 else self._origin
         self.session.readonly = self._origin.by_replica_port
         self.session.refresh()
         self.session.buffers = self.buffers
-        self.session.context.encodes_replies = True
+        context: Context = self.session.context
+        context.encodes_replies = True
         self._reader.authenticated = self.session.authenticated
-        self._reader.on_pipeline = self.session.context.prefetch_keys
+        self._reader.on_pipeline = context.prefetch_keys
         self._clients.connections[self.session.id] = self
         if self._clients.memory.limit_bytes:
             self._clients.memory.track(self)
 
     def _refusal(self, link: Link) -> bytes:
-        host = self._clients.host
-        if len(self._clients.connections) >= host.options.maxclients:
+        server = self._clients.server
+        if len(self._clients.connections) >= server.options.maxclients:
             return self._clients.too_many_error(self._origin)
-        if not host.is_protected():
+        if not server.is_protected():
             return b""
         if self._origin.is_relayed:
             return RELAYED_PROTECTED_MODE_ERROR
@@ -204,7 +206,8 @@ class ClientConnection:
         self._link_write = self._link_unsent_bytes = _no_link
         self._clients.connections.pop(self.session.id, None)
         self._acks.forget(self)
-        self._clients.memory.forget(self)
+        if self._clients.memory.limit_bytes:
+            self._clients.memory.forget(self)
         self._engine.close(self.session)
         if self.on_closed is not None:
             self.on_closed()

@@ -1,12 +1,27 @@
+cimport cython
+
+from starling.cluster.engine.engine cimport Engine
+from starling.cluster.engine.write_acks cimport WriteAcks
 from starling.cluster.node.clients.memory cimport ClientMemory
 from starling.cluster.node.clients.traffic cimport Traffic
+from starling.cluster.server.server cimport Server
+from starling.protocol.resp.reader cimport Limits
 
 
+@cython.final
 cdef class Clients:
     cdef public object host
+    cdef readonly Server server
+    cdef readonly Engine engine
+    cdef readonly WriteAcks write_acks
+    cdef readonly Limits limits
+    cdef readonly dict connections
     cdef public ClientMemory memory
     cdef public Traffic traffic
     cdef public bint is_stream_due, is_in_batch
     cdef public long long reply_bytes_max, checked_ns
+    cdef list _stream_waiters
     cdef dict __dict__
     cdef object __weakref__
+
+    cpdef wait_for_stream(self, object connection)

@@ -33,8 +33,6 @@ class ClientHost(RequestHooks, Protocol):
     write_acks: WriteAcks
     server: Server
 
-    def is_protected(self) -> bool: ...
-
 
 class OpenConnection(Connection, Protocol):
     """What the registry calls on a ClientConnection, which documents the methods."""
@@ -57,6 +55,8 @@ class Clients:
 
     def __init__(self, host: ClientHost) -> None:
         self.host = host
+        # The compiled build reads these without a lookup by name.
+        self.server, self.engine, self.write_acks = host.server, host.engine, host.write_acks
         self.log_throttled = Throttle(host.log, host.world.now_ms)
         self.limits = Limits()
         self.connections: dict[int, OpenConnection] = {}

@@ -42,8 +42,6 @@ class MetricsHost(Protocol):
     world: World
     server: Server
 
-    def is_protected(self) -> bool: ...
-
 
 class MetricsServer:
     """Tracks the connections to the metrics port."""
@@ -124,7 +122,7 @@ class HttpConnection:
                 self._refuse(HTTPStatus.SERVICE_UNAVAILABLE, f"This node is not ready: {reason}")
             else:
                 self._respond(HTTPStatus.OK, b"This node is ready\n")
-        elif self._link is not None and host.is_protected() and not is_local(self._link.peer_address):
+        elif self._link is not None and host.server.is_protected() and not is_local(self._link.peer_address):
             self._refuse(HTTPStatus.FORBIDDEN, "protected-mode is on, and there is no password")
         else:
             self._is_served = True

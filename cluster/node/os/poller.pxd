@@ -40,6 +40,7 @@ cdef class SocketLink:
     cdef Py_ssize_t _queued_bytes, _taken_bytes
     cdef bint _is_full, _is_ending, _will_retry
 
+    cpdef pause_reading(self)
     @cython.locals(reads=cython.int)
     cdef serve(self, int events)
     @cython.locals(queue=list, left=Py_ssize_t, sent=Py_ssize_t)
@@ -48,6 +49,7 @@ cdef class SocketLink:
     cdef Py_ssize_t _send(self, object data, Py_ssize_t start) except -1
     cdef _finish(self)
     cpdef _end(self, reason)
+    cdef _peer_closed(self)
     cdef _enqueue(self, object data)
     @cython.locals(count=Py_ssize_t, size=Py_ssize_t)
     cdef _join_first(self)

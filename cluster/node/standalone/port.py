@@ -184,7 +184,7 @@ class StandalonePort:
         if len(self._waiting) + len(self._relayed) >= self._options.maxclients:
             return self._clients.too_many_error(_STANDALONE)
         is_remote = not is_local(client.link.peer_address)
-        return PROTECTED_MODE_ERROR if is_remote and self._clients.host.is_protected() else b""
+        return PROTECTED_MODE_ERROR if is_remote and self._clients.server.is_protected() else b""
 
     def accepted(self, client: StandaloneClient) -> None:
         """Called when the primary has accepted a client."""
