@@ -491,7 +491,7 @@ class PrimaryLink:
             self._batch = []
         if self._raw:
             self._replication.feed_verbatim(bytes(self._raw))
-            self._raw.clear()
+            self._raw = bytearray()
 
     def _acknowledge(self, now_ms: int) -> None:
         self._acked_ms = now_ms

@@ -124,7 +124,7 @@ class RequestReader:
         """
         self._argv.append(joined(self._buffer, self._position, len(self._buffer), data, rest))
         self._taken += self._bulk_size + 2
-        self._buffer.clear()
+        self._buffer = bytearray()  # clear() would keep a huge argument's mapping, which is slow to grow.
         self._position, self._bulk_size = 0, -1
         self._missing -= 1
         end = self._read_arguments(data, rest + 2)
@@ -193,7 +193,7 @@ class RequestReader:
             del self._buffer[: self._read_plain(self._buffer, self._position)]
             self._position = 0
         elif self._position == len(self._buffer):
-            self._buffer.clear()
+            self._buffer = bytearray()
             self._position = 0
         return argv
 

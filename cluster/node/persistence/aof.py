@@ -248,7 +248,8 @@ class AofWriter:
         finally:
             self._record_write(self._server.clock.stopwatch_ns() - began_ns)
         size = len(aof_buffer.pending)
-        aof_buffer.pending.clear()
+        # A cleared buffer that once had its own mapping would keep it, and fault in new pages for each batch.
+        aof_buffer.pending = bytearray()
         aof_buffer.taken_bytes += size
         self._written = (aof_buffer.taken_bytes, self._server.replication.offset)
         self._unsynced_bytes += size
