@@ -43,6 +43,7 @@ cdef class Engine:
     cpdef close(self, Session session)
     @cython.locals(entry=CommandEntry, server=Server, user=User)
     cpdef object serve(self, Session session, list argv)
+    cdef bint _is_replica_read(self, Session session, CommandEntry entry) except -1
     @cython.locals(server=Server)
     cdef bint _accepts_writes(self) except -1
     @cython.locals(server=Server)

@@ -126,7 +126,7 @@ class Engine:
             or not session.fast_path_allowed
             or not ((server.read_fast_path_allowed and entry.only_reads) or self._accepts_writes())
             or server.in_transfer
-            or not (self._replication.primary is None or (entry.only_reads and self._replication.link_up))
+            or not (self._replication.primary is None or self._is_replica_read(session, entry))
         ):
             return self._serve_checked(session, argv)
         argc = len(argv)
@@ -150,7 +150,15 @@ class Engine:
                 server.memory.wrote(argv)
         if entry.runs_scripts:
             return self._script_calls.serve(session, entry, argv)
-        return self.executor.call(session, entry, argv)
+        return self.executor.call_checked(session, entry, argv)
+
+    def _is_replica_read(self, session: Session, entry: CommandEntry) -> bool:
+        """Returns whether this replica can serve the request without a check for staleness or a redirect."""
+        return (
+            entry.only_reads
+            and self._replication.link_up
+            and (session.readonly or not session.follows_redirects)
+        )
 
     def _accepts_writes(self) -> bool:
         """Returns whether the node's state lets any request skip the pre-execution checks."""

@@ -222,7 +222,6 @@ class Session:
             and not self.monitors
             and not self.no_touch
             and not self.has_deferred_pushes
-            and not self.follows_redirects
             and not self.origin.is_sentinel
         )
 

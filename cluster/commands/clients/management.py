@@ -109,7 +109,6 @@ def client_capa(ctx: Context, *capabilities: bytes) -> Reply:
     """Declares what the client supports; with REDIRECT, a standalone replica redirects it to the primary."""
     if b"redirect" in map(bytes.lower, capabilities):  # Others are ignored, so that clients can add more.
         ctx.session.follows_redirects = True
-        ctx.session.refresh()
     return OK
 
 
