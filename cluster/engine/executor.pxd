@@ -13,6 +13,7 @@ from starling.cluster.session.session cimport Session
 from starling.cluster.session.waiters cimport Waiters
 from starling.cluster.spec.command cimport CommandStats
 from starling.cluster.store.clock cimport Clock
+from starling.cluster.store.keyspace cimport Keyspace
 from starling.protocol.resp.primitives cimport command_bytes
 
 cdef int _SEVERAL_SLOTS
@@ -36,6 +37,7 @@ cdef class Executor:
     @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,
                    spent_ns=cython.longlong, usec=cython.longlong, dirty=cython.longlong)
     cpdef object call(self, Session session, CommandEntry entry, list argv)
+    @cython.locals(context=Context, database=Keyspace, outer=cython.bint)
     cpdef object call_checked(self, Session session, CommandEntry entry, list argv)
     cdef _end_request(self, Session session, CommandEntry entry, list argv, long long spent_ns)
     @cython.locals(entry=CommandEntry, user=User)

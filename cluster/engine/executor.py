@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from starling.cluster.engine.command_table import CommandEntry, CommandTable
 from starling.cluster.engine.invoke import invoke
-from starling.cluster.engine.no_touch import restore_access_stats, save_access_stats
 from starling.cluster.engine.out_of_memory import recover
 from starling.cluster.engine.propagate import ALL, Propagation
 from starling.cluster.engine.unblocking import Unblocker
@@ -135,16 +134,18 @@ class Executor:
             self._waking = None
 
     def call_checked(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Runs a command like call(), but for a CLIENT NO-TOUCH client it restores the keys' LRU and LFU data
-        afterwards. Callers that never serve such clients use call() directly.
+        """Runs a command like call(), but for a CLIENT NO-TOUCH client only TOUCH updates LRU and LFU data.
+        Callers that never serve such clients use call() directly.
         """
         if not session.no_touch:
             return self.call(session, entry, argv)
-        database = session.context.db
-        before = save_access_stats(database, entry, argv)
-        reply = self.call(session, entry, argv)
-        restore_access_stats(database, before)
-        return reply
+        context: Context = session.context
+        database = context.db
+        outer, database.touches = database.touches, entry.name == "touch"
+        try:
+            return self.call(session, entry, argv)
+        finally:
+            database.touches = outer
 
     def call_from_exec(self, session: Session, argv: list[bytes]) -> Reply:
         """Runs one queued command of a transaction during EXEC, and returns its reply. Only the ACL is

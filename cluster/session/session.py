@@ -220,7 +220,6 @@ class Session:
             and not self.skips_next
             and self.kind is _NORMAL
             and not self.monitors
-            and not self.no_touch
             and not self.has_deferred_pushes
             and not self.origin.is_sentinel
         )

@@ -9,6 +9,7 @@ from starling.protocol.keyslot cimport key_slot
 cdef class Keyspace(ExpiringTables):
     cdef public int index
     cdef public object on_new, on_miss, on_use
+    cdef public bint touches
     cdef public long long hits, misses
 
     @cython.locals(slot=Slot, entry=KeyEntry)
@@ -17,6 +18,8 @@ cdef class Keyspace(ExpiringTables):
     cpdef KeyEntry entry(self, bytes key)
     @cython.locals(slot=Slot, entry=KeyEntry)
     cpdef KeyEntry lookup_for_write(self, bytes key)
+    @cython.final
+    cdef inline _touch(self, KeyEntry entry)
     cpdef record_miss(self, bytes key)
     @cython.locals(tries=Py_ssize_t)
     cpdef bytes random_key(self, object random)

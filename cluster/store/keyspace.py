@@ -40,6 +40,8 @@ class Keyspace(ExpiringTables):
         self.on_new: Callable[[bytes], None] | None = None
         self.on_miss: Callable[[bytes], None] | None = None
         self.on_use: Callable[[KeyEntry], None] | None = None
+        self.touches = True
+        """Whether lookups update a key's LRU and LFU data. They do not for a client with CLIENT NO-TOUCH."""
         self.hits = 0
         self.misses = 0
 
@@ -53,9 +55,7 @@ class Keyspace(ExpiringTables):
             self.record_miss(key)
             return None
         self.hits += 1
-        if self.on_use is not None:
-            self.on_use(entry)
-        touch(entry, self.clock.now_ms)
+        self._touch(entry)
         value: Value = value_in(entry)
         return value
 
@@ -70,9 +70,7 @@ class Keyspace(ExpiringTables):
             self.record_miss(key)
             return None
         self.hits += 1
-        if self.on_use is not None:
-            self.on_use(entry)
-        touch(entry, self.clock.now_ms)
+        self._touch(entry)
         return entry
 
     def lookup_for_write(self, key: bytes) -> KeyEntry | None:
@@ -86,10 +84,14 @@ class Keyspace(ExpiringTables):
         entry = slot.get(key)
         if entry is None or (0 < expiry_of(entry) < self.clock.now_ms and self._expire_if_needed(key)):
             return None
-        if self.on_use is not None:
-            self.on_use(entry)
-        touch(entry, self.clock.now_ms)
+        self._touch(entry)
         return entry
+
+    def _touch(self, entry: KeyEntry) -> None:
+        if self.touches:
+            if self.on_use is not None:
+                self.on_use(entry)
+            touch(entry, self.clock.now_ms)
 
     def record_miss(self, key: bytes) -> None:
         """Counts a read of a missing key in keyspace_misses, and calls `on_miss` if it is set."""
@@ -183,11 +185,9 @@ class Keyspace(ExpiringTables):
             if self.on_new is not None:
                 self.on_new(key)
         else:
-            if self.on_use is not None:
-                self.on_use(entry)
+            self._touch(entry)
             if (old := slot.overwrite(key, entry, value)) is not None:
                 self._free_lazily(old)
-            touch(entry, self.clock.now_ms)
             if expire_ms or expiry_of(entry):
                 earliest_ms = slot.earliest_ms
                 change = slot.set_expiry(key, entry, expire_ms)

@@ -139,7 +139,6 @@ def client_no_evict(ctx: Context, mode: bytes) -> Reply:
 def client_no_touch(ctx: Context, mode: bytes) -> Reply:
     """Stops or resumes LRU and LFU updates for the keys that this connection accesses."""
     ctx.session.no_touch = _on_or_off(mode)
-    ctx.session.refresh()
     return OK
 
 

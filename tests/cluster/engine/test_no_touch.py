@@ -30,11 +30,19 @@ def test_reads_do_not_reset_the_idle_time(local: Local) -> None:
     assert idle_s(local) == 0
 
 
-def test_touch_and_overwriting_still_reset_the_idle_time(local: Local) -> None:
+@pytest.mark.parametrize("request_text", ["SET k other", "APPEND k more", "GETSET k other", "EXPIRE k 100"])
+def test_writes_do_not_reset_the_idle_time(local: Local, request_text: str) -> None:
+    local.call(*request_text.split())
+    assert idle_s(local) == 60
+
+
+def test_touch_resets_the_idle_time_also_in_a_script(local: Local) -> None:
     local.call("TOUCH", "k")
     assert idle_s(local) == 0
     local.now_ms += 5000
-    local.call("SET", "k", "other")
+    local.call("EVAL", "redis.call('GET', KEYS[1])", "1", "k")
+    assert idle_s(local) == 5
+    local.call("EVAL", "redis.call('TOUCH', KEYS[1])", "1", "k")
     assert idle_s(local) == 0
 
 
@@ -43,11 +51,6 @@ def test_no_touch_applies_inside_a_transaction(local: Local) -> None:
     local.call("GET", "k")
     local.call("EXEC")
     assert idle_s(local) == 60
-
-
-def test_a_deleted_key_is_not_restored(local: Local) -> None:
-    assert local.call("GETDEL", "k") == b"value"
-    assert local.call("EXISTS", "k") == 0
 
 
 def test_reads_do_not_increase_the_lfu_counter(local: Local) -> None:
