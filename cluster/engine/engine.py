@@ -150,7 +150,7 @@ class Engine:
                 server.memory.wrote(argv)
         if entry.runs_scripts:
             return self._script_calls.serve(session, entry, argv)
-        return self.executor.call_checked(session, entry, argv)
+        return self.executor.call(session, entry, argv)
 
     def _is_replica_read(self, session: Session, entry: CommandEntry) -> bool:
         """Returns whether this replica can serve the request without a check for staleness or a redirect."""
@@ -337,7 +337,7 @@ class Engine:
             return self._enqueue(session, argv)
         if request.any("runs_scripts"):
             return self._script_calls.serve(session, found, argv)
-        return self.executor.call_checked(session, found, argv)
+        return self.executor.call(session, found, argv)
 
     def _queued(self, session: Session) -> list[tuple[CommandEntry, list[bytes]]]:
         pairs = ((self._table.find(argv), argv) for argv in session.queue or ())

@@ -35,10 +35,8 @@ cdef class Executor:
     cdef public long long ended_ns
 
     @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,
-                   spent_ns=cython.longlong, usec=cython.longlong, dirty=cython.longlong)
+                   spent_ns=cython.longlong, usec=cython.longlong, dirty=cython.longlong, database=Keyspace)
     cpdef object call(self, Session session, CommandEntry entry, list argv)
-    @cython.locals(context=Context, database=Keyspace, outer=cython.bint)
-    cpdef object call_checked(self, Session session, CommandEntry entry, list argv)
     cdef _end_request(self, Session session, CommandEntry entry, list argv, long long spent_ns)
     @cython.locals(entry=CommandEntry, user=User)
     cpdef object call_from_exec(self, Session session, list argv)

@@ -73,6 +73,8 @@ class Executor:
         reply: Reply
         if server.monitors.sessions and "skip_monitor" in entry.flags:
             self._feed_monitors(session, entry, argv)
+        database = context.db
+        database.touches = not session.no_touch or entry.name == "touch"
         began_ns = self._clock.stopwatch_ns()
         try:
             reply = invoke(entry.handler, context, argv, entry.first_arg_index)
@@ -84,6 +86,7 @@ class Executor:
         except Exception:
             reply = self._server.internal_error(argv[0])
             context.rewritten = None
+        database.touches = True
         self.ended_ns = self._clock.stopwatch_ns()
         spent_ns = self.ended_ns - began_ns
         self._depth -= 1
@@ -133,20 +136,6 @@ class Executor:
         finally:
             self._waking = None
 
-    def call_checked(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Runs a command like call(), but for a CLIENT NO-TOUCH client only TOUCH updates LRU and LFU data.
-        Callers that never serve such clients use call() directly.
-        """
-        if not session.no_touch:
-            return self.call(session, entry, argv)
-        context: Context = session.context
-        database = context.db
-        outer, database.touches = database.touches, entry.name == "touch"
-        try:
-            return self.call(session, entry, argv)
-        finally:
-            database.touches = outer
-
     def call_from_exec(self, session: Session, argv: list[bytes]) -> Reply:
         """Runs one queued command of a transaction during EXEC, and returns its reply. Only the ACL is
         checked again; the command passed the other pre-execution checks when it was queued.
@@ -157,7 +146,7 @@ class Executor:
         denied, user = None, session.restricted_user
         if user is not None and not user.allows(entry.spec, argv):
             denied = denied_in_exec(self._server, session, entry.spec, argv)
-        reply = self.call_checked(session, entry, argv) if denied is None else denied
+        reply = self.call(session, entry, argv) if denied is None else denied
         session.last_command = outer_command
         return reply
 
@@ -166,7 +155,7 @@ class Executor:
         reply. Afterwards the client that started the script is the current client again.
         """
         client = self._serving
-        reply = self.call_checked(session, entry, argv)
+        reply = self.call(session, entry, argv)
         self._serving = client
         return reply
 
@@ -213,6 +202,7 @@ class Executor:
         context: Context = session.context
         dirty = self._server.dirty
         self._depth += 1
+        context.db.touches = not session.no_touch
         began_ns = self._clock.stopwatch_ns()
         reply: Reply
         try:
@@ -225,6 +215,7 @@ class Executor:
         except Exception:
             reply = self._server.internal_error(context.argv[0])
             context.rewritten = None
+        context.db.touches = True
         spent_ns = self._clock.stopwatch_ns() - began_ns
         waiter.spent_ns += spent_ns
         self._loop.command_ns += spent_ns

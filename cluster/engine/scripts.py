@@ -114,7 +114,7 @@ class ScriptCalls:
         """
         if self._scripting.is_brief(entry.name, argv):
             # It would not yield anyway, and switching greenlets costs about as much as such a script.
-            return self._executor.call_checked(session, entry, argv)
+            return self._executor.call(session, entry, argv)
         self._sliced_session, self._request = session, (entry, argv)
         reply: Reply = self._slicer.run(self._start, self._finish)
         if reply is YIELDED:
@@ -125,7 +125,7 @@ class ScriptCalls:
     def _start_sliced(self) -> Reply:
         assert self._request is not None and self._sliced_session is not None
         (entry, argv), self._request = self._request, None
-        return self._executor.call_checked(self._sliced_session, entry, argv)
+        return self._executor.call(self._sliced_session, entry, argv)
 
     def _finish_sliced(self, reply: Reply) -> None:
         session, self._sliced_session = self._sliced_session, None

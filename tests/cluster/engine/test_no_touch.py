@@ -53,6 +53,22 @@ def test_no_touch_applies_inside_a_transaction(local: Local) -> None:
     assert idle_s(local) == 60
 
 
+def test_turning_it_off_applies_to_the_rest_of_a_transaction(local: Local) -> None:
+    for request in ("MULTI", "CLIENT NO-TOUCH OFF", "GET k", "EXEC"):
+        local.call(*request.split())
+    assert idle_s(local) == 0
+
+
+def test_no_touch_applies_to_a_client_that_is_unblocked(local: Local) -> None:
+    other = local.connect()
+    local.call("RPUSH", "target", "a")
+    local.now_ms += 5000
+    local.call("BLMOVE", "source", "target", "LEFT", "LEFT", "0")
+    local.call("RPUSH", "source", "b", session=other)
+    assert local.call("OBJECT", "IDLETIME", "target", session=other) == 5
+    assert local.call("LLEN", "target", session=other) == 2
+
+
 def test_reads_do_not_increase_the_lfu_counter(local: Local) -> None:
     local.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu")
     before = local.call("OBJECT", "FREQ", "k")
