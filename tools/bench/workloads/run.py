@@ -37,7 +37,8 @@ def sections_with(patterns: Sequence[str], names: Sequence[str]) -> list[str]:
         matching = {name for name in names if any(matches(row_id, pattern) for row_id in ids[name])}
         if not matching:
             raise typer.BadParameter(
-                f"no row matches {pattern!r}; IDs look like hget:small or memory:set-100"
+                f"no row matches {pattern!r} in the sections {', '.join(names)}; "
+                "IDs look like hget:small or memory:set-100"
             )
         found |= matching
     return [name for name in names if name in found]
