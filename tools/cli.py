@@ -5,7 +5,20 @@
 
 from __future__ import annotations
 
+import gc
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+
+@contextmanager
+def _long_lived_objects() -> Iterator[None]:
+    """Makes the garbage collector examine the objects that the block creates only once."""
+    thresholds = gc.get_threshold()
+    gc.set_threshold(5000, 1 << 30)
+    yield
+    gc.freeze()
+    gc.set_threshold(*thresholds)
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -14,7 +27,8 @@ def main(argv: list[str] | None = None) -> int:
     if args[:1] == ["node"]:
         # Bypass typer: a node takes redis-server's arguments, including `--help`, and starts faster without
         # it.
-        from starling.cluster.node.process import main as node_main
+        with _long_lived_objects():
+            from starling.cluster.node.process import main as node_main
 
         return node_main(args[1:])
     from starling.tools.subcommands import run
