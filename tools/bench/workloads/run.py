@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
@@ -108,6 +109,7 @@ def _write(
 
 def _command(text: str) -> tuple[str, ...]:
     try:
-        return tuple(shlex.split(text))
+        # Servers are started with this copy of Starling on PYTHONPATH, where it would hide the other build.
+        return ("env", f"PYTHONPATH={os.environ.get('PYTHONPATH', '')}", *shlex.split(text))
     except ValueError as error:
         raise typer.BadParameter(f"--node is not a valid command: {error}") from error

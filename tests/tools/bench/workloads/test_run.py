@@ -90,3 +90,12 @@ def test_only_a_complete_run_is_written_to_a_page(tmp_path: Path, monkeypatch: p
     monkeypatch.setitem(WORKLOADS, "mixes", Section("mixes", lambda _: (1 / 0 for _ in "x"), math.inf))
     assert main(["bench", "--workloads", "--write", str(page)]) == 1
     assert page.read_text() == text
+
+
+@pytest.mark.e2e
+def test_another_build_is_not_hidden_by_this_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    seen = tmp_path / "seen"
+    node = shlex.join(["sh", "-c", f'echo "$PYTHONPATH" > {seen}; exec "$@"', "sh", *NODE_COMMAND])
+    assert main(["bench", "--quick", "--rows", "strlen:large", "--node", node]) == 0
+    assert seen.read_text() == f"{tmp_path}\n"
