@@ -3,7 +3,7 @@ cimport cython
 from starling.cluster.node.os.transmit cimport send
 from starling.cluster.node.os.poller cimport SocketLink
 
-cdef Py_ssize_t _PIECE_BYTES
+cdef Py_ssize_t _ENCRYPTED_RECORD_BYTES, _PIECE_BYTES, _RECORD_BYTES
 
 
 cdef class TlsLink(SocketLink):
@@ -15,8 +15,10 @@ cdef class TlsLink(SocketLink):
     cdef Py_ssize_t _encrypted_of_bytes
 
     cdef _received(self, bytes data)
-    cdef _decrypt(self)
-    @cython.locals(is_whole=bint, done=Py_ssize_t, sent=Py_ssize_t)
+    @cython.locals(texts=list)
+    cdef _decrypt(self, bytes data)
+    cdef _read_records(self, object data, list texts)
+    @cython.locals(is_whole=bint, at=Py_ssize_t, records=list, sent=Py_ssize_t)
     cdef Py_ssize_t _send(self, object data, Py_ssize_t start) except -1
     cdef _finish(self)
     cpdef _end(self, reason)

@@ -1,7 +1,7 @@
 """A TLS connection. OpenSSL does no socket I/O itself: it encrypts and decrypts through two memory buffers.
 
 Output is encrypted piece by piece as the peer reads it. Otherwise a 100 MB reply would block all other
-clients and be held in memory twice.
+clients and be held in memory twice. The two buffers never shrink, so each gets at most one record at a time.
 """
 
 from __future__ import annotations
@@ -22,6 +22,8 @@ SHUTDOWN_S = 1.0
 """How long to wait for the peer to close its side after this side has closed."""
 
 _RECORD_BYTES = 1 << 14
+_ENCRYPTED_RECORD_BYTES = _RECORD_BYTES + 22
+"""A full TLS 1.3 record, with its header, content type and tag."""
 _PIECE_BYTES = 1 << 16
 
 
@@ -66,7 +68,7 @@ class TlsLink(SocketLink):
     def begin(self) -> None:
         """Starts the handshake of an outgoing connection by sending the ClientHello."""
         try:
-            self._decrypt()
+            self._decrypt(b"")
         except Exception as error:
             self.fail(error)
 
@@ -84,12 +86,31 @@ class TlsLink(SocketLink):
         elif not data:
             self.close()
         elif not self._has_peer_closed:
-            self._write_incoming(data)
-            self._decrypt()
+            self._decrypt(data)
 
-    def _decrypt(self) -> None:
+    def _decrypt(self, data: bytes) -> None:
         """Advances the handshake, then decrypts and delivers all complete records."""
-        texts = []
+        texts: list[bytes] = []
+        try:
+            if len(data) <= _ENCRYPTED_RECORD_BYTES:
+                self._read_records(data, texts)
+            else:
+                for start in range(0, len(data), _ENCRYPTED_RECORD_BYTES):
+                    self._read_records(memoryview(data)[start : start + _ENCRYPTED_RECORD_BYTES], texts)
+        except ssl.SSLError as error:
+            self._fail(reason_of(error))
+            return
+        if self._outgoing.pending:
+            self._send_control_records()
+        text = b"".join(texts)
+        if text:
+            SocketLink._received(self, text)
+        if self._has_peer_closed:
+            self._poller.loop.call_soon(self._close_unless_paused)
+
+    def _read_records(self, data: bytes | memoryview, texts: list[bytes]) -> None:
+        """Passes input to OpenSSL, and appends the text of each record that it completes. Raises SSLError."""
+        self._write_incoming(data)
         try:
             if not self._is_connected:
                 self._tls.do_handshake()
@@ -101,16 +122,6 @@ class TlsLink(SocketLink):
                 self._has_peer_closed = not texts[-1]
         except ssl.SSLWantReadError:
             pass
-        except ssl.SSLError as error:
-            self._fail(reason_of(error))
-            return
-        if self._outgoing.pending:
-            self._send_control_records()
-        text = b"".join(texts)
-        if text:
-            SocketLink._received(self, text)
-        if self._has_peer_closed:
-            self._poller.loop.call_soon(self._close_unless_paused)
 
     def _send_control_records(self) -> None:
         """Schedules sending the TLS control records that OpenSSL has generated, such as handshake messages.
@@ -137,13 +148,13 @@ class TlsLink(SocketLink):
 
     def _send(self, data: bytes | bytearray, start: int) -> int:
         if not self._encrypted:
-            is_whole = not start and len(data) <= _PIECE_BYTES
-            piece = data if is_whole else memoryview(data)[start : start + _PIECE_BYTES]
-            self._encrypted_of_bytes = 0
-            while self._encrypted_of_bytes < len(piece):  # OpenSSL may write only one record per call.
-                done = self._encrypted_of_bytes
-                self._encrypted_of_bytes += self._write_plain(memoryview(piece)[done:] if done else piece)
-            self._encrypted = self._read_outgoing()
+            at, records = start, []
+            while at < len(data) and at - start < _PIECE_BYTES:
+                is_whole = not at and len(data) <= _RECORD_BYTES
+                at += self._write_plain(data if is_whole else memoryview(data)[at : at + _RECORD_BYTES])
+                records.append(self._read_outgoing())
+            self._encrypted = b"".join(records) or self._read_outgoing()
+            self._encrypted_of_bytes = at - start
         while self._encrypted:
             sent = send(self._descriptor, self._encrypted, 0)
             self._encrypted = self._encrypted[sent:] or self._read_outgoing()

@@ -127,3 +127,23 @@ def test_a_close_that_follows_data_is_deferred_while_reading_is_paused(
     assert not server.ends
     link_of(server).resume_reading()
     run_until(world, lambda: bool(server.ends))
+
+
+def test_a_connection_keeps_little_memory_after_a_large_transfer(
+    world: OsWorld, certificates: Certificates
+) -> None:
+    if not world.allocated().includes_native_libraries:
+        pytest.skip("this build does not count OpenSSL's memory")
+    world.use_tls(options(certificates))
+    ends = [Recorder() for _ in range(40)]
+    listener = world.listen("127.0.0.1", 0, iter(ends[:20]).__next__, tls="clients")
+    for client in ends[20:]:
+        world.connect("127.0.0.1", listener.port, client, by_tls=True)
+    run_until(world, lambda: all(end.link for end in ends))
+    before = world.allocated(force=True).large_bytes
+    for end in ends:
+        link_of(end).write(LARGE[:300_000])
+    run_until(world, lambda: all(len(end.data) == 300_000 for end in ends))
+    for end in ends:
+        end.data = bytearray()
+    assert world.allocated(force=True).large_bytes - before < len(ends) * 80_000
