@@ -33,7 +33,7 @@ IS_SANITIZED = os.environ.get(VARIABLE) == "sanitized"
 COMPILED = PACKAGE.parent / "build" / "sanitized" if IS_SANITIZED else PACKAGE / "compiled"
 LIBRARY = f"modules{EXTENSION_SUFFIXES[0]}"
 """Holds all compiled modules, which then share pages and symbol tables. Each Python version has its own."""
-MANIFEST = f"{LIBRARY}.json"
+MANIFEST = f"sources{EXTENSION_SUFFIXES[0]}.json"
 """Lists the compiled modules and the digest of their sources."""
 
 
