@@ -9,7 +9,7 @@ cdef class User:
     cdef public bint enabled, needs_password
     cdef public object sanitizes
     cdef public list passwords, selectors
-    cdef public bint _all_channels, _is_unlimited
+    cdef public bint _all_channels
     cdef dict _grants
 
     cpdef bint allows(self, object spec, list argv) except -1

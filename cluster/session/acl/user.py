@@ -39,18 +39,14 @@ class User:
         self.passwords: list[bytes] = []
         self.selectors = [Selector(all_channels=all_channels)]
         self._all_channels = all_channels
-        self._rules_changed()
-
-    def _rules_changed(self) -> None:
         self._grants: dict[CommandSpec, Grants] = {}
-        self._is_unlimited = any(selector.is_unlimited for selector in self.selectors)
 
     def copy_from(self, other: User) -> None:
         """Copies everything except the name from another user."""
         self.enabled, self.needs_password = other.enabled, other.needs_password
         self.sanitizes, self.passwords = other.sanitizes, list(other.passwords)
         self.selectors = [selector.copy() for selector in other.selectors]
-        self._rules_changed()
+        self._grants = {}
 
     # Applying rules
 
@@ -79,7 +75,7 @@ class User:
             self._add_selector(rule[1:-1])
         else:
             apply(self.selectors[0], rule)
-        self._rules_changed()
+        self._grants = {}
 
     def _add_password(self, hashed: bytes) -> None:
         if hashed not in self.passwords:
@@ -110,7 +106,10 @@ class User:
     @property
     def restricted_user(self) -> User | None:
         """This user if its requests need ACL checks, or None if it may do everything."""
-        return None if self._is_unlimited else self
+        for selector in self.selectors:
+            if selector.is_unlimited:
+                return None
+        return self
 
     @property
     def is_open(self) -> bool:
