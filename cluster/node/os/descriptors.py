@@ -79,9 +79,8 @@ class DescriptorReserve:
     def admits(self, kind: PortKind | Literal["outgoing"], descriptor: int) -> bool:
         """Whether enough spare descriptors are left to keep a newly opened socket of this kind."""
         self._highest = max(self._highest, descriptor)
-        if len(self._spares) >= self._size and self._highest + _AMPLE <= self._limit:
-            return True
-        self.refill()
+        if len(self._spares) < self._size or self._highest + _AMPLE > self._limit:
+            self.refill()
         return len(self._spares) >= min(self._size, _SPARES_REQUIRED.get(kind, self._size))
 
     def refill(self) -> None:
