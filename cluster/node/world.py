@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, Literal, NoReturn, Protocol, runtime_checkable
+from typing import Final, Literal, NoReturn, Protocol
 
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState, Usage
@@ -85,7 +85,6 @@ class Endpoint(Protocol):
     def closed(self, reason: str, /) -> None: ...
 
 
-@runtime_checkable
 class HalfCloseEndpoint(Endpoint, Protocol):
     """A connection handler that may still have data to send after the peer shuts down its sending side. It
     gets a peer_closed() call and closes the connection itself; other handlers' connections are closed

@@ -348,7 +348,7 @@ class SocketLink:
         """
         self.pause_reading()
         # isinstance() with the HalfCloseEndpoint protocol would cost as much as accepting the connection.
-        (getattr(self._endpoint, "peer_closed", None) or self.close)()
+        getattr(self._endpoint, "peer_closed", self.close)()
 
     def _cannot_send(self, reason: str) -> None:
         """Closes the connection after a failed write. If the connection's handler has paused reading, the
