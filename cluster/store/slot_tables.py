@@ -114,6 +114,7 @@ class SlotTables:
 
     def _free_lazily(self, value: Freeable) -> None:
         """Queues a removed collection to be freed in small steps, if this database has such a queue."""
+        # The queue checks the size too, but it is not compiled, and most collections are small.
         if self.lazy_free is not None and len(value) > STEP_ELEMENTS:
             self.lazy_free.add(value)
 
