@@ -53,6 +53,11 @@ def test_no_touch_applies_inside_a_transaction(local: Local) -> None:
     assert idle_s(local) == 60
 
 
+def test_a_key_can_be_read_and_deleted(local: Local) -> None:
+    assert local.call("GETDEL", "k") == b"value"
+    assert local.call("EXISTS", "k") == 0
+
+
 def test_turning_it_off_applies_to_the_rest_of_a_transaction(local: Local) -> None:
     for request in ("MULTI", "CLIENT NO-TOUCH OFF", "GET k", "EXEC"):
         local.call(*request.split())
