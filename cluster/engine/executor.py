@@ -113,6 +113,7 @@ class Executor:
             context.rewritten is not None or (server.dirty != dirty and server.propagates())
         ):
             self._queue_propagation(context, argv, entry.targets)
+        context.rewritten = None  # Otherwise it would replace the client's next write.
         if not self._depth:
             self._end_request(session, entry, argv, spent_ns)
         return reply

@@ -1,5 +1,9 @@
 from __future__ import annotations
 
+import hashlib
+
+import pytest
+
 from starling.protocol.resp.primitives import encode_command
 from tests.support.engine_harness import EngineHarness
 
@@ -88,3 +92,18 @@ def test_a_client_knows_the_offset_of_its_last_write() -> None:
     harness.feeds()
     harness.call("SET", "k", "v")
     assert harness.client.session.write_offset == harness.replication.offset > 0
+
+
+@pytest.mark.parametrize(
+    "script",
+    [("EVAL_RO", "return 1"), ("EVALSHA_RO", hashlib.sha1(b"return 1").hexdigest()), ("FCALL_RO", "one")],
+)
+def test_the_write_after_a_read_only_script_is_propagated(script) -> None:
+    harness = EngineHarness()
+    harness.call("SCRIPT", "LOAD", "return 1")
+    function = "{function_name='one', callback=function() return 1 end, flags={'no-writes'}}"
+    harness.call("FUNCTION", "LOAD", f"#!lua name=lib\nredis.register_function{function}")
+    harness.feeds()
+    assert harness.call(*script, 0) == 1
+    harness.call("SET", "k", "1")
+    assert harness.feeds() == stream("SELECT 0", "SET k 1")
