@@ -35,7 +35,8 @@ cdef class Executor:
     cdef public long long ended_ns
 
     @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,
-                   spent_ns=cython.longlong, usec=cython.longlong, dirty=cython.longlong, database=Keyspace)
+                   spent_ns=cython.longlong, usec=cython.longlong, dirty=cython.longlong, database=Keyspace,
+                   rewritten=list, outer_rewritten=list)
     cpdef object call(self, Session session, CommandEntry entry, list argv)
     cdef _end_request(self, Session session, CommandEntry entry, list argv, long long spent_ns)
     @cython.locals(entry=CommandEntry, user=User)
@@ -52,5 +53,3 @@ cdef class Executor:
     cdef _track(self, Session session, object mode, CommandEntry entry, list argv)
     @cython.locals(offset=cython.longlong, replicas=cython.longlong)
     cdef _flush(self, Session session, bint together)
-    @cython.locals(commands=list)
-    cpdef _queue_propagation(self, Context context, list argv, int targets)

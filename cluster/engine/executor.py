@@ -6,9 +6,9 @@ The bookkeeping covers statistics, MONITOR, client tracking, propagation of writ
 from __future__ import annotations
 
 from starling.cluster.engine.command_table import CommandEntry, CommandTable
+from starling.cluster.engine.failed_calls import recover
 from starling.cluster.engine.invoke import invoke
-from starling.cluster.engine.out_of_memory import recover
-from starling.cluster.engine.propagate import ALL, Propagation
+from starling.cluster.engine.propagate import Propagation
 from starling.cluster.engine.unblocking import Unblocker
 from starling.cluster.server.acl_errors import denied_in_exec
 from starling.cluster.server.context import Context
@@ -69,27 +69,27 @@ class Executor:
         session.last_interaction_ms = self._clock.now_ms
         self._serving = session
         dirty = server.dirty
-        self._depth += 1
         reply: Reply
         if server.monitors.sessions and "skip_monitor" in entry.flags:
             self._feed_monitors(session, entry, argv)
         database = context.db
         database.touches = not session.no_touch or entry.name == "touch"
         began_ns = self._clock.stopwatch_ns()
+        # A client's calls share its context, but what a call propagates must not affect any other.
+        outer_rewritten, context.rewritten = context.rewritten, None
+        self._depth += 1
         try:
             reply = invoke(entry.handler, context, argv, entry.first_arg_index)
-        except CommandError as error:
-            reply = error.reply
-            context.rewritten = None
-        except MemoryError:
-            reply = recover(context, entry, server.dirty != dirty)
-        except Exception:
-            reply = self._server.internal_error(argv[0])
-            context.rewritten = None
-        database.touches = True
+        except Exception as error:
+            reply = recover(context, entry, error, server.dirty != dirty)
+        finally:
+            self._depth -= 1
+            rewritten, context.rewritten = context.rewritten, outer_rewritten
+            database.touches = True
         self.ended_ns = self._clock.stopwatch_ns()
+        if entry.targets and (rewritten is not None or server.dirty != dirty) and server.propagates():
+            self._propagation.add_call(context.db.index, argv, rewritten, entry.targets)
         spent_ns = self.ended_ns - began_ns
-        self._depth -= 1
         self._loop.commands += 1
         stats = entry.stats
         if reply is LATER and type(session.waiting) is Waiter:
@@ -109,11 +109,6 @@ class Executor:
         if type(reply) is ErrorReply:
             stats.failed_calls += 1
             server.statistics.count_error(reply)
-        if entry.may_replicate and (
-            context.rewritten is not None or (server.dirty != dirty and server.propagates())
-        ):
-            self._queue_propagation(context, argv, entry.targets)
-        context.rewritten = None  # Otherwise it would replace the client's next write.
         if not self._depth:
             self._end_request(session, entry, argv, spent_ns)
         return reply
@@ -201,34 +196,32 @@ class Executor:
         """
         session = self._serving = waiter.session
         context: Context = session.context
-        dirty = self._server.dirty
-        self._depth += 1
+        entry, dirty = self._entry_of(waiter), self._server.dirty
+        context.argv, context.rewritten = waiter.argv, None
         context.db.touches = not session.no_touch
         began_ns = self._clock.stopwatch_ns()
         reply: Reply
+        self._depth += 1
         try:
             reply = waiter.attempt(key)
-        except CommandError as error:
-            reply = error.reply
-            context.rewritten = None
-        except MemoryError:
-            reply = recover(context, self._entry_of(waiter), self._server.dirty != dirty)
-        except Exception:
-            reply = self._server.internal_error(context.argv[0])
-            context.rewritten = None
-        context.db.touches = True
+        except Exception as error:
+            reply = recover(context, entry, error, self._server.dirty != dirty)
+        finally:
+            self._depth -= 1
+            rewritten, context.rewritten = context.rewritten, None
+            context.db.touches = True
+        if rewritten is not None or self._server.dirty != dirty:
+            self._propagation.add_call(context.db.index, waiter.argv, rewritten, entry.targets)
         spent_ns = self._clock.stopwatch_ns() - began_ns
         waiter.spent_ns += spent_ns
         self._loop.command_ns += spent_ns
         if spent_ns >= self._server.slow_threshold_usec * 1000:
             self._server.record_latency("command-unblocking", spent_ns)
         self._slot_stats.add(session.slot, spent_ns, 0, 0)
-        self._depth -= 1
         if session.tracking is not None and reply is not LATER:
             # The change that woke the client has invalidated the key, which it has now read again.
-            self._track(session, session.tracking, self._entry_of(waiter), context.argv)
-        if self._server.dirty != dirty or context.rewritten is not None:
-            self._queue_propagation(context, context.argv, ALL)
+            self._track(session, session.tracking, entry, waiter.argv)
+        if self._propagation.pending:
             self._flush(session, together=True)
         return reply
 
@@ -305,20 +298,6 @@ class Executor:
                 self._server.fast_path_allowed = self._server.read_fast_path_allowed = False
         if not self._depth and session.queue is None and not entry.name.startswith("client|"):
             mode.caching_override = False
-
-    def _queue_propagation(self, context: Context, argv: list[bytes], targets: int) -> None:
-        """Queues the executed request for the replicas and the AOF. If its handler has supplied replacement
-        commands (SREM for SPOP, for example), those are queued instead.
-        """
-        commands, context.rewritten = context.rewritten, None
-        targets = self._propagation.wanted(targets)
-        if not targets:
-            return
-        if commands is None:
-            self._propagation.pending.append((context.db.index, argv, targets))
-            return
-        for command in commands:
-            self._propagation.pending.append((context.db.index, command, targets))
 
     def _flush(self, session: Session, together: bool) -> None:
         """Propagates one request's queued writes, and stores the resulting offset in the session for WAIT."""

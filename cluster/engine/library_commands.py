@@ -41,7 +41,7 @@ def _call(
         ctx.finish()
     waiter = outer.session.waiting
     if reply is LATER and isinstance(waiter, Waiter):
-        waiter.attempt = partial(_attempt, outer, ctx, waiter.attempt)
+        waiter.attempt = partial(_attempt, ctx, waiter.attempt)
     return reply
 
 
@@ -59,22 +59,12 @@ def _reply_of(ctx: LibraryContext, result: object) -> Reply:
         raise CommandError(f"ERR {error} in command '{name}'") from error
 
 
-def _attempt(outer: Context, ctx: LibraryContext, attempt: Callable[[bytes], Reply], key: bytes) -> Reply:
-    """Retries a blocked custom (`load-library`) command because `key` has changed, and returns its reply.
-
-    Exceptions are converted to error replies here. If one reached the executor, the executor would send the
-    custom command itself to the replicas, which may not know it.
-    """
-    outer.propagate_instead([])
+def _attempt(ctx: LibraryContext, attempt: Callable[[bytes], Reply], key: bytes) -> Reply:
+    """Retries a blocked custom (`load-library`) command because `key` has changed, and returns its reply."""
     try:
-        try:
-            return _reply_of(ctx, call_custom(attempt, key))
-        finally:
-            ctx.finish()
-    except CommandError as error:
-        return error.reply
-    except Exception:
-        return ctx.server.internal_error(ctx.argv[0])
+        return _reply_of(ctx, call_custom(attempt, key))
+    finally:
+        ctx.finish()
 
 
 def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list[bytes]) -> None:

@@ -19,6 +19,7 @@ cdef class Propagation:
     @cython.locals(has_aof=cython.bint, has_replicas=cython.bint, observed=cython.int)
     cpdef int wanted(self, int targets) except -1
     cpdef add(self, object database, list argv)
+    cpdef add_call(self, object database, list argv, list rewritten, int targets)
     @cython.locals(pending=list)
     cpdef flush(self, bint together, bint to_replicas=*)
     @cython.locals(allowed=cython.int, all_targets=cython.int, targets=cython.int, wraps=cython.bint)

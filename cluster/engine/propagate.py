@@ -68,6 +68,19 @@ class Propagation:
         if targets:
             self.pending.append((database, argv, targets))
 
+    def add_call(
+        self, database: int, argv: list[bytes], rewritten: list[list[bytes]] | None, targets: int
+    ) -> None:
+        """Queues an executed command or, unless None, its handler's replacements (SREM for SPOP)."""
+        targets = self.wanted(targets)
+        if not targets:
+            return
+        if rewritten is None:
+            self.pending.append((database, argv, targets))
+            return
+        for command in rewritten:
+            self.pending.append((database, command, targets))
+
     def flush(self, together: bool, to_replicas: bool = True) -> None:
         """Appends the queued commands to the replication stream and the AOF.
 

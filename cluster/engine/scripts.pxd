@@ -47,7 +47,7 @@ cdef class ScriptCalls:
                          bint is_function, bint reads_only)
     cdef RunningScript _begin(self, Context ctx, bytes name, frozenset flags, bint is_function,
                               bint reads_only)
-    cdef _end(self, Context ctx)
+    cdef _end(self)
     cdef _check(self, frozenset flags, Session session, bint reads_only)
     cdef _inherit_client(self, Context ctx)
     @cython.locals(entry=CommandEntry)

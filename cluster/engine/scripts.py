@@ -187,7 +187,7 @@ class ScriptCalls:
                 running.slot = key_slot(ctx.argv[3])
             return self._bridge.run(script.number, name, ctx.argv, key_count, is_function)
         finally:
-            self._end(ctx)
+            self._end()
 
     def run(
         self,
@@ -210,7 +210,7 @@ class ScriptCalls:
                 running.slot = self._declared_slot(ctx.argv)
             return start()
         finally:
-            self._end(ctx)
+            self._end()
 
     def _begin(
         self, ctx: Context, name: bytes, flags: frozenset[str] | None, is_function: bool, reads_only: bool
@@ -229,13 +229,10 @@ class ScriptCalls:
         self._scripting.running = running
         return running
 
-    def _end(self, ctx: Context) -> None:
+    def _end(self) -> None:
         self._scripting.running = None
         self._propagation.targets = ALL
         self._context.argv = self._running.argv = []  # otherwise the last value would outlive its key
-        # The script's writes are already queued for propagation. The script itself is not propagated.
-        if ctx.propagates():
-            ctx.propagate_instead([])
 
     def _run_nested(self, start: Callable[[], Reply]) -> Reply:
         """Calls `start` as part of the script that is already running, with the same ACL user and

@@ -107,3 +107,11 @@ def test_the_write_after_a_read_only_script_is_propagated(script) -> None:
     assert harness.call(*script, 0) == 1
     harness.call("SET", "k", "1")
     assert harness.feeds() == stream("SELECT 0", "SET k 1")
+
+
+def test_replacement_commands_from_outside_a_call_are_ignored() -> None:
+    harness = EngineHarness()
+    harness.feeds()
+    harness.client.session.context.instead = []
+    harness.call("SET", "k", "1")
+    assert harness.feeds() == stream("SELECT 0", "SET k 1")

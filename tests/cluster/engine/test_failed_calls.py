@@ -1,9 +1,9 @@
-"""Tests that a write that cannot allocate memory leaves no empty key, and the replica with the same data."""
+"""Tests that a write that fails halfway leaves no empty key, and the replica with the same data."""
 
 import pytest
 
 from starling.cluster.store.keyspace import Keyspace
-from starling.extending import Hash, List, Set, SortedSet
+from starling.extending import CommandError, Hash, List, Set, SortedSet
 from starling.hot_path import IS_COMPILED
 from tests.cluster.engine.test_library_commands import Pair, content
 from tests.support.engine_harness import Client
@@ -21,13 +21,13 @@ def pair():
     return made
 
 
-def fail_once(monkeypatch, owner, method, skipped=0):
-    """Makes a method raise MemoryError once, after `skipped` successful calls."""
+def fail_once(monkeypatch, owner, method, skipped=0, error=MemoryError):
+    """Makes a method raise an error once, after `skipped` successful calls."""
     real, failures = getattr(owner, method), iter([False] * skipped + [True])
 
     def call(*args):
         if next(failures, False):
-            raise MemoryError
+            raise error
         return real(*args)
 
     monkeypatch.setattr(owner, method, call)
@@ -83,10 +83,15 @@ def test_a_collection_that_gets_no_element_is_not_created(pair, monkeypatch, req
         ("MSET a 1 b 2", Keyspace, "put"),
     ],
 )
-def test_the_replica_gets_the_part_of_a_write_that_was_done(pair, monkeypatch, request_text, owner, method):
+@pytest.mark.parametrize(
+    ("error", "reply"), [(MemoryError, b"ERR out of memory"), (KeyError, b"ERR internal")]
+)
+def test_the_replica_gets_the_part_of_a_write_that_was_done(
+    pair, monkeypatch, request_text, owner, method, error, reply
+):
     before = content(pair.primary)
-    fail_once(monkeypatch, owner, method, skipped=1)
-    assert pair.call(*request_text.split()).startswith(b"ERR out of memory")
+    fail_once(monkeypatch, owner, method, skipped=1, error=error)
+    assert pair.call(*request_text.split()).startswith(reply)
     assert content(pair.primary) != before
     pair.replicate()
 
@@ -100,3 +105,10 @@ def test_a_woken_move_that_fails_keeps_its_element(pair, monkeypatch):
     pair.call("RENAME", "staged", "jobs")
     assert (pair.call("LRANGE", "jobs", 0, -1), pair.call("EXISTS", "new")) == ([b"a", b"b"], 0)
     pair.replicate()
+
+
+@needs_patching
+def test_an_error_reply_after_a_change_does_not_propagate_the_request(pair, monkeypatch):
+    fail_once(monkeypatch, Keyspace, "put", skipped=1, error=CommandError("ERR refused"))
+    assert pair.call("MSET", "a", 1, "b", 2) == b"ERR refused"
+    assert [b"SET", b"a", b"1"] in pair.replicate()

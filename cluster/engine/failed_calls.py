@@ -1,9 +1,10 @@
-"""Cleans up after a command that could not allocate memory. Redis exits instead."""
+"""Cleans up after a handler that raised an exception, such as MemoryError, where Redis would exit."""
 
 from __future__ import annotations
 
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.server.context import Context
+from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.key_effects import is_empty, replacement_command
 from starling.cluster.store.key_entry import expiry_of, value_in
 from starling.protocol.resp.types import ErrorReply
@@ -13,20 +14,26 @@ _ALLOCATE_FIRST = ("string", "bitmap")
 """The command groups that allocate before they change a key, and report each change at once."""
 
 
-def recover(ctx: Context, entry: CommandEntry, has_reported_changes: bool) -> ErrorReply:
-    """Returns the error for a command that raised MemoryError, perhaps halfway through a write.
+def recover(ctx: Context, entry: CommandEntry, error: Exception, has_reported_changes: bool) -> ErrorReply:
+    """Returns the error for a command that raised `error`, perhaps halfway through a write.
 
     A collection that the command left empty is deleted. The replicas and the AOF get the present state of its
     keys, because the command itself would do more there than it did here.
     """
-    ctx.server.host.log("warning", f"Out of memory in {entry.name}")
+    if isinstance(error, CommandError):
+        reply, may_have_written = error.reply, False
+    elif isinstance(error, MemoryError):
+        ctx.server.host.log("warning", f"Out of memory in {entry.name}")
+        reply, may_have_written = OUT_OF_MEMORY, entry.spec.group not in _ALLOCATE_FIRST
+    else:
+        reply, may_have_written = ctx.server.internal_error(ctx.argv[0]), True
     ctx.rewritten = None
-    # A custom command has no targets, because it propagates its own changes.
-    if entry.writes and entry.targets and (has_reported_changes or entry.spec.group not in _ALLOCATE_FIRST):
+    # Scripts and custom commands have no targets, because they propagate their own changes.
+    if entry.writes and entry.targets and (has_reported_changes or may_have_written):
         keys = [ctx.argv[at] for at, flags in entry.spec.flagged_keys(ctx.argv) if "RO" not in flags]
         if keys:
             ctx.propagate_instead([each for key in dict.fromkeys(keys) if (each := _settle(ctx, key))])
-    return OUT_OF_MEMORY
+    return reply
 
 
 def _settle(ctx: Context, key: bytes) -> list[bytes] | None:
