@@ -9,7 +9,7 @@ from functools import partial
 
 from starling.cluster.engine import checks
 from starling.cluster.engine.command_table import CommandEntry
-from starling.cluster.engine.propagate import Propagation
+from starling.cluster.engine.propagate import ALL, Propagation
 from starling.cluster.scripting.python_functions import ReplyTypeError, as_reply, call_custom
 from starling.cluster.server.context import Context
 from starling.cluster.server.library_context import LibraryContext
@@ -72,7 +72,7 @@ def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list
     if server.scripting.running is not None:
         server.scripting.running.has_written = True  # SCRIPT KILL must refuse from now on
     if not server.loading:
-        propagation.add(database, argv)
+        propagation.add_call(database, argv, None, ALL)
 
 
 def _check_write(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError | None:

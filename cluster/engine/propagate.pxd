@@ -17,7 +17,7 @@ cdef class Propagation:
     cdef public int targets
 
     @cython.locals(has_aof=cython.bint, has_replicas=cython.bint, observed=cython.int)
-    cpdef int wanted(self, int targets) except -1
+    cdef int _wanted(self, int targets, int allowed) except -1
     cpdef add(self, object database, list argv)
     cpdef add_call(self, object database, list argv, list rewritten, int targets)
     @cython.locals(pending=list)

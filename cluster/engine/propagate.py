@@ -30,8 +30,8 @@ WriteObserver = Callable[[list[list[bytes]]], None]
 class Propagation:
     """Buffers executed writes until they are appended to the replication stream and the AOF.
 
-    `targets` is a bit mask of those two destinations. A script can exclude either or both with
-    redis.set_repl().
+    `targets` is a bit mask of those two destinations. A script can exclude either or both for its own
+    writes with redis.set_repl().
     """
 
     __slots__ = ("_aof_buffer", "_out_of_memory", "_replication", "observer", "pending", "targets")
@@ -48,23 +48,18 @@ class Propagation:
         self.observer: WriteObserver | None = None
         """Receives the writes of each flush(), without MULTI and EXEC, whatever `targets` says."""
 
-    def wanted(self, targets: int) -> int:
-        """Returns the destinations in the bit mask `targets` (AOF, replicas) that a write must actually go
-        to.
-
-        A destination is dropped if this node does not use it, or if the running script has excluded it with
-        redis.set_repl().
-        """
+    def _wanted(self, targets: int, allowed: int) -> int:
+        """Returns the destinations that are in both bit masks and that this node uses."""
         has_aof, has_replicas = self._aof_buffer.is_open, self._replication.feeds_anyone()
         # A command that is not meant for the AOF, such as PUBLISH, changes no data.
         observed = _OBSERVER if self.observer is not None and targets & _AOF else 0
         if not has_aof and not has_replicas:
             return observed
-        return (has_aof * _AOF | has_replicas * _REPLICAS) & targets & self.targets | observed
+        return (has_aof * _AOF | has_replicas * _REPLICAS) & targets & allowed | observed
 
     def add(self, database: int, argv: list[bytes]) -> None:
-        """Queues a write command for the replicas and the AOF. The next flush() sends it."""
-        targets = self.wanted(_AOF | _REPLICAS)
+        """Queues a write of the server itself, such as an expired key's DEL. No script can hold it back."""
+        targets = self._wanted(_AOF | _REPLICAS, _AOF | _REPLICAS)
         if targets:
             self.pending.append((database, argv, targets))
 
@@ -72,7 +67,7 @@ class Propagation:
         self, database: int, argv: list[bytes], rewritten: list[list[bytes]] | None, targets: int
     ) -> None:
         """Queues an executed command or, unless None, its handler's replacements (SREM for SPOP)."""
-        targets = self.wanted(targets)
+        targets = self._wanted(targets, self.targets)
         if not targets:
             return
         if rewritten is None:

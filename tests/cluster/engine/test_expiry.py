@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import pytest
+
 from tests.support.local import Local
 
 
@@ -14,3 +16,26 @@ def test_expired_keys_and_fields_are_propagated_as_deletions() -> None:
     local.engine.tick()
     assert sorted(local.written) == [[b"DEL", b"key"], [b"HDEL", b"hash", b"field"]]
     assert local.call("EXISTS", "key", "hash") == 0
+
+
+def with_expiring_key_and_field() -> Local:
+    local = Local()
+    local.call("SET", "k", 5, "PX", 100)
+    local.call("HSET", "h", "f", 5)
+    local.call("HPEXPIRE", "h", 100, "FIELDS", 1, "f")
+    local.written.clear()
+    return local
+
+
+def deletions(local: Local) -> list[bytes]:
+    return [argv[0] for argv in local.written if argv[0].endswith(b"DEL")]
+
+
+@pytest.mark.parametrize("targets", ["REPL_NONE", "REPL_AOF", "REPL_REPLICA"])
+def test_a_script_cannot_hold_back_expiry(targets: str) -> None:
+    local = with_expiring_key_and_field()
+    local.now_ms += 200
+    local.call(
+        "EVAL", f"redis.set_repl(redis.{targets}) redis.call('GET', 'k') redis.call('HGET', 'h', 'f')", 0
+    )
+    assert deletions(local) == [b"DEL", b"HDEL"]
