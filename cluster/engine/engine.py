@@ -277,6 +277,8 @@ class Engine:
             self._server.pubsub.send_deferred()
         session.skips, session.skips_next = session.skips_next, False
         reply = self._run_checks(session, argv)
+        if self._propagation.pending:  # The checks have found an expired key, and no command has run.
+            self._propagation.flush(together=False)
         self.executor.ended_ns = self._clock.stopwatch_ns()
         suppress_reply, session.skips = session.skips or not session.replies_on, False
         if session in self._postponed:
@@ -364,6 +366,9 @@ class Engine:
         """Retries the requests that were postponed by a client pause, a running MIGRATE, a long script or a
         wait for replicas. A request whose obstacle remains is postponed again.
         """
+        if self._propagation.depth:  # They must not become part of a request such as FAILOVER ABORT.
+            self.retry_soon()
+            return
         postponed, self._postponed = self._postponed, {}
         for session, argv in postponed.items():
             session.waiting = None
@@ -372,7 +377,7 @@ class Engine:
                 session.finish(reply)
 
     def retry_soon(self) -> None:
-        """Schedules retry_postponed() for the next event loop iteration. Safe to call during a request."""
+        """Schedules retry_postponed() for the next event loop iteration."""
         if self._postponed:
             self._server.host.soon(self.retry_postponed)
 
@@ -447,10 +452,11 @@ class Engine:
 
     def propagate(self, database: int, argv: list[bytes]) -> None:
         """Sends a write command that the node generated itself, not on a client's request, to the replicas
-        and the AOF.
+        and the AOF. During a request, it goes out with that request's writes.
         """
         self._propagation.add(database, argv)
-        self._propagation.flush(together=False)
+        if not self._propagation.depth:
+            self._propagation.flush(together=False)
 
     def apply(self, argv: list[bytes]) -> None:
         """Applies a command from the primary's stream, without checks or a reply.
@@ -460,6 +466,8 @@ class Engine:
         self._applier.apply(argv)
         if self._propagation.pending:
             self._propagation.flush(together=True, to_replicas=False)
+        if self._server.waiters.ready:
+            self._unblocker.serve_ready()
 
     @property
     def applied_database(self) -> int:

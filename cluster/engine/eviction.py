@@ -94,11 +94,12 @@ class Eviction:
 
         Returns False if memory is still over the limit and the policy finds nothing more to evict.
         """
-        return self._run(between_requests=False)
+        self._server.is_oom = not self._run(between_requests=False)
+        return not self._server.is_oom
 
     def run_between_requests(self) -> None:
         """Like run(), for the cron, which runs while no batch of requests is in memory."""
-        self._run(between_requests=True)
+        self._server.is_oom = not self._run(between_requests=True)
 
     def _run(self, between_requests: bool) -> bool:
         server = self._server
@@ -165,6 +166,7 @@ class Eviction:
         per-request work limit. Returns the estimated bytes still over the limit.
         """
         server = self._server
+        assert not (self._propagation.depth or server.scripting.is_suspended), "Eviction inside a request"
         options = server.options
         # Values queued for lazy freeing still count as used memory, so free them before evicting any key.
         if server.lazy_free:

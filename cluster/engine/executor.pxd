@@ -29,14 +29,13 @@ cdef class Executor:
     cdef Clock _clock
     cdef LoopStatistics _loop
     cdef SlotStats _slot_stats
-    cdef int _depth
     cdef Session _serving, _waking
     cdef readonly object unblocker
     cdef public long long ended_ns
 
     @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,
                    spent_ns=cython.longlong, usec=cython.longlong, dirty=cython.longlong, database=Keyspace,
-                   rewritten=list, outer_rewritten=list)
+                   rewritten=list, outer_rewritten=list, propagation=Propagation)
     cpdef object call(self, Session session, CommandEntry entry, list argv)
     cdef _end_request(self, Session session, CommandEntry entry, list argv, long long spent_ns)
     @cython.locals(entry=CommandEntry, user=User)

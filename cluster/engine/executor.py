@@ -52,7 +52,6 @@ class Executor:
         self._clock = server.clock
         self._loop = server.statistics.loop
         self._slot_stats = server.slot_stats
-        self._depth = 0
         self._serving: Session | None = None
         self._waking: Session | None = None
         """The client whose request has woken the blocked clients that are now being served."""
@@ -62,7 +61,7 @@ class Executor:
 
     def call(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """Runs a handler and returns its reply, updating statistics, MONITOR, replicas and the AOF."""
-        server = self._server
+        server, propagation = self._server, self._propagation
         context: Context = session.context
         context.argv = argv
         session.last_command = entry.name
@@ -77,18 +76,18 @@ class Executor:
         began_ns = self._clock.stopwatch_ns()
         # A client's calls share its context, but what a call propagates must not affect any other.
         outer_rewritten, context.rewritten = context.rewritten, None
-        self._depth += 1
+        propagation.depth += 1
         try:
             reply = invoke(entry.handler, context, argv, entry.first_arg_index)
         except Exception as error:
             reply = recover(context, entry, error, server.dirty != dirty)
         finally:
-            self._depth -= 1
+            propagation.depth -= 1
             rewritten, context.rewritten = context.rewritten, outer_rewritten
             database.touches = True
         self.ended_ns = self._clock.stopwatch_ns()
         if entry.targets and (rewritten is not None or server.dirty != dirty) and server.propagates():
-            self._propagation.add_call(context.db.index, argv, rewritten, entry.targets)
+            propagation.add_call(context.db.index, argv, rewritten, entry.targets)
         spent_ns = self.ended_ns - began_ns
         self._loop.commands += 1
         stats = entry.stats
@@ -109,7 +108,7 @@ class Executor:
         if type(reply) is ErrorReply:
             stats.failed_calls += 1
             server.statistics.count_error(reply)
-        if not self._depth:
+        if not propagation.depth:
             self._end_request(session, entry, argv, spent_ns)
         return reply
 
@@ -157,18 +156,18 @@ class Executor:
 
     def call_from_primary(self, session: Session, argv: list[bytes]) -> Reply:
         """Runs a command from the primary's replication stream, and returns its reply. Its writes are only
-        queued for the AOF; the caller must call Propagation.flush().
+        queued for the AOF; the caller must call Propagation.flush(), and then wake blocked clients.
         """
         entry = self._table.find(argv)
         if entry is None or not entry.can_run(len(argv)):
             return ErrorReply(b"ERR no such command")
-        self._depth += 1
         earlier_ns = entry.stats.spent_ns
-        reply = self.call(session, entry, argv)
+        self._propagation.depth += 1
+        try:
+            reply = self.call(session, entry, argv)
+        finally:
+            self._propagation.depth -= 1
         self._loop.command_ns += entry.stats.spent_ns - earlier_ns
-        self._depth -= 1
-        if self._waiters.ready and not self._depth:
-            self.unblocker.serve_ready()
         return reply
 
     def call_from_file(self, session: Session, argv: list[bytes]) -> Reply:
@@ -201,13 +200,13 @@ class Executor:
         context.db.touches = not session.no_touch
         began_ns = self._clock.stopwatch_ns()
         reply: Reply
-        self._depth += 1
+        self._propagation.depth += 1
         try:
             reply = waiter.attempt(key)
         except Exception as error:
             reply = recover(context, entry, error, self._server.dirty != dirty)
         finally:
-            self._depth -= 1
+            self._propagation.depth -= 1
             rewritten, context.rewritten = context.rewritten, None
             context.db.touches = True
         if rewritten is not None or self._server.dirty != dirty:
@@ -244,11 +243,11 @@ class Executor:
 
     def is_nested(self) -> bool:
         """Returns whether the current command runs inside EXEC or a script, where it cannot block."""
-        return self._depth > 1
+        return self._propagation.depth > 1
 
     def current_client(self) -> Session | None:
         """Returns the client whose request is running, or None between requests."""
-        if self._serving is None or not self._depth:
+        if self._serving is None or not self._propagation.depth:
             return None
         context: Context = self._serving.context
         return context.client
@@ -259,15 +258,15 @@ class Executor:
 
     def close_client(self, session: Session) -> None:
         """Closes a client's connection. If that client's request is running, it gets its reply first."""
-        if session is self._serving and self._depth:
+        if session is self._serving and self._propagation.depth:
             session.close_after_reply = True
         else:
             session.close()
 
     def suspend(self) -> _SavedRequest:
         """Sets the request aside while its script yields to other clients. Returns the state for resume()."""
-        state = (self._depth, self._serving, self._propagation.pending, self._server.clock.now_ms)
-        self._depth, self._serving, self._propagation.pending = 0, None, []
+        state = (self._propagation.depth, self._serving, self._propagation.pending, self._server.clock.now_ms)
+        self._propagation.depth, self._serving, self._propagation.pending = 0, None, []
         self._server.scripting.is_suspended = True
         self._server.refresh()
         return state
@@ -276,7 +275,7 @@ class Executor:
         """Restores the request state that suspend() saved when a script yielded to the event loop. That
         includes the request's start time, so that no key expires during a script.
         """
-        self._depth, self._serving, self._propagation.pending, self._server.clock.now_ms = state
+        self._propagation.depth, self._serving, self._propagation.pending, self._server.clock.now_ms = state
         self._server.scripting.is_suspended = False
         self._server.refresh()
 
@@ -296,7 +295,7 @@ class Executor:
             tracking.remember(session, (argv[entry.first_key],) if has_one_key else entry.spec.keys(argv))
             if tracking.exceeds(self._server.options.tracking_table_max_keys):
                 self._server.fast_path_allowed = self._server.read_fast_path_allowed = False
-        if not self._depth and session.queue is None and not entry.name.startswith("client|"):
+        if not self._propagation.depth and session.queue is None and not entry.name.startswith("client|"):
             mode.caching_override = False
 
     def _flush(self, session: Session, together: bool) -> None:

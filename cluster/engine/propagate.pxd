@@ -14,7 +14,7 @@ cdef class Propagation:
     cdef object _out_of_memory
     cdef public object observer
     cdef public list pending
-    cdef public int targets
+    cdef public int depth, targets
 
     @cython.locals(has_aof=cython.bint, has_replicas=cython.bint, observed=cython.int)
     cdef int _wanted(self, int targets, int allowed) except -1

@@ -34,7 +34,7 @@ class Propagation:
     writes with redis.set_repl().
     """
 
-    __slots__ = ("_aof_buffer", "_out_of_memory", "_replication", "observer", "pending", "targets")
+    __slots__ = ("_aof_buffer", "_out_of_memory", "_replication", "depth", "observer", "pending", "targets")
 
     def __init__(
         self, replication: Replication, aof_buffer: AofBuffer, out_of_memory: Callable[[], None]
@@ -44,6 +44,8 @@ class Propagation:
         self._replication = replication
         self._aof_buffer = aof_buffer
         self.pending: list[tuple[int, list[bytes], int]] = []
+        self.depth = 0
+        """The number of nested calls in progress: 0 between requests, 2 or more inside EXEC or a script."""
         self.targets = ALL
         self.observer: WriteObserver | None = None
         """Receives the writes of each flush(), without MULTI and EXEC, whatever `targets` says."""
@@ -82,6 +84,7 @@ class Propagation:
         With `together`, several commands are wrapped in MULTI and EXEC. Pass `to_replicas=False` if the
         replicas have already received them.
         """
+        assert not self.depth, "A flush would split the writes of a request"
         pending, self.pending = self.pending, []
         try:
             self._feed_all(pending, together, to_replicas)

@@ -221,9 +221,7 @@ class ScriptCalls:
         running.reset(name, ctx.argv, is_function)
         running.began_ns = server.clock.stopwatch_ns()
         running.is_read_only = reads_only or _declares(flags, "no-writes")
-        running.is_oom = (
-            server.near_limit and not _declares(flags, "allow-oom") and not server.perform_evictions()
-        )
+        running.is_oom = server.is_oom and not _declares(flags, "allow-oom")
         running.may_cross_slots = not server.is_sharded or flags is None or "allow-cross-slot-keys" in flags
         self._inherit_client(ctx)
         self._scripting.running = running

@@ -33,7 +33,7 @@ cdef class Server:
     cdef public object users, maintenance
     cdef public dict sessions
     cdef public list databases
-    cdef public bint exports_slots, is_sharded, refuses_writes
+    cdef public bint exports_slots, is_oom, is_sharded, refuses_writes
     cdef public bint _loading
     cdef public set in_transfer
     cdef public long long dirty

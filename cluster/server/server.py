@@ -130,7 +130,8 @@ class Server:
     - `exports_slots` is true while a slot migration streams writes to another node.
     - `slot_maps` caches the replies of CLUSTER SLOTS and CLUSTER SHARDS.
     - `near_limit` is true while memory use is close to `maxmemory`. A write must then first call
-      `perform_evictions`, which returns False if it cannot free enough memory.
+      `perform_evictions`, which returns False if it cannot free enough memory. `is_oom` keeps that outcome
+      for scripts, because nothing may be evicted inside a request.
     - `fast_path_allowed` is true while no server-wide condition requires the pre-execution checks.
       `read_fast_path_allowed` is the same for requests that do not write. Call `refresh()` after changing any
       state that these flags depend on.
@@ -158,6 +159,7 @@ class Server:
         "faults",
         "host",
         "in_transfer",
+        "is_oom",
         "is_sharded",
         "lacks_in_sync_replicas",
         "lazy_free",
@@ -242,7 +244,7 @@ class Server:
             self.buffer_bytes,
         )
         self.perform_evictions: Callable[[], bool]
-        self.near_limit = self.save_failed = False
+        self.near_limit = self.is_oom = self.save_failed = False
         self.lacks_in_sync_replicas = self.awaits_in_sync_replicas = self.refuses_writes = False
         self.fast_path_allowed = self.read_fast_path_allowed = True
         self.slow_threshold_usec = 0
@@ -494,6 +496,7 @@ class Server:
             self.limits_memory() and self.memory.limited_bytes() + MEMORY_MARGIN_BYTES > options.maxmemory
         )
         if not self.near_limit:
+            self.is_oom = False
             self.statistics.exceeds_memory(exceeds=False, now_ms=now_ms)
         self.read_fast_path_allowed = not (
             self._loading

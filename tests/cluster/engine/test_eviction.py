@@ -239,3 +239,22 @@ def test_memory_freed_by_a_deletion_is_available_immediately(policy: str, remova
     local.call(*removal.split())
     assert local.call("SET", "a", VALUE) == local.call("SET", "b", VALUE) == OK
     assert local.call("EXISTS", "a", "b") == 2
+
+
+@pytest.mark.parametrize("policy", ["allkeys-lru", "noeviction"])
+@pytest.mark.parametrize("overflow", [("SETRANGE", "big", 9_000_000, "x"), ("CONFIG", "SET", "maxmemory", 1)])
+def test_memory_is_checked_before_a_transaction_and_not_inside(policy: str, overflow: tuple) -> None:
+    local = limited(policy, 3000)
+    database = local.server.databases[0]
+    local.host.measure = lambda: Allocated(
+        0,
+        9_000_000 * database.exists(b"big")
+        + KEY_BYTES
+        + sum(each.fixed_bytes() for each in local.server.databases),
+    )
+    script = ("EVAL", "return redis.call('INCR', 'a')", 0)
+    for request in (("MULTI",), ("SET", "a", 1), overflow, script):
+        local.call(*request)
+    assert local.call("EXEC")[-1] == 2
+    assert local.server.statistics.evicted_keys == 0
+    assert (local.written[0], local.written[-1]) == ([b"MULTI"], [b"EXEC"])
