@@ -29,6 +29,7 @@ cdef class Executor:
     cdef Clock _clock
     cdef LoopStatistics _loop
     cdef SlotStats _slot_stats
+    cdef list _deferred
     cdef Session _serving, _waking
     cdef readonly object unblocker
     cdef public long long ended_ns

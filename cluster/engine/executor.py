@@ -5,6 +5,8 @@ The bookkeeping covers statistics, MONITOR, client tracking, propagation of writ
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from starling.cluster.engine.command_table import CommandEntry, CommandTable
 from starling.cluster.engine.failed_calls import recover
 from starling.cluster.engine.invoke import invoke
@@ -55,6 +57,7 @@ class Executor:
         self._serving: Session | None = None
         self._waking: Session | None = None
         """The client whose request has woken the blocked clients that are now being served."""
+        self._deferred: list[Callable[[], object]] = []
         self.unblocker = Unblocker(server, table, self._retry_blocked, self._record_blocked)
         self.ended_ns = 0
         """The time at which the latest request finished, in nanoseconds on the monotonic clock."""
@@ -121,6 +124,8 @@ class Executor:
             self._server.statistics.cross_slot_requests += 1
         if self._propagation.pending:
             self._flush(session, entry.is_atomic)
+        while self._deferred and not self._server.scripting.is_suspended:
+            self._deferred.pop(0)()
         if self._waiters.ready and not self._server.scripting.is_suspended:
             self._wake_blocked(session)
 
@@ -244,6 +249,13 @@ class Executor:
     def is_nested(self) -> bool:
         """Returns whether the current command runs inside EXEC or a script, where it cannot block."""
         return self._propagation.depth > 1
+
+    def after_request(self, call: Callable[[], object]) -> None:
+        """Calls `call` once the running request has propagated its writes, or now if there is none."""
+        if self._propagation.depth or self._server.scripting.is_suspended:
+            self._deferred.append(call)
+        else:
+            call()
 
     def current_client(self) -> Session | None:
         """Returns the client whose request is running, or None between requests."""

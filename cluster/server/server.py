@@ -82,6 +82,9 @@ class Runner(Protocol):
         cannot block.
         """
 
+    def after_request(self, call: Callable[[], object]) -> None:
+        """Calls `call` once the running request has propagated its writes, or now if there is none."""
+
     def lookup(self, argv: Sequence[bytes]) -> CommandSpec | None:
         """Returns the command or subcommand that a request names, or None if it is unknown."""
 
@@ -143,6 +146,7 @@ class Server:
     __slots__ = (
         "_loading",
         "_pauses",
+        "_pauses_expiry",
         "acl_log",
         "active_expiry",
         "aof_buffer",
@@ -252,6 +256,7 @@ class Server:
         # True while a replica serves old data while it loads a full sync (repl-diskless-load swapdb).
         self.async_loading = False
         self._pauses: dict[str, tuple[bool, int]] = {}
+        self._pauses_expiry = False
 
     def _build_client_state(self) -> None:
         """Creates the tables of what clients watch, wait for, subscribe to and may do."""
@@ -424,6 +429,11 @@ class Server:
         writes. Pauses with different values of `reason` ("client", "failover", "shutdown") are independent.
         """
         self._pauses[reason] = (everything, until_ms)
+        # A transaction or script that is running may still write, so it must still delete expired keys.
+        self.runner.after_request(self._pause_expiry)
+
+    def _pause_expiry(self) -> None:
+        self._pauses_expiry = True
         self.refresh()
 
     def extend_pause(self, reason: str, until_ms: int, *, everything: bool) -> None:
@@ -450,7 +460,10 @@ class Server:
         if not self._pauses:
             return False
         now_ms = self.clock.now_ms
-        return any(until_ms > now_ms and (writes or all_) for all_, until_ms in self._pauses.values())
+        if any(until_ms <= now_ms for _, until_ms in self._pauses.values()):
+            # Expiry must resume with the writes. Otherwise they would replace expired keys without a DEL.
+            self.refresh()
+        return any(writes or everything for everything, _ in self._pauses.values())
 
     def waiting_bytes(self) -> int:
         """Returns the bytes buffered for replicas and the AOF, which do not count toward `maxmemory`."""
@@ -518,7 +531,8 @@ class Server:
         )
         self.replication.offset_frozen = not self._pauses.keys().isdisjoint(("failover", "shutdown"))
         is_replica = self.replication.primary is not None
-        deletes = not (is_replica or self._pauses or self._loading or self.slot_state.import_stage)
+        self._pauses_expiry = self._pauses_expiry and bool(self._pauses)
+        deletes = not (is_replica or self._pauses_expiry or self._loading or self.slot_state.import_stage)
         self.aof_buffer.has_timestamps = options.aof_timestamp_enabled
         self.events.configure(options.notify_keyspace_events)
         self.update_keyspace_hooks()

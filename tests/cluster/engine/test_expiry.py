@@ -39,3 +39,21 @@ def test_a_script_cannot_hold_back_expiry(targets: str) -> None:
         "EVAL", f"redis.set_repl(redis.{targets}) redis.call('GET', 'k') redis.call('HGET', 'h', 'f')", 0
     )
     assert deletions(local) == [b"DEL", b"HDEL"]
+
+
+@pytest.mark.parametrize("reason", ["client", "failover"])
+def test_expiry_resumes_together_with_writes(reason: str) -> None:
+    local = with_expiring_key_and_field()
+    local.server.pause(reason, local.now_ms + 230, everything=False)
+    local.now_ms += 235
+    assert (local.call("INCR", "k"), local.call("HINCRBY", "h", "f", 1)) == (1, 1)
+    assert deletions(local) == [b"DEL", b"HDEL"]
+
+
+def test_a_pause_stops_expiry_only_after_the_transaction_that_starts_it() -> None:
+    local = with_expiring_key_and_field()
+    local.now_ms += 200
+    for request in ("MULTI", "CLIENT PAUSE 1000 WRITE", "CONFIG SET hz 20", "INCR k", "EXEC"):
+        local.call(*request.split())
+    assert local.call("HGET", "h", "f") is None
+    assert deletions(local) == [b"DEL"]
