@@ -49,6 +49,19 @@ class AofFolder:
         data = self.files.read(self.path(f"{self.prefix}.manifest"))
         if data is not None:
             self.manifest = self._parsed(data)
+            self._correct_base_suffix()
+
+    def _correct_base_suffix(self) -> None:
+        """Earlier releases listed the wrong suffix if `aof-use-rdb-preamble` changed during a rewrite."""
+        manifest, base = self.manifest.copy(), self.manifest.base
+        if base is None or self.files.size_bytes(self.path(base.name)) is not None:
+            return
+        stem, _, suffix = base.name.rpartition(".base.")
+        name = f"{stem}.base.{'aof' if suffix == 'rdb' else 'rdb'}"
+        if self.files.size_bytes(self.path(name)) is not None:
+            self._log("warning", f"The AOF manifest lists {base.name} instead of {name}. Correcting it.")
+            manifest.base = AofFile(name, base.sequence, BASE)
+            self.persist(manifest)
 
     def read(self) -> None:
         """Reads the manifest, and moves in an AOF from before Redis 7.0. Raises AofFolderError or OSError."""

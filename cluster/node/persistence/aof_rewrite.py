@@ -155,12 +155,13 @@ class AofRewriter:
         """Forks the rewrite child. Returns an error message on failure."""
         self.is_scheduled = False
         manifest = self._folder.manifest.copy()
-        base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
+        is_rdb = self._options.aof_use_rdb_preamble  # CONFIG SET may change it before the child ends.
+        base = manifest.set_base(self._folder.prefix, is_rdb=is_rdb)
         progress = self._rdb.track_child()
 
         def ended(failure: str) -> None:
             self._rdb.children.close(progress, AOF)
-            self._ended(child, failure)
+            self._ended(child, failure, is_rdb=is_rdb)
 
         try:
             self._folder.make()
@@ -184,7 +185,7 @@ class AofRewriter:
         self._log("notice", f"Background append only file rewriting started by pid {child.pid}")
         return None
 
-    def _ended(self, child: Child, failure: str) -> None:
+    def _ended(self, child: Child, failure: str, *, is_rdb: bool) -> None:
         if child is not self._child:
             return
         self._child = None
@@ -193,7 +194,7 @@ class AofRewriter:
         if not failure:
             self._log("notice", "Background AOF rewrite terminated with success")
             try:
-                self._install()
+                self._install(is_rdb=is_rdb)
             except RESOURCE_ERRORS as error:
                 failure = error_text(error)
         if failure:
@@ -207,11 +208,11 @@ class AofRewriter:
             return
         self._log("notice", "Background AOF rewrite finished successfully")
 
-    def _install(self) -> None:
+    def _install(self, *, is_rdb: bool) -> None:
         """Switches the manifest to the new base file, and retires the files that it replaces."""
         aof, began_ns = self._aof, self._server.clock.stopwatch_ns()
         manifest = self._folder.manifest.copy()
-        base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
+        base = manifest.set_base(self._folder.prefix, is_rdb=is_rdb)
         if aof.state == WAITING:
             aof.adopt_increment(manifest.add_increment(self._folder.prefix).name)
         elif aof.is_suspended:

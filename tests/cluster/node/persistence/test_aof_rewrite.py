@@ -234,3 +234,21 @@ def test_no_write_is_duplicated_when_the_first_base_needs_two_attempts(
     single.world.kill()
     single.start(appendonly="yes")
     assert single.connect().send(b"MGET a b\r\nLLEN l\r\n") == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n:4\r\n"
+
+
+@pytest.mark.parametrize(("before", "after"), [("yes", b"no"), ("no", b"yes")])
+def test_the_format_can_change_during_a_rewrite(before: str, after: bytes) -> None:
+    single = filled(aof_use_rdb_preamble=before)
+    single.connect().send(b"BGREWRITEAOF\r\nCONFIG SET aof-use-rdb-preamble %b\r\nSET b 2\r\n" % after, 500)
+    assert single.logged("Background AOF rewrite finished successfully")
+    assert restarted(single) == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n:3\r\n"
+
+
+@pytest.mark.parametrize(("preamble", "real", "listed"), [("yes", b"rdb", b"aof"), ("no", b"aof", b"rdb")])
+def test_a_manifest_with_the_wrong_base_suffix_is_repaired(preamble: str, real: bytes, listed: bytes) -> None:
+    single = filled(aof_use_rdb_preamble=preamble)
+    single.connect().send(b"BGREWRITEAOF\r\nSET b 2\r\n", 500)
+    intact = bytes(single.disk.contents[MANIFEST])
+    single.world.files.write_atomically(MANIFEST, intact.replace(b"base." + real, b"base." + listed))
+    assert restarted(single) == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n:3\r\n"
+    assert single.disk.contents[MANIFEST] == intact
