@@ -89,7 +89,7 @@ class Engine:
         self.run, self.is_nested = executor.call_from_exec, executor.is_nested
         self.close_client, self.unblock = executor.close_client, self._unblocker.unblock
         self.run_script, self.when_idle = self._script_calls.run, self._script_calls.when_idle
-        self.after_request = executor.after_request
+        self.is_mid_request, self.after_request = executor.is_mid_request, executor.after_request
         self.tick = self._cron.tick
 
         server.runner = self

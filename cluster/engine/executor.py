@@ -250,6 +250,11 @@ class Executor:
         """Returns whether the current command runs inside EXEC or a script, where it cannot block."""
         return self._propagation.depth > 1
 
+    def is_mid_request(self) -> bool:
+        """Returns whether the data may hold part of a request, which a snapshot must not capture."""
+        depth = self._propagation.depth
+        return depth > 1 or bool(depth and self._propagation.pending) or self._server.scripting.is_suspended
+
     def after_request(self, call: Callable[[], object]) -> None:
         """Calls `call` once the running request has propagated its writes, or now if there is none."""
         if self._propagation.depth or self._server.scripting.is_suspended:

@@ -82,6 +82,9 @@ class Runner(Protocol):
         cannot block.
         """
 
+    def is_mid_request(self) -> bool:
+        """Returns whether the data may hold part of a request, which a snapshot must not capture."""
+
     def after_request(self, call: Callable[[], object]) -> None:
         """Calls `call` once the running request has propagated its writes, or now if there is none."""
 

@@ -103,6 +103,13 @@ class AofRewriter:
                 "AOF was enabled but there is already another background operation. An AOF background was "
                 "scheduled to start when possible.",
             )
+        elif self._server.runner.is_mid_request():
+            self.is_scheduled = True
+            self._log(
+                "warning",
+                "AOF was enabled during a transaction. An AOF background was scheduled to start when "
+                "possible.",
+            )
         elif self.start() is not None:
             self.is_scheduled = False
             self._aof.stop()
@@ -274,9 +281,9 @@ class AofRewriter:
         """Kills any rewrite and fsyncs the AOF before shutdown. The file stays open, because the shutdown may
         still fail.
 
-        Returns an error message if the first base file is still being written, unless `force` is set.
+        Returns an error message if the first base file is not written yet, unless `force` is set.
         """
-        if self._aof.state == WAITING and self._child is not None:
+        if self._aof.state == WAITING and (self._child is not None or (self.is_scheduled and self.last_ok)):
             if not force:
                 self._log("warning", "Writing initial AOF, can't exit.")
                 return "Writing initial AOF, can't exit."

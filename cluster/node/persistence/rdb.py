@@ -168,6 +168,7 @@ class RdbPersistence:
 
     def track_child(self) -> ChildProgress:
         """Starts progress tracking for a child that will write the whole dataset."""
+        assert not self._server.runner.is_mid_request(), "A fork inside a request"
         return self.children.open(sum(map(len, self._server.databases)), self._options.rdb_key_save_delay)
 
     def file_version(self) -> int:

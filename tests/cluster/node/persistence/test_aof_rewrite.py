@@ -252,3 +252,18 @@ def test_a_manifest_with_the_wrong_base_suffix_is_repaired(preamble: str, real: 
     single.world.files.write_atomically(MANIFEST, intact.replace(b"base." + real, b"base." + listed))
     assert restarted(single) == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n:3\r\n"
     assert single.disk.contents[MANIFEST] == intact
+
+
+REENABLE = b"MULTI\r\nINCR a\r\nCONFIG SET appendonly no\r\nCONFIG SET appendonly yes\r\nINCR b\r\nEXEC\r\n"
+
+
+def test_enabling_the_aof_in_a_transaction_forks_after_it() -> None:
+    single = filled()
+    single.connect().send(REENABLE, 500)
+    assert restarted(single) == b"*2\r\n$1\r\n2\r\n$1\r\n1\r\n:3\r\n"
+
+
+def test_shutdown_is_refused_while_the_first_rewrite_is_scheduled() -> None:
+    single = filled()
+    single.connect().send(REENABLE + b"SHUTDOWN\r\n")
+    assert single.logged("Writing initial AOF, can't exit.")
