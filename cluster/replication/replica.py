@@ -101,10 +101,15 @@ class AckDue:
 
 @value
 class Apply:
-    """The caller must execute these commands in order. `offset` is the replication offset after them."""
+    """The caller must execute these commands in order. `offset` is the replication offset after them.
+
+    If there is a `marker`, it must call Replication.on_marker() after the first `marker_index` commands.
+    """
 
     commands: list[list[bytes]]
     offset: int = field(default=0, compare=False)
+    marker: bytes = b""
+    marker_index: int = 0
 
 
 @value
@@ -157,6 +162,7 @@ class PrimaryLink:
         self._batch: list[list[bytes]] = []
         self._raw = bytearray()
         self._batch_bytes = 0
+        self._marker = b"", 0
         self._transaction: tuple[list[list[bytes]], bytearray] | None = None
         self._acked_ms = 0
         self._awake_ms = self._stalled_at_ms = self._drained_ms = now_ms
@@ -357,7 +363,8 @@ class PrimaryLink:
         if not self._pending_requests:
             self._phase, self._link.error = _ANSWER, ""
             replication_id, offset = self._replication.id, self._replication.offset + 1
-            if self._replication.divergence.wants_full_sync(self._link.last_io_ms):
+            is_forced, self._link.wants_full_sync = self._link.wants_full_sync, False
+            if is_forced or self._replication.divergence.wants_full_sync(self._link.last_io_ms):
                 replication_id, offset = "?", -1
             else:
                 self._log(
@@ -464,6 +471,10 @@ class PrimaryLink:
                 elif slot_records.is_record(argv):
                     self._batch.append(argv)
                     self._batch_bytes = len(self._raw) + len(raw)
+                elif self._replication.awaited_marker and argv[-1].startswith(
+                    self._replication.awaited_marker
+                ):
+                    self._marker = argv[-1], len(self._batch)
             elif name not in (b"ping", b""):
                 self._batch.append(argv)
                 self._batch_bytes = len(self._raw) + len(raw)
@@ -486,9 +497,11 @@ class PrimaryLink:
         self._transaction = None
 
     def _flush(self) -> None:
-        if self._batch:
-            self._effects.append(Apply(self._batch, self._replication.offset + self._batch_bytes))
-            self._batch = []
+        if self._batch or self._marker[0]:
+            replication = self._replication
+            offset = replication.offset + self._batch_bytes if self._batch else replication.written_offset
+            self._effects.append(Apply(self._batch, offset, *self._marker))
+            self._batch, self._marker = [], (b"", 0)
         if self._raw:
             self._replication.feed_verbatim(bytes(self._raw))
             self._raw = bytearray()

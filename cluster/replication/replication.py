@@ -65,6 +65,8 @@ class LinkStatus:
       checking whether a replica has newer data.
     - `sync_error` is why the last full sync could not be loaded, and `retry_delay_ms` the wait after it.
     - `error` is why the last connection failed. It is cleared once the primary accepts a handshake.
+    - `wants_full_sync` makes the next PSYNC ask for a full sync. It applies once, so that the replica resumes
+      with its old data if that sync fails.
     """
 
     state: str = NONE
@@ -78,6 +80,7 @@ class LinkStatus:
     sync_error: str = ""
     error: str = ""
     retry_delay_ms: int = 0
+    wants_full_sync: bool = False
 
     def back_off(self, error: str, *, is_unsupported: bool) -> None:
         """Doubles the wait before the next full sync, because each attempt costs the primary a fork."""
@@ -149,6 +152,10 @@ class Replication:
         """Called when an AOF fsync advances `synced_offset`, so that a replica can report it to its
         primary.
         """
+        self.awaited_marker = b""
+        """The start of the REPLCONF argument that a data check awaits in the primary's stream, or b""."""
+        self.on_marker: Callable[[bytes], None] = lambda _: None
+        """Receives that argument, when exactly the commands before it have been applied."""
         self._outgoing: list[bytes] = []
         """The stream's newest writes. A growing bytearray would copy large values several times."""
         self._database = NO_DATABASE
@@ -270,9 +277,10 @@ class Replication:
 
     def ask_for_acks(self) -> None:
         """Sends REPLCONF GETACK, so that replicas report their offsets now instead of within a second."""
-        self._feed_control([b"REPLCONF", b"GETACK", b"*"])
+        self.feed_control([b"REPLCONF", b"GETACK", b"*"])
 
-    def _feed_control(self, argv: list[bytes]) -> None:
+    def feed_control(self, argv: list[bytes]) -> None:
+        """Appends a command that changes no data to the stream."""
         data_offset = self.data_offset
         self.feed(encode_command(argv), self.database)
         self._control_span = self.id, data_offset, self.offset
@@ -542,7 +550,7 @@ class Replication:
             self._pinged_ms = now_ms
         if self.primary is None and self.replicas:
             if is_due and not self.offset_frozen:
-                self._feed_control([b"PING"])
+                self.feed_control([b"PING"])
         elif self.backlog is not None and self.primary is None:
             self._free_idle_backlog(now_ms)
         if self.backlog is not None:

@@ -223,8 +223,8 @@ class PrimaryConnection:
 
     def _execute(self, effect: Effect) -> None:
         match effect:
-            case Apply(commands):
-                self._apply(commands, effect.offset)
+            case Apply():
+                self._apply(effect)
                 self._report_unsaved()
             case FailoverAnswered(accepted):
                 self._host.failover.answered(accepted=accepted)
@@ -250,13 +250,18 @@ class PrimaryConnection:
             case Hangup():
                 self._hang_up()
 
-    def _apply(self, commands: list[list[bytes]], offset: int) -> None:
-        host, replication = self._host, self._host.replication
+    def _apply(self, batch: Apply) -> None:
+        host, replication, commands = self._host, self._host.replication, batch.commands
         was_consistent = not replication.divergence.error
         try:
             if self._session is not None:
                 self._session.context.prefetch_keys(commands)
             apply = host.engine.apply
+            if batch.marker:
+                for argv in commands[: batch.marker_index]:
+                    apply(argv)
+                replication.on_marker(batch.marker)
+                commands = commands[batch.marker_index :]
             for argv in commands:
                 apply(argv)
         except Exception as error:
@@ -271,7 +276,7 @@ class PrimaryConnection:
                     "is not promoted without force until it has done a full resync.",
                 )
                 host.primary_link_changed()
-        replication.written_offset = offset
+        replication.written_offset = batch.offset
         # Save only after the whole batch, because the RDB file records the offset at the end of the batch.
         host.rdb.save_after_flush()
 

@@ -9,6 +9,7 @@ from collections import deque
 
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.replication.admission import describe_data, older_data, wrong_primary
+from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.primary_connection import PrimaryConnection
 from starling.cluster.node.replication.sync_sender import POLL_MS, ReplicaChannel, SyncSender
@@ -26,6 +27,7 @@ from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
+from starling.protocol import data_check
 from starling.protocol.position import parse_report
 from starling.protocol.psync import FIELD_EXPIRY_CAPABILITY, Continue
 from starling.protocol.rdb import versions
@@ -55,6 +57,7 @@ class ReplicaLinks:
         self._kept_alive_ms = 0
         self._is_poll_scheduled = False
         self._primary_connection: PrimaryConnection | None = None
+        self._data_check = DataCheck(host, self._reconnect)
 
     # The connection to the primary
 
@@ -84,6 +87,10 @@ class ReplicaLinks:
             drop_replicas=self.drop_replicas,
         )
 
+    def _reconnect(self) -> None:
+        if self._primary_connection is not None:
+            self._primary_connection.kill()
+
     def primary_socket_state(self) -> SocketState:
         """Returns the state of the connection to this replica's primary."""
         connection = self._primary_connection
@@ -110,9 +117,10 @@ class ReplicaLinks:
             self._primary_connection = None
 
     def close(self) -> None:
-        """Closes the connection to the primary and kills any full sync child, at shutdown."""
+        """Closes the connection to the primary and kills any child, at shutdown."""
         self._disconnect_primary()
         self._sync_sender.stop()
+        self._data_check.stop()
 
     def tick(self) -> None:
         """Runs replication timeouts and keepalives. Called by the cron."""
@@ -120,6 +128,7 @@ class ReplicaLinks:
         if self._primary_connection is not None:
             self._primary_connection.tick()
         self._sync_sender.tick()
+        self._data_check.tick()
         had_backlog = self._replication.backlog is not None
         self._replication.tick(now_ms)
         if had_backlog and self._replication.backlog is None:
@@ -234,6 +243,8 @@ class ReplicaLinks:
 
     def attach(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
         """Executes REPLCONF, PSYNC or SYNC. The last two make the client a replica and start its sync."""
+        if kind == "REPLCONF" and len(argv) > 1 and argv[1].lower() == data_check.OPTION:
+            return self._data_check.handle(session, argv[2:])
         channel = self._channel(session)
         if channel is None:
             return NO_REPLY
