@@ -1,4 +1,4 @@
-"""Shows the progress of a slot migration: a bar on a terminal, and periodic lines otherwise."""
+"""Shows the progress of a slot migration or data check: a bar on a terminal, and otherwise periodic lines."""
 
 from __future__ import annotations
 
@@ -79,13 +79,17 @@ class _Totals:
         )
 
 
+def _bar(console: Console, *, transient: bool = False) -> Progress:
+    text = TextColumn("{task.description}", table_column=Column(no_wrap=False))
+    return Progress(BarColumn(bar_width=20), text, console=console, transient=transient)
+
+
 class BarProgress(_Totals):
     """A progress bar with the moved slots, keys and bytes, the rates and the remaining time."""
 
     def __init__(self, console: Console, *, keys: int, slots: int, size: int = 0) -> None:
         super().__init__(keys=keys, slots=slots, size=size)
-        text = TextColumn("{task.description}", table_column=Column(no_wrap=False))
-        self._progress = Progress(BarColumn(bar_width=20), text, console=console)
+        self._progress = _bar(console)
         self._task = self._progress.add_task(self._text(), total=1.0)
 
     def __enter__(self) -> Self:
@@ -124,6 +128,36 @@ class LineProgress(_Totals):
     def _show(self) -> None:
         self._shown_s = time.monotonic()
         self._console.print(f"moved {self._text()}")
+
+
+class KeyProgress:
+    """Shows how many keys have been read, the rate and the remaining time. The bar disappears at the end."""
+
+    def __init__(self, console: Console, title: str) -> None:
+        self._console = console
+        self._title = title
+        self._progress = _bar(console, transient=True)
+        self._task = self._progress.add_task(title, total=1.0)
+        self._started_s = self._shown_s = time.monotonic()
+
+    def __enter__(self) -> Self:
+        if self._console.is_terminal:
+            self._progress.start()
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        if self._console.is_terminal:
+            self._progress.stop()
+
+    def update(self, keys: int, all_keys: int) -> None:
+        now_s, keys = time.monotonic(), min(keys, all_keys)
+        rate = keys / max(now_s - self._started_s, 0.001)
+        left = f"{(all_keys - keys) / rate:.0f}" if rate else "?"
+        text = f"{self._title}: {keys}/{all_keys} keys, {rate:.0f} keys/s, {left} s left"
+        self._progress.update(self._task, completed=keys / max(all_keys, 1), description=text)
+        if not self._console.is_terminal and now_s - self._shown_s >= _LINE_EVERY_S:
+            self._shown_s = now_s
+            self._console.print(text)
 
 
 def progress(console: Console, *, keys: int, slots: int, size: int = 0) -> BarProgress | LineProgress:

@@ -23,6 +23,8 @@ class Refusal(Enum):
     SETSLOT_ON_REPLICA = "SETSLOT only with"
     NO_MIGRATIONS = "No migrations ongoing"
     NO_SUCH_KEY = "no such key"
+    NO_DATA_CHECK = "Unrecognized REPLCONF option|syntax error"
+    ALREADY_RUNNING = "already in progress"
 
     def matches(self, error: ServerError) -> bool:
         return re.search(self.value, error.reply) is not None

@@ -28,6 +28,7 @@ from starling.tools.admin.client import (
     show,
 )
 from starling.tools.admin.conflicts import OnConflict
+from starling.tools.admin.data_check.run import check_data
 from starling.tools.admin.ensure import ensure_cluster
 from starling.tools.admin.events import TIMEOUT_S, EventReader, stream_events
 from starling.tools.admin.fix import fix as fix_cluster
@@ -122,13 +123,39 @@ def _check(cluster: Cluster) -> Health:
 
 @app.command()
 @with_access
-def check(where: EntryNode, *, access: Access) -> None:
+def check(
+    where: EntryNode,
+    data: Annotated[
+        bool, typer.Option("--data", help="Compare each replica's data with its primary's.")
+    ] = False,
+    repair: Annotated[
+        bool,
+        typer.Option("--repair", help="Like --data, and resync the replicas that differ, one at a time."),
+    ] = False,
+    timeout: Annotated[
+        int,
+        typer.Option(
+            min=1,
+            max=_SECONDS_MAX,
+            metavar="SECONDS",
+            help="How long --data waits for a node that is silent, syncing or failing over.",
+        ),
+    ] = 30,
+    *,
+    access: Access,
+) -> None:
     """Check that the nodes agree on the slots, and that all slots are covered and none is open.
 
     Exits with code 1 if any of these fails. A node that is marked as failed causes only a warning, and so
     does a setting such as cluster-node-timeout or cluster-write-acks that differs between nodes. Running
     atomic migrations are listed, and are no error.
+
+    With --data, it checks the data instead of the slots, also of a primary without cluster mode. Clients can
+    keep writing. It names the keys that differ, and exits with code 1 if a replica differs or could not be
+    compared.
     """
+    if data or repair:
+        raise typer.Exit(0 if check_data(parse_address(where), access, timeout, repairs=repair) else 1)
     with closing(_connect(where, access)) as cluster:
         autopilot = AutopilotInfo(cluster, say)
         _list_members(cluster, autopilot.spares())
