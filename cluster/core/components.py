@@ -178,6 +178,7 @@ class Components(Queries):
         self.me.incarnation = self.saved_incarnation = loaded.incarnation
         self.sync_records.update(loaded.sync_records)
         self.granted_votes = loaded.granted_votes
+        self.promises.note_duration(self.now_ms, loaded.promise_ms)
         self.set_voters(loaded.voters)
         self.last_in_sync = loaded.last_in_sync
         self.cluster_id, self.retired_id = loaded.cluster_id, loaded.retired_id
@@ -273,9 +274,9 @@ class Components(Queries):
     def _alive(self, peer: Peer) -> None:
         self._suspicion.is_alive(peer)
 
-    def _confirmed(self, peer: Peer, sent_ms: int, doubted: tuple[str, ...]) -> None:
-        self._reelection.note_doubts(doubted)
-        self._read_lease.probe_confirmed(peer, sent_ms, doubted)
+    def _confirmed(self, peer: Peer, sent_ms: int, message: bus.Ack) -> None:
+        self._reelection.note_doubts(message.doubted)
+        self._read_lease.probe_confirmed(peer, sent_ms, message)
 
     def _doubted(self, peer: Peer) -> None:
         self._suspicion.doubt(peer)
@@ -288,6 +289,7 @@ class Components(Queries):
         self._addresses.try_other_addresses(peer)
 
     def _forgotten(self, node_id: str) -> None:
+        self.promises.ends_ms.pop(node_id, None)
         self._addresses.forget(node_id)
         self._prober.forget(node_id)
         self._suspicion.forget(node_id)

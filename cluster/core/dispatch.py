@@ -157,12 +157,11 @@ class Dispatch(Components):
             self._send_current_owners(peer)
         if successor is not None:
             self.send(peer, bus.Update(self.me.node_id, self.current_epoch, successor.claim_fact()))
-        if not stale:
-            peer.confirmed_ms = self.now_ms
+        promise_ms = 0 if stale else self._records.promise(peer, message)
         if message.accused:
             self._suspicion.answer_accuser(peer, message.accused)
         doubted = self._records.doubts_primary_of(peer) if peer.is_replica else self._records.doubted()
-        self._prober.receive_probe(peer, message, stale=stale, doubted=doubted)
+        self._prober.receive_probe(peer, message, stale=stale, doubted=doubted, promise_ms=promise_ms)
         self._capabilities.probed_by(peer, message)
         self._compare(peer, message.view)
 

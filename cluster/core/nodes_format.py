@@ -173,6 +173,8 @@ def saved_text(state: State) -> str:
         lines[-1] += f" openVotes {records_text.votes_to_text(votes)}"
     if state.voters.listed is not None:
         lines[-1] += f" voters {records_text.voters_to_text(state.voters.listed)}"
+    if state.promises.longest_ms:
+        lines[-1] += f" promiseMs {state.promises.longest_ms}"
     if state.last_in_sync:
         lines[-1] += f" inSyncKept {','.join(state.last_in_sync)}"
     if handed_over := [each for each in state.own_migrations.values() if each.phase in HANDED_OVER]:
@@ -210,6 +212,7 @@ class SavedView:
     current_epoch: int = 0
     last_vote_epoch: int = 0
     incarnation: int = 0
+    promise_ms: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
     granted_votes: GrantedVotes = field(default_factory=GrantedVotes)
     last_in_sync: tuple[str, ...] = ()
@@ -282,6 +285,7 @@ class _Parser:
         view.current_epoch = max(variables["currentEpoch"], *(peer.config_epoch for peer in view.peers))
         view.last_vote_epoch = variables["lastVoteEpoch"]
         view.incarnation = variables.get("incarnation", 0)
+        view.promise_ms = variables.get("promiseMs", 0)
         return view
 
     def _number_in(self, text: str, maximum: int) -> int:
@@ -327,7 +331,7 @@ class _Parser:
             raise self._fail(f"bad autopilot: {error}") from error
         if view.voters is not None and "incarnation" in pairs:
             pairs["incarnation"] = pairs["incarnation"].removeprefix(_UNSHARDED)
-        known = ("currentEpoch", "lastVoteEpoch", "incarnation")
+        known = ("currentEpoch", "lastVoteEpoch", "incarnation", "promiseMs")
         variables = {
             name: self._number_in(value, VERSION_MAX - 1) for name, value in pairs.items() if name in known
         }

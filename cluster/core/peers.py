@@ -51,7 +51,6 @@ class Peer:
     - `voted_epoch`: the last epoch in which this node voted in an election about the member.
     - `granted_epoch`: the greatest config epoch that this node has approved for it
       (failover/epoch_grants.py).
-    - `confirmed_ms`: when this node last acked its probe without disputing its slots.
     - `demoted_ms`: when this node saw it change from a primary to a replica.
 
     `line` caches the member's line of CLUSTER NODES, and `line_key` holds the values it was built from.
@@ -88,7 +87,6 @@ class Peer:
     reachable: bool = False
     voted_epoch: int = 0
     granted_epoch: int = 0
-    confirmed_ms: int = 0
     demoted_ms: int = 0
     wants_replicas: bool = False
     is_loading: bool = False

@@ -121,7 +121,7 @@ class Settings:
         """How long the replicas of a FAIL primary get to take over, even if it has returned."""
         return FAST_TAKEOVER_MS if self.fast_failover else 2 * self.node_timeout_ms
 
-    @property
-    def replica_lease_ms(self) -> int:
-        """How long a replica's probe ack lets its primary serve reads (failover/read_lease.py)."""
-        return min(REPLICA_LEASE_MAX_MS, self.node_timeout_ms // 2)
+
+def replica_lease_ms(node_timeout_ms: int) -> int:
+    """Returns how long a replica's probe ack lets its primary serve reads (failover/read_lease.py)."""
+    return min(REPLICA_LEASE_MAX_MS, node_timeout_ms // 2)

@@ -11,6 +11,7 @@ from typing import Final
 from starling.cluster.core.autopilot.saved import SavedAutopilot
 from starling.cluster.core.effects import Address, ClusterEvent, Effect, Send, Trace
 from starling.cluster.core.failover.granted_votes import GrantedVotes
+from starling.cluster.core.failover.promises import Promises
 from starling.cluster.core.gossip.rumor_trace import RumorTrace
 from starling.cluster.core.gossip.statistics import GossipStats
 from starling.cluster.core.gossip.view_hash import ViewHash
@@ -81,6 +82,7 @@ class State:
     - `linked_to`: the primary with which this replica last had such a link, or "" after a change of primary.
     - `sync_records`: the in-sync record of each primary, by id (failover/sync_records.py).
     - `granted_votes`: the failover votes behind the vote fences of those records.
+    - `promises`: the read leases that this node must wait for.
     - `last_in_sync`: the last set of replicas with which this primary could acknowledge writes.
     - `is_comparing_data`: this primary has restarted, and a replica may have newer data
       (failover/restart.py).
@@ -163,6 +165,7 @@ class State:
         self.diverged = self.syncing = self.synced = False
         self.sync_records: dict[str, SyncRecord] = {}
         self.granted_votes = GrantedVotes()
+        self.promises = Promises()
         self.last_in_sync: tuple[str, ...] = ()
         self.is_comparing_data = self.primary_is_comparing = False
 

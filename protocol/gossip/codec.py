@@ -224,7 +224,7 @@ _LAYOUTS: dict[int, Layout] = {
     ),
     31: Layout(AddressHint, {"target_id": NODE_ID, "host": HOST}),
     3: Layout(Probe, _PROBE),
-    4: Layout(Ack, {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS}),
+    4: Layout(Ack, {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS}, added={"promise_ms": U64}),
     5: Layout(ProbeRequest, {"target_id": NODE_ID}),
     6: Layout(IndirectAck, {"target_id": NODE_ID}),
     7: Layout(Rumors, {"number": U32, "rumors": many(_RUMOR, RUMORS_MAX)}),

@@ -414,7 +414,8 @@ class Ack(Message):
     node claims slots that belong, or may soon belong, to another node.
 
     With cluster-write-acks, `doubted` lists the primaries that the replying node has voted to replace. They
-    may no longer be primaries, so a majority that counts this reply must not count theirs.
+    may no longer be primaries, so a majority that counts this reply must not count theirs. `promise_ms` is
+    for how long the reply supports the pinging primary's read lease.
     """
 
     kind: ClassVar[str] = "pong"
@@ -424,6 +425,7 @@ class Ack(Message):
     accused: int
     stale: bool
     doubted: tuple[str, ...] = ()
+    promise_ms: int = 0
 
 
 @value

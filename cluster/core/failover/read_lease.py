@@ -14,18 +14,35 @@ Our in-sync record says which lease we have, so the votes tell our successor. It
 their wait. While a new record is not agreed, the successor may go by either, so we need the leases of both.
 If an in-sync replica falls silent, we change to a voter lease before the replica lease ends.
 
-A promise ends early when the successor sees us step down. We rely on 7/8 of it, to allow for clock drift.
+Nodes can differ in cluster-node-timeout, so each ack states the duration of its promise (promises.py). A
+promise ends early when the successor sees us step down. We rely on 7/8 of it, to allow for clock drift.
 """
 
 from __future__ import annotations
+
+from typing import NamedTuple
 
 from starling.cluster.core.effects import InSyncChanged
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.settings import replica_lease_ms
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.gossip.messages import SyncRecord
+from starling.protocol.gossip.messages import Ack, SyncRecord
+
+
+class _Promise(NamedTuple):
+    sent_ms: int = 0
+    duration_ms: int = 0
+    doubted: tuple[str, ...] = ()
+
+    def after(self, eighths: int) -> int:
+        """Returns the time at which this share of the promise has passed."""
+        return self.sent_ms + max(1, eighths * self.duration_ms // 8)
+
+
+_NO_PROMISE = _Promise()
 
 
 class ReadLease:
@@ -35,13 +52,14 @@ class ReadLease:
         self._state = state
         self._records = records
         self._prober = prober
-        self._confirmations: dict[str, tuple[int, tuple[str, ...]]] = {}
+        self._by_voters: dict[str, _Promise] = {}
+        self._by_replicas: dict[str, _Promise] = {}
         self._needs_voters = True
         self._needed_replicas: set[str] = set()
         self._ends_ms = self._next_voters_ms = self._next_replicas_ms = 0
 
     def give_up(self) -> None:
-        self._confirmations.clear()
+        self._by_voters, self._by_replicas = {}, {}
         self._needs_voters, self._needed_replicas = True, set()
         self._ends_ms = 0
 
@@ -60,17 +78,16 @@ class ReadLease:
     def may_rely_on(self, members: tuple[str, ...]) -> bool:
         """Returns whether these replicas renew their promises in time for a replica lease."""
         state = self._state
-        since_ms = state.now_ms - 5 * state.settings.replica_lease_ms // 8
         return (
             state.settings.fast_failover
             and bool(members)
-            and all(self._promised_ms(each) > since_ms for each in members)
+            and all(self._replica_promise(each).after(5) > state.now_ms for each in members)
         )
 
-    def _promised_ms(self, node_id: str) -> int:
+    def _replica_promise(self, node_id: str) -> _Promise:
         peer = self._state.member(node_id)
         is_bound = peer is not None and peer.supports(Capability.FAST_FAILOVER)
-        return self._confirmations.get(node_id, (0, ()))[0] if is_bound else 0
+        return self._by_replicas.get(node_id, _NO_PROMISE) if is_bound else _NO_PROMISE
 
     def deadline_ms(self) -> int | None:
         state = self._state
@@ -87,20 +104,26 @@ class ReadLease:
             self._next_voters_ms = state.now_ms + max(1, settings.node_timeout_ms // 4)
             self._prober.probe_all(voter for voter in state.voters.peers if not voter.failed)
         if settings.fast_failover and state.now_ms >= self._next_replicas_ms:
-            self._next_replicas_ms = state.now_ms + max(1, settings.replica_lease_ms // 4)
+            self._next_replicas_ms = state.now_ms + max(1, replica_lease_ms(settings.node_timeout_ms) // 4)
             for replica in (state.peers[each] for each in state.replica_index.of(state.me.node_id)):
                 # The prober repeats an unanswered probe within a few round trips.
                 if not (replica.ping_sent_ms or replica.failed):
                     self._prober.probe(replica, indirect=True)
 
-    def probe_confirmed(self, peer: Peer, sent_ms: int, doubted: tuple[str, ...]) -> None:
-        """Extends the lease after a member has acked the probe sent at `sent_ms` without disputing our slots.
-
-        `doubted` lists the primaries that the member has voted to replace.
-        """
-        if self._state.settings.write_acks:
-            self._confirmations[peer.node_id] = sent_ms, doubted
-            self._update()
+    def probe_confirmed(self, peer: Peer, sent_ms: int, ack: Ack) -> None:
+        """Extends the lease after a member has acked the probe of `sent_ms` without disputing our slots."""
+        state, node_id = self._state, peer.node_id
+        if not state.settings.write_acks:
+            return
+        timeout_ms = state.settings.node_timeout_ms
+        duration_ms = min(timeout_ms, ack.promise_ms or timeout_ms)  # Older releases state no duration.
+        promise = self._by_replicas[node_id] = _Promise(sent_ms, replica_lease_ms(duration_ms))
+        if peer.primary_id == state.me.node_id:
+            self._next_replicas_ms = min(self._next_replicas_ms, promise.after(2))
+        promise = self._by_voters[node_id] = _Promise(sent_ms, duration_ms, ack.doubted)
+        if node_id in state.voters:
+            self._next_voters_ms = min(self._next_voters_ms, promise.after(2))
+        self._update()
 
     def voters_changed(self) -> None:
         """Counts the promises again. After two changes, the old majority need not overlap a new one."""
@@ -114,8 +137,7 @@ class ReadLease:
         return state.now_ms + state.settings.node_timeout_ms if is_sole_voter else self._ends_ms
 
     def _update(self) -> None:
-        lease_ms = self._state.settings.replica_lease_ms
-        ends = [self._promised_ms(each) + lease_ms - lease_ms // 8 for each in self._needed_replicas]
+        ends = [self._replica_promise(each).after(7) for each in self._needed_replicas]
         if self._needs_voters:
             ends.append(self._voter_lease_ends_ms())
         if min(ends) != self._ends_ms:
@@ -124,18 +146,13 @@ class ReadLease:
 
     def _voter_lease_ends_ms(self) -> int:
         state = self._state
-        timeout_ms = state.settings.node_timeout_ms
         others = state.voters.quorum - state.voters.include_me
-        answers = {node_id: self._confirmations.get(node_id, (0, ())) for node_id in state.voters.ids}
+        promises = {each: self._by_voters[each] for each in state.voters.ids if each in self._by_voters}
         doubted = {*self._records.doubted()}
-        for sent_ms, doubts in answers.values():
-            # A voter that has not acked within the node timeout does not count, and cannot disqualify other
-            # voters.
-            if sent_ms > state.now_ms - timeout_ms:
-                doubted.update(doubts)
-        replaced = state.voters.replaced(doubted)
-        sent = sorted(
-            (sent_ms for each, (sent_ms, _) in answers.items() if sent_ms and each not in replaced),
-            reverse=True,
-        )
-        return sent[others - 1] + timeout_ms - timeout_ms // 8 if 0 < others <= len(sent) else 0
+        for promise in promises.values():
+            # A voter whose promise has ended does not count, and cannot disqualify other voters.
+            if promise.after(8) > state.now_ms:
+                doubted.update(promise.doubted)
+        counted = promises.keys() - state.voters.replaced(doubted)
+        ends = sorted((promises[each].after(7) for each in counted), reverse=True)
+        return ends[others - 1] if 0 < others <= len(ends) else 0

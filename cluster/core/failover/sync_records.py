@@ -32,9 +32,21 @@ from dataclasses import replace
 
 from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.granted_votes import GrantedVotes
+from starling.cluster.core.failover.promises import Promises
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.settings import replica_lease_ms
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import ElectionEnded, InSync, InSyncAck, OpenVote, SyncRecord, Vote
+from starling.protocol.gossip.messages import (
+    COUNTER_MAX,
+    FIRST_PROBE_NUMBER,
+    ElectionEnded,
+    InSync,
+    InSyncAck,
+    OpenVote,
+    Probe,
+    SyncRecord,
+    Vote,
+)
 
 
 class SyncRecords:
@@ -46,9 +58,9 @@ class SyncRecords:
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self._voter_since_ms: int | None = None
         self.succeeds_replica_lease = False
-        self._primary_since_ms = self._began_ms = state.now_ms
+        self._began_ms = state.now_ms
+        self._replica_lease_ends_ms = 0
 
     def reset(self) -> None:
         """Forgets all votes and records, because this node has taken a new id. Epochs start again from 0, so
@@ -59,17 +71,38 @@ class SyncRecords:
         state.last_in_sync = ()
         state.set_voters()
         state.me.voted_epoch = state.me.granted_epoch = 0
-        state.granted_votes, self._voter_since_ms = GrantedVotes(), None
+        state.granted_votes, state.promises = GrantedVotes(), Promises()
 
     def restarted(self) -> None:
         """Records that this voter has restarted, and so does not know which leases it has granted."""
-        self._voter_since_ms = self._primary_since_ms = self._state.now_ms
+        self._await_leases(is_new_voter=True)
 
     def promoted(self, *, succeeds_replica_lease: bool) -> None:
         """Records a promotion. `succeeds_replica_lease` says that the predecessor had no voter lease."""
-        self._primary_since_ms, self.succeeds_replica_lease = self._state.now_ms, succeeds_replica_lease
-        if not self._state.voters.include_me:
-            self._voter_since_ms = self._state.now_ms
+        self.succeeds_replica_lease = succeeds_replica_lease
+        self._await_leases(is_new_voter=not self._state.voters.include_me)
+
+    def _await_leases(self, *, is_new_voter: bool) -> None:
+        state = self._state
+        longest_ms = max(state.settings.node_timeout_ms, state.promises.longest_ms)
+        self._replica_lease_ends_ms = state.now_ms + replica_lease_ms(longest_ms)
+        if is_new_voter:
+            state.promises.assume_unknown(state.now_ms + longest_ms)
+
+    def promise(self, peer: Peer, probe: Probe) -> int:
+        """Records that we ack a probe without disputing the sender's slots. Returns the duration that the ack
+        is to state, or 0 if the sender has no use for it.
+        """
+        state, duration_ms = self._state, min(self._state.settings.node_timeout_ms, COUNTER_MAX)
+        state.promises.give(peer.node_id, state.now_ms + duration_ms)
+        if not self._is_in_use() or probe.number < FIRST_PROBE_NUMBER:
+            return 0
+        if state.promises.note_duration(state.now_ms, duration_ms):
+            state.save(durable=True)
+        return duration_ms
+
+    def _is_in_use(self) -> bool:
+        return bool(self._state.sync_records or self._state.settings.write_acks)
 
     def promise_ends_ms(self) -> int:
         """Returns until when this node's predecessor may serve reads under a replica lease."""
@@ -77,7 +110,7 @@ class SyncRecords:
         records = (each for each in state.sync_records.values() if me in (each.primary_id, *each.members))
         if not any(each.has_replica_lease for each in records):
             return 0
-        return self._primary_since_ms + state.settings.replica_lease_ms
+        return self._replica_lease_ends_ms
 
     def about(self, primary: Peer) -> SyncRecord | None:
         """Returns the newest list of the in-sync replicas that may replace `primary`, or None.
@@ -172,7 +205,7 @@ class SyncRecords:
         in a cluster that uses neither cluster-write-acks nor the autopilot.
         """
         state = self._state
-        if not (state.sync_records or state.settings.write_acks):
+        if not self._is_in_use():
             return ()
         suspects = (state.peers.get(node_id) for node_id in sorted({*state.primary_ids, *state.sync_records}))
         return tuple(peer.node_id for peer in suspects if peer is not None and self._is_doubted(peer))
@@ -335,18 +368,11 @@ class SyncRecords:
                 return False
         if self._is_new_voter():
             return True
-        since_ms = state.now_ms - state.settings.node_timeout_ms
-        return any(
-            peer.confirmed_ms > since_ms and (peer.stale() or self.slotless_successor(peer) is not None)
-            for peer in state.members
-        )
+        promised = filter(None, map(state.member, state.promises.running(state.now_ms)))
+        return any(peer.stale() or self.slotless_successor(peer) is not None for peer in promised)
 
     def _is_new_voter(self) -> bool:
-        state = self._state
-        return (
-            self._voter_since_ms is not None
-            and self._voter_since_ms > state.now_ms - state.settings.node_timeout_ms
-        )
+        return self._state.now_ms < self._state.promises.unknown_ends_ms
 
     def counts_own_vote(self, *, may_skip_lease: bool) -> bool:
         """Returns whether this primary counts toward the majority that stores its own record.

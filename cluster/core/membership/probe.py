@@ -90,11 +90,10 @@ class ProbeListener:
     """Called with the member and its ack whenever a member answers one of this node's own probes."""
     alive: Callable[[Peer], None]
     """Called when a direct or indirect ack shows that a member is reachable at its address."""
-    confirmed: Callable[[Peer, int, tuple[str, ...]], None]
-    """Called when a member acks our latest probe without disputing that this node owns its slots.
+    confirmed: Callable[[Peer, int, Ack], None]
+    """Called when a member acks a probe without disputing that this node owns its slots.
 
-    The arguments are the member, the probe's send time, and the primaries that the member has voted to
-    replace.
+    The arguments are the member, the probe's send time, and the ack.
     """
     doubted: Callable[[Peer], None]
     """Called once when a member has missed enough probes for this node to gossip a suspicion about it."""
@@ -349,7 +348,9 @@ class Prober:
             if helper is not peer and helper.reachable:
                 state.send(helper, ProbeRequest(state.me.node_id, state.current_epoch, peer.node_id))
 
-    def receive_probe(self, source: Peer, message: Probe, *, stale: bool, doubted: tuple[str, ...]) -> None:
+    def receive_probe(
+        self, source: Peer, message: Probe, *, stale: bool, doubted: tuple[str, ...], promise_ms: int
+    ) -> None:
         source.replication_offset = message.offset
         state = self._state
         answer = Ack(
@@ -361,6 +362,7 @@ class Prober:
             accusation(source),
             stale,
             doubted,
+            promise_ms,
         )
         state.answer(source, answer)
 
@@ -372,8 +374,8 @@ class Prober:
         if wait is not None and sent_ms is not None:
             # Also sample an ack that arrives after a retry, or the timeout would never adapt to slow acks.
             self._round_trip.sample(self._state.now_ms - sent_ms)
-            if message.number == next(reversed(wait.sent_ms)) and not message.stale:
-                self._listener.confirmed(source, sent_ms, message.doubted)
+            if not message.stale:
+                self._listener.confirmed(source, sent_ms, message)
         # A probe sent to another member's address is acked by the node that is there now. That node is alive,
         # but this ack does not show that it is reachable at its own address.
         is_at_its_address = wait is None or message.number in wait.sent_ms

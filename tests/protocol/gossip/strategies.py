@@ -85,7 +85,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.Welcome, ids, versions, members, claims, hosts, ids),
     st.builds(bus.AddressHint, ids, versions, ids, hosts),
     st.builds(bus.Probe, ids, versions, u32, u64, u64, versions),
-    st.builds(bus.Ack, ids, versions, u32, u64, u64, versions, st.booleans(), many_ids),
+    st.builds(bus.Ack, ids, versions, u32, u64, u64, versions, st.booleans(), many_ids, u64),
     st.builds(bus.ProbeRequest, ids, versions, ids),
     st.builds(bus.IndirectAck, ids, versions, ids),
     st.builds(bus.Rumors, ids, versions, u32, st.lists(rumors, max_size=4).map(tuple)),
