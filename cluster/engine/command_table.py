@@ -128,7 +128,7 @@ class CommandEntry:
         self.runs_scripts = "runs_scripts" in self.flags
         if self.runs_scripts or not self.may_replicate:
             self.targets = 0  # The commands that a script or EXEC calls propagate themselves.
-        self.is_atomic = spec.name not in ("scan", "randomkey", "clusterscan")
+        self.is_atomic = spec.name not in ("scan", "randomkey", "clusterscan", "debug")
         """Whether the command's writes are propagated as one transaction. The expired keys that a scan finds
         are unrelated and may be in different slots, which a transaction must not mix.
         """

@@ -459,6 +459,10 @@ class Engine:
         if not self._propagation.depth:
             self._propagation.flush(together=False)
 
+    def has_queued_writes(self) -> bool:
+        """Returns whether the running request has made writes that it has yet to propagate."""
+        return bool(self._propagation.pending)
+
     def apply(self, argv: list[bytes]) -> None:
         """Applies a command from the primary's stream, without checks or a reply.
 

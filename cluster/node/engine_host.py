@@ -235,6 +235,9 @@ class NodeEngineHost:
         if not gracefully:
             self.on_restart(delay_ms)
             return False
+        if self._engine.is_nested():
+            self._log("warning", "Can't restart inside a transaction, which would be saved only in part")
+            return False
         self.rewrite_config()  # This does nothing if there is no config file.
         self.restart_delay_ms = delay_ms
         if self.shutdown(save=None, now=True, force=False, failover=False) is not None:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.persistence.aof import AofWriter
+from starling.cluster.node.persistence.aof import WAITING, AofWriter
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.aof_load import AofLoader
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
@@ -128,8 +128,11 @@ class DataSet:
                 host.engine.apply([b"SELECT", database])
             return
         replication.resume_as_primary(history, int(offset), host.world.unix_ms())
-        for index, key in host.rdb.expired_keys:
-            host.engine.propagate(index, [b"DEL", key])
+        self._propagate_expired()
+
+    def _propagate_expired(self) -> None:
+        for index, key in self._host.rdb.expired_keys:
+            self._host.engine.propagate(index, [b"DEL", key])
 
     def discard(self) -> None:
         """Forgets the replication history and empties the AOF and the RDB file after the dataset has been
@@ -152,16 +155,28 @@ class DataSet:
 
     def load_append_only_file(self) -> str | None:
         """Implements DEBUG LOADAOF. Returns an error message on failure."""
-        self._host.aof.flush(force=True)
+        host = self._host
+        host.aof.flush(force=True)
+        if host.engine.has_queued_writes() or host.server.aof_buffer.pending or host.aof.state == WAITING:
+            failure = "Can't load the AOF, because it does not have all writes yet"
+            host.log("warning", failure)
+            return failure
         return self._load_blocking(self._aof_loader.load())
 
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
         """Implements DEBUG RELOAD. Returns an error message if the file cannot be saved or loaded."""
         host = self._host
-        failure = host.rdb.write() if saves else None
-        alive_at_ms = 0 if host.replication.primary is not None else host.world.unix_ms()
-        work = host.rdb.load(alive_at_ms=alive_at_ms, may_be_missing=False)
-        return failure or self._load_blocking(work, flushes=flushes)
+        if saves and (failure := host.rdb.write()):
+            return failure
+        if saves and host.engine.is_mid_request():
+            host.engine.after_request(host.rdb.write)  # This file has only a part of the transaction.
+        alive_at_ms = host.world.unix_ms() if host.server.databases[0].deletes_expired else 0
+        failure = self._load_blocking(
+            host.rdb.load(alive_at_ms=alive_at_ms, may_be_missing=False), flushes=flushes
+        )
+        if failure is None and flushes:
+            self._propagate_expired()
+        return failure
 
     def _load_blocking(self, work: Work, *, flushes: bool = True) -> str | None:
         """Loads synchronously, blocking all clients. Returns an error message on failure."""

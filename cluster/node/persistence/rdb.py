@@ -237,8 +237,8 @@ class RdbPersistence:
         """Called after FLUSHALL: kills a running background save and, if save points are configured,
         overwrites the RDB file, so that the old data cannot come back.
 
-        Unless `saves_now` is set, the file is written by the next save_after_flush(). A FLUSHALL replayed
-        from the AOF is ignored.
+        With `saves_now`, the file is written when the request ends, so that it matches its replication
+        offset. Otherwise the next save_after_flush() writes it. A FLUSHALL replayed from the AOF is ignored.
         """
         if self._server.loading:
             return
@@ -247,7 +247,7 @@ class RdbPersistence:
             self._child_dirty = 0
         self._flush_is_due = bool(self._options.save)
         if saves_now:
-            self.save_after_flush()
+            self._server.runner.after_request(self.save_after_flush)
 
     def save_after_flush(self) -> None:
         """Performs any save that FLUSHALL left pending. A replica calls it after each batch of commands."""

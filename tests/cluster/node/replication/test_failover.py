@@ -9,8 +9,8 @@ def state(host: SimHost) -> str:
     return host.node.replication.failover_state
 
 
-def pair() -> tuple[SimCluster, SimHost, SimHost]:
-    cluster, (one, two) = standalone(2)
+def pair(**settings: str) -> tuple[SimCluster, SimHost, SimHost]:
+    cluster, (one, two) = standalone(2, enable_debug_command="yes", **settings)
     one.call("SET", "before", "1")
     start_replica(cluster, two, one)
     cluster.until(lambda: one.call("WAIT", "1", "10") == 1, 10_000)

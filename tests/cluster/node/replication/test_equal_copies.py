@@ -1,0 +1,36 @@
+"""Tests that replicas and files match the primary when admin commands and faults interleave with writes."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.cluster.engine.test_write_acks import Raw
+from tests.cluster.node.replication.test_failover import pair
+from tests.cluster.node.replication.test_replicas import keys
+
+
+@pytest.mark.parametrize("saving", ["FLUSHALL", "DEBUG RELOAD"])
+def test_a_file_saved_by_a_transaction_has_all_of_it_and_its_offset(saving: str) -> None:
+    cluster, one, _ = pair()
+    one.call("CONFIG", "SET", "save", "3600 1")
+    Raw(cluster, one).send("MULTI", "INCR a", saving, "INCR b", "EXEC")
+    saved = keys(one.node), one.node.replication.data_offset
+    one.crash()
+    one.start()
+    assert (keys(one.node), int(one.node.rdb.aux[b"repl-offset"])) == saved
+
+
+@pytest.mark.parametrize("loading", ["DEBUG LOADAOF", "DEBUG RESTART"])
+def test_a_transaction_cannot_return_to_an_aof_that_lacks_its_writes(loading: str) -> None:
+    cluster, one, two = pair(appendonly="yes")
+    assert b"*2\r\n:1\r\n-ERR" in Raw(cluster, one).send("MULTI", "INCR k", loading, "EXEC")
+    assert one.call("GET", "k") == two.call("GET", "k") == b"1"
+
+
+@pytest.mark.parametrize("pause_ms", [0, 50])
+def test_a_key_that_expires_in_a_reload_is_deleted_from_the_replica(pause_ms: int) -> None:
+    cluster, one, two = pair()
+    raw = Raw(cluster, one)
+    raw.send("DEBUG SET-ACTIVE-EXPIRE 0", "SET k 5 PX 5")
+    raw.send(f"CLIENT PAUSE {pause_ms} WRITE", "DEBUG RELOAD", "INCR k", wait_ms=300)
+    assert one.call("GET", "k") == two.call("GET", "k") == b"1"
