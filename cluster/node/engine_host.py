@@ -114,7 +114,20 @@ class NodeEngineHost:
         self._log(level, text)
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None:
+        has_written, dirty = self._engine.has_queued_writes(), self._server.dirty
+
+        def check_writes() -> None:
+            # A replica does not add its own writes to the stream, so its offset would conceal them.
+            if has_written or self._server.dirty != dirty:
+                self._force_full_syncs()
+
         self._replicate_from(primary)
+        if primary is not None:
+            self._engine.after_request(check_writes)
+
+    def _force_full_syncs(self) -> None:
+        self._server.replication.change_replication_id()
+        self._replicas.drop_replicas()
 
     def shutdown(self, *, save: bool | None, now: bool, force: bool, failover: bool) -> str | None:
         return self._shutdown.begin(save=save, now=now, force=force, failover=failover)

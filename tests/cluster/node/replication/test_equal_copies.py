@@ -6,7 +6,7 @@ import pytest
 
 from tests.cluster.engine.test_write_acks import Raw
 from tests.cluster.node.replication.test_failover import pair
-from tests.cluster.node.replication.test_replicas import keys
+from tests.cluster.node.replication.test_replicas import caught_up, keys
 
 
 @pytest.mark.parametrize("saving", ["FLUSHALL", "DEBUG RELOAD"])
@@ -34,3 +34,23 @@ def test_a_key_that_expires_in_a_reload_is_deleted_from_the_replica(pause_ms: in
     raw.send("DEBUG SET-ACTIVE-EXPIRE 0", "SET k 5 PX 5")
     raw.send(f"CLIENT PAUSE {pause_ms} WRITE", "DEBUG RELOAD", "INCR k", wait_ms=300)
     assert one.call("GET", "k") == two.call("GET", "k") == b"1"
+
+
+@pytest.mark.parametrize(("transaction", "full_syncs"), [("INCR k,{}", 1), ("{},INCR k", 1), ("{},PING", 0)])
+def test_writes_in_a_transaction_that_demotes_the_node_force_a_full_sync(
+    transaction: str, full_syncs: int
+) -> None:
+    cluster, one, two = pair()
+    two.call("REPLICAOF", "NO", "ONE")
+    Raw(cluster, one).send("MULTI", *transaction.format(f"REPLICAOF {two.host} 7000").split(","), "EXEC")
+    cluster.until(lambda: caught_up(one, two), 20_000)
+    assert (keys(one.node), two.node.replication.full_syncs) == ({b"before"}, full_syncs)
+
+
+def test_postponed_requests_do_not_run_inside_the_transaction_that_aborts_a_failover() -> None:
+    cluster, one, _ = pair()
+    waiting, aborting = Raw(cluster, one), Raw(cluster, one)
+    one.call("DEBUG", "PAUSE-CRON", "1")
+    waiting.send("FAILOVER", "SET k 1")
+    assert aborting.send("MULTI", "FAILOVER ABORT", "EXISTS k", "EXEC").endswith(b"+OK\r\n:0\r\n")
+    assert waiting.take(20) == b"+OK\r\n"
