@@ -24,7 +24,7 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.messages import Message
+from starling.protocol.gossip.messages import Message, PauseRequest
 
 
 class NodeControl(Protocol):
@@ -81,6 +81,10 @@ class NodeCoreHost:
         """
         dropped = self._server.faults.dropped_packets
         if dropped >= 0 and is_dropped(message, dropped):
+            return
+        if type(message) is PauseRequest and self._server.scripting.is_suspended:
+            # The offset at which the replica takes over must include the script's writes.
+            self._engine.when_idle(lambda: self.receive(source, message))
             return
         # Ignore the bus until the data is loaded, so that other nodes do not rely on this one yet.
         if self.driver is not None and self._data_set.is_loaded:

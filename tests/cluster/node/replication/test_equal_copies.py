@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from itertools import count
+
 import pytest
 
+from starling.cluster.node.engine_host import NodeEngineHost
+from starling.tools.sim.nodes.cluster import SimCluster
+from starling.tools.sim.nodes.world import SimWorld
 from tests.cluster.engine.test_write_acks import Raw
 from tests.cluster.node.replication.test_failover import pair
 from tests.cluster.node.replication.test_replicas import caught_up, keys
@@ -54,3 +59,22 @@ def test_postponed_requests_do_not_run_inside_the_transaction_that_aborts_a_fail
     waiting.send("FAILOVER", "SET k 1")
     assert aborting.send("MULTI", "FAILOVER ABORT", "EXISTS k", "EXEC").endswith(b"+OK\r\n:0\r\n")
     assert waiting.take(20) == b"+OK\r\n"
+
+
+def test_a_manual_failover_waits_for_the_writes_of_a_running_script(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Code appears slow, and each time slice of the script lets simulated time pass.
+    readings = count(step=100_000)
+    monkeypatch.setattr(SimWorld, "stopwatch_ns", lambda _: next(readings))
+    monkeypatch.setattr(
+        NodeEngineHost, "soon", lambda host, call: host._world.call_at(host._world.now_ms() + 200, call)
+    )
+    cluster = SimCluster(7, 2)
+    cluster.form(1)
+    one, two = cluster.hosts
+    cluster.until(lambda: two.node.replication.link_up, 20_000)
+    writer = cluster.client(one.host)
+    writer.send("EVAL", "for i = 1, 500 do redis.call('INCR', KEYS[1]) end return 1", "1", "k")
+    cluster.until(lambda: one.node.server.scripting.is_suspended, 1000)
+    assert two.call("CLUSTER", "FAILOVER") == b"OK"
+    cluster.until(lambda: one.node.replication.link_up, 20_000)
+    assert (writer.reply(), two.call("GET", "k")) == (1, b"500")
