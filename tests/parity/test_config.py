@@ -73,6 +73,22 @@ def test_dir(server: ServerProcess) -> None:
     assert (server.folder / "new" / "dump.rdb").exists()
 
 
+def test_a_rewrite_starts_again_in_a_new_dir(server: ServerProcess) -> None:
+    if server.kind != "starling":
+        pytest.skip("Redis fails the rewrite")
+    (server.folder / "new" / "appendonlydir").mkdir(parents=True)
+    server.kill()
+    server.start("--appendonly", "yes", "--enable-protected-configs", "yes", "--rdb-key-save-delay", "500000")
+    server.do("INCR", "k")
+    server.do("BGREWRITEAOF")
+    server.ok("CONFIG", "SET", "dir", "new")
+    server.do("INCR", "k")
+    server.wait_for_log("Background AOF rewrite finished successfully")
+    server.kill()
+    server.start("--appendonly", "yes", "--dir", str(server.folder / "new"))
+    assert server.do("GET", "k") == b"$1\r\n2\r\n"
+
+
 def test_out_of_range_values(server: ServerProcess) -> None:
     refused = server.do("CONFIG", "SET", "maxclients", 4_000_000)
     assert refused.startswith(refusal("maxclients", "The operating system is not able to handle the ")[:-2])

@@ -112,6 +112,7 @@ class ConfigChanges:
             host.rdb.update_write_refusal()
         elif name == "dir":
             options.dir = host.world.files.enter(options.dir)
+            host.aof_rewriter.dir_changed()
         elif name == "tcp-keepalive":
             host.world.keepalive_s = options.tcp_keepalive
         elif name == "bind-source-addr":

@@ -263,4 +263,5 @@ def into_file(files: OsFiles, name: str) -> Write:
 
 def partial_file_remover(name: str) -> Callable[[int], None]:
     """Returns a cleanup function that removes a killed child's temporary file."""
-    return lambda pid: temporary_path(Path(name), pid).unlink(missing_ok=True) if name else None
+    path = Path(name).absolute()  # CONFIG SET dir may change the working directory meanwhile.
+    return lambda pid: temporary_path(path, pid).unlink(missing_ok=True) if name else None

@@ -131,6 +131,12 @@ class AofRewriter:
                 self._aof.wait_for_base()
                 self.is_scheduled = True
 
+    def dir_changed(self) -> None:
+        """Starts a running rewrite again, because its base file would stay in the old directory."""
+        if self._child is not None:
+            self._kill()
+            self.is_scheduled = True
+
     def _kill(self) -> None:
         if self._child is not None:
             self._log("notice", f"Killing AOF child: {self._child.pid}")

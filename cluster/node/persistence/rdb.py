@@ -93,13 +93,13 @@ class RdbPersistence:
 
     # Loading
 
-    def load(self, *, alive_at_ms: int, may_be_missing: bool = True) -> Work:
+    def load(self, *, alive_at_ms: int, may_be_missing: bool = True, name: str = "") -> Work:
         """Loads the RDB file in steps, if it exists, and stores its auxiliary fields in `aux`.
 
         Keys that expired before the Unix time `alive_at_ms` are skipped and listed in `expired_keys`. On
         LoadError the databases are left empty.
         """
-        name = self._options.dbfilename
+        name = name or self._options.dbfilename
         started_ms = self._world.now_ms()
         self.expired_keys = []
         loader = dump.Loader(
@@ -279,12 +279,14 @@ class RdbPersistence:
         self.is_scheduled = False
         self.saves += 1
         number = self.started_snapshots = self.started_snapshots + 1
-        progress = self.track_child()
+        progress, path = self.track_child(), (self._options.dir, self._options.dbfilename)
 
         def ended(failure: str) -> None:
             self.children.close(progress, RDB)
             self._ended(failure, number)
-            done(failure)
+            # A full sync would otherwise send whichever older file has the new name.
+            has_moved = path != (self._options.dir, self._options.dbfilename)
+            done(failure or ("dir or dbfilename has changed" if has_moved else ""))
 
         try:
             child = self._world.fork_save(

@@ -171,7 +171,7 @@ class FileReceiver:
     def _synced(self, failure: str) -> None:
         if self._is_abandoned:
             return
-        host = self._host
+        host, name = self._host, self._host.options.dbfilename
         try:
             if failure:
                 raise OSError(failure)
@@ -179,12 +179,12 @@ class FileReceiver:
             assert self._file is not None
             self._file.close()
             self._file = None
-            host.world.files.rename(self._name, host.options.dbfilename)
+            host.world.files.rename(self._name, name)
         except RESOURCE_ERRORS as error:
             host.log(
                 "warning",
                 "Failed trying to rename the temp DB into "
-                f"{host.options.dbfilename} in MASTER <-> REPLICA synchronization: {error_text(error)}",
+                f"{name} in MASTER <-> REPLICA synchronization: {error_text(error)}",
             )
             self._remove()
             self._done({}, LoadError(error_text(error)))
@@ -194,16 +194,16 @@ class FileReceiver:
         host.replication.discard_data()
         old = detach_databases(host)
         host.log("notice", "MASTER <-> REPLICA sync: Loading DB in memory")
-        host.loading.begin(self._work(old), host.rdb, self._loaded)
+        host.loading.begin(self._work(old, name), host.rdb, self._loaded)
 
-    def _work(self, old: Sequence[Keyspace]) -> Work:
+    def _work(self, old: Sequence[Keyspace], name: str = "") -> Work:
         try:
             for each in old:
                 yield from free_database(each)
         except GeneratorExit:  # The sync was abandoned. Free the remaining old data lazily, not all at once.
             self._host.server.lazy_free.add_databases(old)
             raise
-        yield from self._host.rdb.load(alive_at_ms=0)
+        yield from self._host.rdb.load(alive_at_ms=0, may_be_missing=False, name=name)
 
     def _loaded(self, error: LoadError | None) -> None:
         self.is_loading = False

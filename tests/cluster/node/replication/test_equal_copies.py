@@ -7,11 +7,12 @@ from itertools import count
 import pytest
 
 from starling.cluster.node.engine_host import NodeEngineHost
+from starling.cluster.node.runtime.log import Log
 from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.world import SimWorld
 from tests.cluster.engine.test_write_acks import Raw
 from tests.cluster.node.replication.test_failover import pair
-from tests.cluster.node.replication.test_replicas import caught_up, keys
+from tests.cluster.node.replication.test_replicas import caught_up, keys, standalone, start_replica
 
 
 @pytest.mark.parametrize("saving", ["FLUSHALL", "DEBUG RELOAD"])
@@ -78,3 +79,22 @@ def test_a_manual_failover_waits_for_the_writes_of_a_running_script(monkeypatch:
     assert two.call("CLUSTER", "FAILOVER") == b"OK"
     cluster.until(lambda: one.node.replication.link_up, 20_000)
     assert (writer.reply(), two.call("GET", "k")) == (1, b"500")
+
+
+@pytest.mark.parametrize("side", ["primary", "replica"])
+def test_dbfilename_can_change_during_a_full_sync(side: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, (one, two) = standalone(2, repl_diskless_sync="no", dbfilename="old.rdb")
+    node = one.node if side == "primary" else two.node
+    node.rdb.save()
+    node.options.dbfilename = "new.rdb"
+    one.call("SET", "k", "1")
+    log = Log.__call__
+
+    def change_midway(self, level: str, text: str) -> None:
+        if self is node.log and ("saving started" in text or "Loading DB in memory" in text):
+            node.options.dbfilename = "old.rdb"
+        log(self, level, text)
+
+    monkeypatch.setattr(Log, "__call__", change_midway)
+    start_replica(cluster, two, one)
+    assert keys(two.node) == {b"k"}
