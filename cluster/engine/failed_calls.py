@@ -31,8 +31,9 @@ def recover(ctx: Context, entry: CommandEntry, error: Exception, has_reported_ch
     # Scripts and custom commands have no targets, because they propagate their own changes.
     if entry.writes and entry.targets and (has_reported_changes or may_have_written):
         keys = [ctx.argv[at] for at, flags in entry.spec.flagged_keys(ctx.argv) if "RO" not in flags]
-        if keys:
-            ctx.propagate_instead([each for key in dict.fromkeys(keys) if (each := _settle(ctx, key))])
+        ctx.propagate_instead([each for key in dict.fromkeys(keys) if (each := _settle(ctx, key))])
+        if has_reported_changes and not keys:
+            ctx.server.host.rebuild_copies()
     return reply
 
 
@@ -48,6 +49,6 @@ def _settle(ctx: Context, key: bytes) -> list[bytes] | None:
     ctx.changed(key, b"restore")
     try:
         return replacement_command(key, value_in(stored), expiry_of(stored))[1] if ctx.propagates() else None
-    except MemoryError:
-        ctx.server.host.log("warning", "Out of memory propagating a key. Replicas and the AOF may differ.")
+    except Exception:  # There is still no memory, or the command has damaged the value.
+        ctx.server.host.rebuild_copies()
         return None

@@ -125,6 +125,14 @@ class NodeEngineHost:
         if primary is not None:
             self._engine.after_request(check_writes)
 
+    def rebuild_copies(self) -> None:
+        self._log("warning", "A partial write could not be propagated. Rebuilding the replicas and the AOF.")
+        self._server.aof_buffer.gaps += 1
+        # A replica that fails to apply a command asks for a full sync by itself.
+        if self._server.replication.primary is None:
+            self._engine.after_request(self._force_full_syncs)
+            self._engine.after_request(self._server.slot_state.on_loaded)
+
     def _force_full_syncs(self) -> None:
         self._server.replication.change_replication_id()
         self._replicas.drop_replicas()

@@ -25,6 +25,8 @@ class AofBuffer:
         self.pending = bytearray()
         self.taken_bytes = 0
         self.synced_bytes = 0
+        self.gaps = 0
+        """Counts the faults after which the files may lack writes. Only a rewrite restores those."""
         self._clock = clock
         self._database = NO_DATABASE
         self._stamped_s = 0

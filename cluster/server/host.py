@@ -138,6 +138,9 @@ class Host(Protocol):
     def cancel_background_save(self) -> str:
         """Stops a running or scheduled BGSAVE. Returns the reply text, an error if it starts with ERR."""
 
+    def rebuild_copies(self) -> None:
+        """Resyncs the replicas, rewrites the AOF and aborts slot migrations, because they miss a change."""
+
     def all_flushed(self, *, from_stream: bool) -> None:
         """Called after FLUSHALL. Stops any running BGSAVE and, if save points are configured, rewrites the
         RDB file, so that a restart cannot bring the data back.

@@ -191,7 +191,11 @@ class AofWriter:
         earlier file lost its end, the later files could not be replayed.
         """
         if self._file is not None:
-            self._file.sync()
+            try:
+                self._file.sync()
+            except RESOURCE_ERRORS:
+                self._aof_buffer.gaps += 1
+                raise
             self._unsynced_bytes = 0
             self._mark_synced(self._written)
 
@@ -213,6 +217,7 @@ class AofWriter:
         try:
             self._file.sync()
         except RESOURCE_ERRORS as error:
+            self._aof_buffer.gaps += 1
             self._log("warning", f"Fail to fsync the AOF file: {error_text(error)}")
 
     def stop(self) -> None:
@@ -394,6 +399,7 @@ class AofWriter:
             self.on_synced()
         if failure:
             self._log_throttled("warning", f"Fail to fsync the AOF file: {failure}")
+            self._aof_buffer.gaps += 1  # The kernel may drop the pages, and let the next fsync succeed.
             self._unsynced_bytes += 1
             self._retry_ms = self._world.now_ms() + RETRY_MS
         if failure != self._sync_error:

@@ -40,6 +40,7 @@ class AofRewriter:
         aof.has_child = lambda: rdb.children.is_running
         self._child: Child | None = None
         self._began_ms = 0
+        self._gaps_at_fork = self._repaired_gaps = 0
         self._limited_until_ms = 0
         self.is_scheduled = False
         self.base_bytes = 0
@@ -192,7 +193,7 @@ class AofRewriter:
             # Without its first base the AOF holds nothing, so that rewrite has to be retried.
             self.is_scheduled = self._aof.state == WAITING
             return error_text(error)
-        self._child = child
+        self._child, self._gaps_at_fork = child, self._server.aof_buffer.gaps
         self._began_ms = self._world.now_ms()
         self._aof.is_rewriting = True
         self._log("notice", f"Background append only file rewriting started by pid {child.pid}")
@@ -240,6 +241,7 @@ class AofRewriter:
             aof.state = ON
         self.base_bytes = self._folder.size_bytes(base)
         aof.recompute_size()
+        self._repaired_gaps = self._gaps_at_fork
         self.last_ok = True
         self.failures = self._failed_attempts = 0
         self._limited_until_ms = 0
@@ -272,6 +274,14 @@ class AofRewriter:
         if self._world.now_ms() < self._limited_until_ms:
             return
         if self.is_scheduled:
+            self.start()
+            return
+        if (
+            self._aof.state == ON
+            and self._aof.is_healthy
+            and self._server.aof_buffer.gaps != self._repaired_gaps
+        ):
+            self._log("notice", "Starting automatic rewriting of AOF, which may lack writes")
             self.start()
             return
         percentage = self._options.auto_aof_rewrite_percentage

@@ -267,3 +267,14 @@ def test_shutdown_is_refused_while_the_first_rewrite_is_scheduled() -> None:
     single = filled()
     single.connect().send(REENABLE + b"SHUTDOWN\r\n")
     assert single.logged("Writing initial AOF, can't exit.")
+
+
+def test_a_failed_fsync_leads_to_one_rewrite(monkeypatch: pytest.MonkeyPatch) -> None:
+    single = filled()
+    with monkeypatch.context() as patch:
+        patch.setattr(SimAppendFile, "sync_soon", lambda _, done: done("Input/output error"))
+        single.simulation.run_for(3000)
+    single.world.files.truncate("appendonlydir/appendonly.aof.1.incr.aof", 0)  # as the kernel may
+    single.simulation.run_for(3000)
+    assert single.node.aof_rewriter.count == 1
+    assert restarted(single) == b"*2\r\n$1\r\n1\r\n$-1\r\n:3\r\n"

@@ -6,10 +6,13 @@ from itertools import count
 
 import pytest
 
+from starling.cluster.engine import failed_calls
 from starling.cluster.node.engine_host import NodeEngineHost
 from starling.cluster.node.runtime.log import Log
+from starling.cluster.store.keyspace import Keyspace
 from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.world import SimWorld
+from tests.cluster.engine.test_failed_calls import fail_once, needs_patching
 from tests.cluster.engine.test_write_acks import Raw
 from tests.cluster.node.replication.test_failover import pair
 from tests.cluster.node.replication.test_replicas import caught_up, keys, standalone, start_replica
@@ -98,3 +101,21 @@ def test_dbfilename_can_change_during_a_full_sync(side: str, monkeypatch: pytest
     monkeypatch.setattr(Log, "__call__", change_midway)
     start_replica(cluster, two, one)
     assert keys(two.node) == {b"k"}
+
+
+@needs_patching
+@pytest.mark.parametrize(
+    ("request_text", "method", "left"),
+    [("MSET a 1 b 2", "put", {b"before", b"a"}), ("FLUSHALL", "detach_all", set())],
+)
+def test_copies_are_rebuilt_if_a_partial_write_cannot_be_propagated(
+    monkeypatch, request_text, method, left
+) -> None:
+    cluster, one, two = pair(appendonly="yes")
+    fail_once(monkeypatch, Keyspace, method, skipped=1)
+    fail_once(monkeypatch, failed_calls, "replacement_command")
+    assert one.call(*request_text.split()).startswith(b"ERR out of memory")
+    cluster.until(lambda: caught_up(one, two) and one.node.aof.folder.manifest.base_sequence == 2, 20_000)
+    one.crash()
+    one.start()
+    assert keys(one.node) == keys(two.node) == left
