@@ -88,6 +88,9 @@ class Runner(Protocol):
     def after_request(self, call: Callable[[], object]) -> None:
         """Calls `call` once the running request has propagated its writes, or now if there is none."""
 
+    def when_idle(self, call: Callable[[], object]) -> None:
+        """Calls `call` now or, if a long script has yielded to the event loop, once that has finished."""
+
     def lookup(self, argv: Sequence[bytes]) -> CommandSpec | None:
         """Returns the command or subcommand that a request names, or None if it is unknown."""
 

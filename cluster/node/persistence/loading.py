@@ -102,7 +102,10 @@ class Loading:
         self._server.loading = self._server.async_loading = False
 
     def _schedule_slice(self) -> None:
-        self._timer = self._world.call_at(self._world.now_ms(), self._slice)
+        # With `serves_meanwhile`, a script may be reading the data that the load will replace.
+        self._timer = self._world.call_at(
+            self._world.now_ms(), lambda: self._server.runner.when_idle(self._slice)
+        )
 
     def _slice(self) -> None:
         self._timer = None

@@ -149,7 +149,9 @@ class FileReceiver:
             self._remove()
             self._done({}, error)
             return
-        self._file.sync_soon(self._synced)
+        self._file.sync_soon(
+            lambda failure: self._host.server.runner.when_idle(lambda: self._synced(failure))
+        )
 
     def abandon(self) -> None:
         self._is_abandoned = True

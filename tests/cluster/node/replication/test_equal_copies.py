@@ -11,7 +11,7 @@ from starling.cluster.node.engine_host import NodeEngineHost
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.store.keyspace import Keyspace
 from starling.tools.sim.nodes.cluster import SimCluster
-from starling.tools.sim.nodes.world import SimWorld
+from starling.tools.sim.nodes.world import SimAppendFile, SimWorld
 from tests.cluster.engine.test_failed_calls import fail_once, needs_patching
 from tests.cluster.engine.test_write_acks import Raw
 from tests.cluster.node.replication.test_failover import pair
@@ -65,13 +65,18 @@ def test_postponed_requests_do_not_run_inside_the_transaction_that_aborts_a_fail
     assert waiting.take(20) == b"+OK\r\n"
 
 
-def test_a_manual_failover_waits_for_the_writes_of_a_running_script(monkeypatch: pytest.MonkeyPatch) -> None:
-    # Code appears slow, and each time slice of the script lets simulated time pass.
+@pytest.fixture
+def slow_scripts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Makes code appear slow, and lets simulated time pass after each time slice of a script."""
     readings = count(step=100_000)
     monkeypatch.setattr(SimWorld, "stopwatch_ns", lambda _: next(readings))
     monkeypatch.setattr(
         NodeEngineHost, "soon", lambda host, call: host._world.call_at(host._world.now_ms() + 200, call)
     )
+
+
+@pytest.mark.usefixtures("slow_scripts")
+def test_a_manual_failover_waits_for_the_writes_of_a_running_script() -> None:
     cluster = SimCluster(7, 2)
     cluster.form(1)
     one, two = cluster.hosts
@@ -82,6 +87,24 @@ def test_a_manual_failover_waits_for_the_writes_of_a_running_script(monkeypatch:
     assert two.call("CLUSTER", "FAILOVER") == b"OK"
     cluster.until(lambda: one.node.replication.link_up, 20_000)
     assert (writer.reply(), two.call("GET", "k")) == (1, b"500")
+
+
+@pytest.mark.usefixtures("slow_scripts")
+def test_a_full_sync_does_not_replace_the_data_under_a_running_script(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    cluster, (one, two) = standalone(2)
+    fsyncs: list = []
+    monkeypatch.setattr(SimAppendFile, "sync_soon", lambda _, done: fsyncs.append(done))
+    two.call("SET", "k", "old")
+    two.call("REPLICAOF", one.host, "7000")
+    cluster.until(lambda: bool(fsyncs), 20_000)
+    reader = cluster.client(two.host)
+    reader.send("EVAL", "for i = 1, 500 do redis.call('PING') end return redis.call('GET', 'k')", "0")
+    cluster.until(lambda: two.node.server.scripting.is_suspended, 1000)
+    fsyncs[0]("")
+    cluster.until(lambda: two.node.replication.link_up and not two.node.server.scripting.running, 20_000)
+    assert (reader.reply(), two.call("GET", "k")) == (b"old", None)
 
 
 @pytest.mark.parametrize("side", ["primary", "replica"])
