@@ -359,6 +359,7 @@ class Engine:
                 reason = error.removeprefix(b"ERR ")
                 error = ErrorReply(b"EXECABORT Transaction discarded because of: " + reason)
         self._server.statistics.count_error(error)
+        session.rejection = error
         return error
 
     # Postponed requests

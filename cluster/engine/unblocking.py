@@ -68,6 +68,7 @@ class Unblocker:
             self._waiters.touch_at(db_key, self._server.clock.now_ms)
         elif refusal is not PASS:
             self._server.statistics.of(session.last_command).rejected_calls += 1
+            session.rejection = refusal
             self._reply(waiter, refusal)
         elif (reply := self._attempt(waiter, db_key[1])) is not LATER:
             if type(reply) is ErrorReply:
@@ -120,6 +121,7 @@ class Unblocker:
         if not isinstance(waiter, Waiter):
             return False
         self._server.statistics.of(session.last_command).failed_calls += 1
+        session.rejection = error
         self.end(waiter, waiter.timeout_reply() if error is None else error)
         return True
 
@@ -151,6 +153,7 @@ class Unblocker:
         for waiter in self._waiters:
             error = self._routing_error(waiter) if waiter.keys else None
             if error is not None:
+                waiter.session.rejection = error
                 self.end(waiter, error)
 
     def _routing_error(self, waiter: Waiter) -> ErrorReply | None:

@@ -13,8 +13,20 @@ from starling.cluster.spec.command import CommandSpec
 from starling.protocol.resp.reader import Limits, RequestReader
 
 KEYS_MAX = 100_000
-_SORTS = ("sort", "sort_ro")
+_READS_UNNAMED_KEYS = frozenset(
+    ("eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "exec", "sort", "sort_ro")
+)
+_READS_LIBRARIES = ("function|list", "function|dump")
 _NO_LIMITS = Limits(2**63 - 1, 2**63 - 1)
+
+
+def reads_data(spec: CommandSpec) -> bool:
+    """Returns whether a command's reply can depend on keys or function libraries."""
+    return "readonly" in spec.flags or spec.writes or spec.name in _READS_LIBRARIES or _reads_any_key(spec)
+
+
+def _reads_any_key(spec: CommandSpec) -> bool:
+    return spec.name in _READS_UNNAMED_KEYS or is_custom(spec)
 
 
 class UnconfirmedKeys:
@@ -53,14 +65,11 @@ class UnconfirmedKeys:
                 return
 
     def may_affect(self, spec: CommandSpec, argv: list[bytes], written: int) -> bool:
-        """Returns whether the reply to a read may depend on a write up to the offset `written`.
-
-        Commands without keys, such as SCAN and PUBLISH, return no values and are not affected.
-        """
-        if spec.group in ("scripting", "transactions") or spec.name in _SORTS or is_custom(spec):
-            return True  # These can read keys that they do not name.
-        keys = spec.keys(argv)
-        if not keys:
-            return False
+        """Returns whether the reply to a read may depend on a write up to the offset `written`."""
         self.parse_up_to(written)
-        return self._keys is None or self._parsed < written or not self._keys.isdisjoint(keys)
+        if self._keys is None or self._parsed < written:
+            return True
+        if spec.name in _READS_LIBRARIES:
+            return False  # A change of libraries names no key, and so ends the listing.
+        keys = [] if _reads_any_key(spec) else spec.keys(argv)
+        return not self._keys.isdisjoint(keys) if keys else bool(self._keys)

@@ -8,9 +8,9 @@ sent:
 - A write is answered once every replica that is in the in-sync set, or proposed for it, has acknowledged the
   write's offset, and the set has the configured size. While the set is too small, writes are rejected before
   they execute.
-- A read may have seen an unacknowledged write. It is answered once all in-sync replicas have that write,
-  however few they are, and only while this primary holds a read lease: the voters' time-limited promise that
-  no other node can acknowledge newer writes.
+- Any other reply of a command that can access data is a read, even an error. It may have seen an
+  unacknowledged write. It is sent once all in-sync replicas have that write, however few they are, and only
+  while this primary holds a read lease: a time-limited promise that no other node acknowledges newer writes.
 - A replica joins the set once it has every write that was ever answered. A replica that is too slow to
   acknowledge is removed if enough replicas remain.
 - Otherwise it stays, because no write can be acknowledged without it, and it must remain electable in case
@@ -39,13 +39,14 @@ from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.migration.atomic.records import HANDED_OVER
 from starling.cluster.engine.held_replies import AckRequirement
 from starling.cluster.engine.replica_progress import ReplicaProgress
-from starling.cluster.engine.unconfirmed_keys import UnconfirmedKeys
+from starling.cluster.engine.unconfirmed_keys import UnconfirmedKeys, reads_data
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
-from starling.cluster.spec.command import CommandSpec
+from starling.cluster.spec.command import COMMANDS, CommandSpec
 from starling.protocol.resp.types import QUEUED, ErrorReply, Reply
 
-DATA_FLAGS = frozenset(("readonly", "write", "may_replicate"))
+CLIENT_KINDS = (Kind.NORMAL, Kind.PUBSUB)
+"""With RESP3, a subscribed client can read and write too."""
 KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 
 
@@ -83,6 +84,8 @@ class WriteAcks:
         self.is_on = False
         self.acknowledged = self.confirmed = -1
         self._written = self._term_offset = 0
+        self._client_offset = 0
+        """The offset of the latest write that has a reply. `_written` also covers other changes."""
         self._getack_offset = 0
         self._progress = ReplicaProgress()
         self._unconfirmed: UnconfirmedKeys | None = None
@@ -109,7 +112,7 @@ class WriteAcks:
         `before` is `session.write_offset` from before the request ran; if that has changed, the request was a
         write.
         """
-        if session.kind is not Kind.NORMAL or self._replication.primary is not None:
+        if session.kind not in CLIENT_KINDS or self._replication.primary is not None:
             return None
         self._update_slot_ownership(now_ms)
         if is_unused(self._server) and self._was_without_slots():
@@ -117,21 +120,23 @@ class WriteAcks:
         deadline_ms = max(now_ms, self._timeouts_from_ms) + self._server.options.cluster_write_acks_timeout_ms
         if session.write_offset != before:
             self._written = max(self._written, session.write_offset)
+            self._client_offset = max(self._client_offset, session.write_offset)
             return AckRequirement(session.write_offset, now_ms, deadline_ms, writes=True)
-        spec = self._server.runner.lookup(argv)
-        if type(reply) is ErrorReply:
+        # After a delayed EXEC, `argv` is the transaction's last command.
+        spec = COMMANDS[b"exec"] if session.last_command == "exec" else self._server.runner.lookup(argv)
+        # A script can return any error, so the text does not show whether the request was executed.
+        if type(reply) is ErrorReply and reply is session.rejection:
             redirects = reply.startswith(b"ASK ")
             if not redirects:
                 return None
         elif spec is None or reply is QUEUED:
             return None
         else:
-            redirects = self._lists_migrating_slot(spec, argv)
-            if not redirects and DATA_FLAGS.isdisjoint(spec.flags) and spec.name != "exec":
+            redirects = type(reply) is not ErrorReply and self._lists_migrating_slot(spec, argv)
+            if not redirects and not reads_data(spec):
                 return None
-        offset = self._written = max(self._written, self._server.slot_state.write_offset)
-        # The data that this node had when it became primary counts as acknowledged.
-        redirects = redirects and offset > self._term_offset
+        offset = self._await_all_changes()
+        redirects = redirects and self._has_unacknowledged_writes()
         if not redirects and offset > self.confirmed:
             keys = self._unconfirmed
             if keys is None or spec is None or keys.may_affect(spec, argv, offset):
@@ -143,6 +148,23 @@ class WriteAcks:
         ) >= offset and self.read_lease_ends_ms() >= now_ms:
             return None
         return AckRequirement(offset, now_ms, deadline_ms, writes=False, redirects=redirects)
+
+    def _has_unacknowledged_writes(self) -> bool:
+        """The data that this node had when it became primary counts as acknowledged."""
+        written = max(self._client_offset, self._server.slot_state.write_offset)
+        return written > max(self._term_offset, self.acknowledged)
+
+    def _await_all_changes(self) -> int:
+        """Returns the offset of the latest change to the data, and requests acks if no reply has done so.
+
+        No reply has for an eviction, a write under CLIENT REPLY OFF, or one that is waking blocked clients.
+        """
+        replication = self._replication
+        if replication.data_offset > self._written:
+            self._written = self._getack_offset = replication.data_offset
+            if self._written > self.confirmed and not replication.offset_frozen:
+                replication.ask_for_acks()
+        return self._written
 
     def _lists_migrating_slot(self, spec: CommandSpec, argv: list[bytes]) -> bool:
         return self._core is not None and spec.name in KEY_LISTINGS and int(argv[2]) in self._core.migrating
@@ -239,7 +261,7 @@ class WriteAcks:
 
     def _begin_term(self, now_ms: int) -> None:
         self._progress, self._unconfirmed = ReplicaProgress(), None
-        self._written = self._term_offset = self._replication.offset
+        self._written = self._client_offset = self._term_offset = self._replication.offset
         self._getack_offset = 0
         self.acknowledged = self.confirmed = -1
         self._term_since_ms = now_ms
@@ -353,7 +375,7 @@ class WriteAcks:
     def _absent_predecessor(self) -> str:
         """Returns the primary that this node has replaced, if it has all our data and has not connected."""
         predecessor = self._core.electable_predecessor if self._core is not None else ""
-        is_unchanged = self._written == self._term_offset
+        is_unchanged = max(self._client_offset, self._server.slot_state.write_offset) == self._term_offset
         return predecessor if is_unchanged and not self._progress.has_acked(predecessor) else ""
 
     def _online(self) -> set[str]:

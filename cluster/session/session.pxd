@@ -13,7 +13,7 @@ cdef class Session:
     cdef public dict watched
     cdef public long long last_interaction_ms, write_offset, queued_bytes
     cdef public set channels, patterns, shard_channels
-    cdef public object buffers, on_finish, context
+    cdef public object buffers, on_finish, context, rejection
     cdef object __weakref__
 
     cpdef refresh(self)

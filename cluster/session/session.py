@@ -94,6 +94,7 @@ class Session:
     - `waiting` is set while the request is blocked on a key or postponed by a pause or a MIGRATE.
     - `slot` is the hash slot of the current request in cluster mode, or negative if it has none.
     - `buffers()` returns the sizes of the client's input and output buffers.
+    - `rejection` is the latest error that refused a request instead of executing it, and so reveals no data.
     - `restricted_user` is the client's ACL user, or None if that user may do everything.
     """
 
@@ -132,6 +133,7 @@ class Session:
         "queue_failed",
         "queued_bytes",
         "readonly",
+        "rejection",
         "replies_on",
         "restricted_user",
         "shard_channels",
@@ -198,8 +200,8 @@ class Session:
         self.close_after_reply = False
         self.last_command = "NULL"
         self.last_interaction_ms = 0
-        self.write_offset = 0
-        self.queued_bytes = 0
+        self.write_offset = self.queued_bytes = 0
+        self.rejection: Reply = None
         self.origin = PLAIN_ORIGIN
         self.buffers: Callable[[], tuple[int, int]] = _no_buffers
         self.on_finish: Callable[[Reply], None] = _ignore

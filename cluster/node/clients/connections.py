@@ -7,6 +7,7 @@ of a client are bounded.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 
 from starling.cluster.engine.held_replies import HeldReplies
@@ -516,7 +517,7 @@ class ClientConnection:
         acks = self._acks
         now_ms = self._clients.host.world.now_ms()
         was_full = self._held.size_bytes >= HELD_BYTES_PAUSE
-        ends_ms = now_ms + (self._clients.host.options.cluster_write_acks_timeout_ms if abort else 0)
+        ends_ms = sys.maxsize if abort else now_ms
         data = self._held.take(acks.acknowledged, acks.confirmed, acks.read_lease_ends_ms(), ends_ms)
         if data:
             self._clients.host.before_reply()

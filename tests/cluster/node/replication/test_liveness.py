@@ -151,7 +151,7 @@ def test_only_the_keys_in_doubt_are_unreadable_while_the_replica_is_stalled():
     assert call("LRANGE", KEY, "0", "-1") == shard.written
     assert call("GET", "{06S}missing") is None
     assert call("PUBLISH", "channel", "message") == 0
-    assert call("DBSIZE") == 3
+    assert is_refused(call("DBSIZE"))
     assert is_refused(call("MGET", "{06S}missing", "{06S}declared"))
     assert is_refused(call("GET", IN_DOUBT))
     assert is_refused(call("EVAL_RO", f"return redis.call('GET', '{IN_DOUBT}')", "1", KEY))
