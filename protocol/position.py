@@ -74,13 +74,15 @@ class DataReport:
 
     `position` has its replication ids and offsets. `is_live` is True for a replica that has been in sync and
     has not restarted since, and False for a node that has only what it loaded from disk. `is_diverged` is
-    True if the node failed to apply some of the writes before that offset.
+    True if the node failed to apply some of the writes before that offset. `is_durable` is True with
+    `appendfsync always`, and is not sent to other nodes.
     """
 
     position: Position
     content: Content
     is_live: bool = False
     is_diverged: bool = False
+    is_durable: bool = False
 
     def encode(self) -> bytes:
         return b"%s %d %d %d" % (self.position.encode(), self.content, self.is_live, self.is_diverged)

@@ -17,6 +17,9 @@ sent:
   this primary dies. Once it has *stalled*, writes are rejected. Reads continue, except those of the keys that
   it may lack (unconfirmed_keys.py). It is removed for such a read only if it is gone anyway.
 
+With `appendfsync always`, a node acknowledges nothing while its AOF is incomplete (`Replication.awaits_aof`),
+so the files of the primary and of each in-sync replica hold every acknowledged write.
+
 A node that has just become primary answers nothing until the voters have first agreed on a set. The data that
 it had at that moment counts as answered.
 
@@ -93,6 +96,8 @@ class WriteAcks:
         self._held_read = 0, 0
         """The offset that the latest held read waits for, and its deadline."""
         self._term_since_ms = 0
+        self._had_aof_ms = 0
+        """The last time at which this node was not waiting for its AOF."""
         self._timeouts_from_ms = 0
         """No timeout runs while a new primary waits for its predecessor's lease, which may take as long."""
         self._must_report_writable = False
@@ -240,6 +245,10 @@ class WriteAcks:
         lacks = self.is_on and self._replication.primary is None and not self._enough()
         # A new primary's first replica needs a moment to sync, so writes wait instead of failing.
         since_ms = max(self._term_since_ms, self._timeouts_from_ms)
+        if self._replication.awaits_aof:
+            since_ms = max(since_ms, self._had_aof_ms)  # So does the first rewrite of a small AOF.
+        else:
+            self._had_aof_ms = now_ms
         is_new = now_ms - since_ms < options.cluster_write_acks_timeout_ms
         self._server.awaits_in_sync_replicas = lacks and is_new
         self._refuse_writes(lacks)
@@ -345,7 +354,7 @@ class WriteAcks:
     def _enough(self) -> bool:
         me = self._core.me.node_id if self._core is not None else ""
         count = sum(each != me and each not in self._progress.stalled for each in self._agreed() or ())
-        return count >= self._server.options.cluster_write_acks > 0
+        return count >= self._server.options.cluster_write_acks > 0 and not self._replication.awaits_aof
 
     def _propose(self, now_ms: int) -> None:
         core = self._core

@@ -511,7 +511,9 @@ class PrimaryLink:
         if self._replication.divergence.error:
             return
         synced = self._replication.synced_offset
-        fack = (b"FACK", b"%d" % synced) if synced >= 0 else ()
+        # FACK -1 keeps the ack from counting for cluster-write-acks.
+        is_reported = synced >= 0 or (self._replication.node_id and self._replication.awaits_aof)
+        fack = (b"FACK", b"%d" % synced) if is_reported else ()
         self._write(b"REPLCONF", b"ACK", b"%d" % self._replication.offset, *fack)
 
     # Helpers

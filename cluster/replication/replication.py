@@ -105,7 +105,7 @@ class Replication:
                         until it knows that no replica has newer data
     data_generation     the number of times that a full sync has replaced all data
     failover_state      the progress of a FAILOVER command (master_failover_state)
-    synced_offset       the offset up to which our AOF is fsynced; -1 without an AOF
+    synced_offset       the offset up to which our AOF is fsynced; -1 unless the AOF keeps up with our data
     data_discarded      our data was flushed for a full sync that has not completed
     is_behind           our data was loaded from a file, and may lack writes that we acknowledged later
     """
@@ -183,6 +183,13 @@ class Replication:
     @property
     def is_behind(self) -> bool:
         return self.offset < self._catches_up_at
+
+    @property
+    def awaits_aof(self) -> bool:
+        """Whether a restart would lose writes despite `appendfsync always`, as it does until the first AOF
+        rewrite after a full sync has ended. With cluster-write-acks, such a node acknowledges no write.
+        """
+        return self.synced_offset < 0 and self._options.appendonly and self._options.appendfsync == "always"
 
     @property
     def syncing(self) -> bool:
@@ -443,6 +450,7 @@ class Replication:
     def _data_replaced(self) -> None:
         self.ancestors, self.pinned, self.written_offset = (), None, self.offset
         self.data_generation += 1
+        self.synced_offset = -1
         self.divergence.clear()
         self.formats.field_expiry_offset = 0
 

@@ -235,10 +235,22 @@ class Restart:
         if is_newcomer and is_unrelated and loaded.content is Content.KEYS:
             return False  # Its keys and its offset are those of the shard that it came from.
         if self._is_strict() and node_id not in self._in_sync_ids():
+            if loaded.is_durable and not self._includes_in_sync_data(data, loaded):
+                return False
             # A replica outside the in-sync set may lack writes even if it never restarted, so ignore
             # `is_live`.
             data = DataReport(data.position, data.content)
         return is_newer(data, loaded)
+
+    def _includes_in_sync_data(self, data: DataReport, loaded: DataReport) -> bool:
+        """Returns whether `data` has every write that we and our in-sync replicas have.
+
+        A replica that was briefly promoted has a later replication id, and may have a higher offset, but
+        lacks the writes that were acknowledged since.
+        """
+        copies = [loaded, *map(self._data, self._in_sync_ids() & self._reports.keys())]
+        positions = (each.position for each in copies if each.position.offset)
+        return all(relation(data.position, each) is Relation.INCLUDES for each in positions)
 
     def _newer_replicas(self, loaded: DataReport) -> list[str]:
         known = (

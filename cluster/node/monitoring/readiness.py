@@ -31,7 +31,9 @@ def why_not_ready(server: Server) -> str:
     if replication.primary is None and (core is None or not core.me.is_replica):
         return ""
     if replication.link_up and not replication.is_behind:
-        return ""
+        # A rolling restart must not go on while this replica cannot acknowledge writes.
+        awaits_aof = core is not None and server.options.cluster_write_acks and replication.awaits_aof
+        return "it is writing its first AOF" if awaits_aof else ""
     return "" if _primary_is_gone(server) else "it is not in sync with its primary"
 
 

@@ -83,6 +83,7 @@ class AofWriter:
             self.folder.persist(manifest)
             self._log("notice", f"Creating AOF incr file {name} on server start")
         self.state = ON
+        self._mark_synced(self._written)
         self.recompute_size()
 
     def begin_increment(self) -> None:
@@ -108,6 +109,7 @@ class AofWriter:
         self.flush(force=True)
         if self._aof_buffer.pending:
             self._suspended_at_bytes = self._aof_buffer.fed_bytes
+            self._server.replication.synced_offset = -1
             self._positions.file_begins()
             self._aof_buffer.begin()
             return
@@ -207,6 +209,19 @@ class AofWriter:
     def wait_for_base(self) -> None:
         """Marks the AOF as enabled but without a base file yet, as after CONFIG SET appendonly yes."""
         self.state = WAITING
+        self._aof_buffer.is_open = True  # WAITAOF and slot imports also wait for a scheduled rewrite.
+
+    def base_installed(self) -> None:
+        """Reports to waiting clients and to our primary that the first base file is in the manifest."""
+        self.state = ON
+        self.tick()
+        self._server.replication.on_synced()
+
+    def record_position(self) -> None:
+        """Makes sure that the current file has a replication position, before the older files are retired."""
+        if self._file is not None:
+            self._positions.append_if_id_changed()
+            self.flush()
 
     def flush_and_sync(self) -> None:
         """Writes the AOF buffer and fsyncs the file. A failure is only logged."""
@@ -237,6 +252,8 @@ class AofWriter:
     def flush(self, *, force: bool = False) -> None:
         """Writes the AOF buffer to the file, with `force` even during a background fsync."""
         file, aof_buffer = self._file, self._aof_buffer
+        if file is None and self.state == WAITING:
+            self._discard_buffered(aof_buffer.fed_bytes)
         if file is None or not aof_buffer.pending or self.is_suspended:
             return
         if not force and self._is_busy():
@@ -260,7 +277,14 @@ class AofWriter:
         self._unsynced_bytes += size
         self.size_bytes += size
         self._clear_write_error()
-        if self._options.appendfsync == "always" and not self._skips_fsync():
+        self._sync_if_always(file)
+
+    def _sync_if_always(self, file: AppendFile) -> None:
+        if self._options.appendfsync != "always":
+            return
+        if self._skips_fsync():
+            self._server.replication.synced_offset = -1
+        else:
             self._sync_now(file)
 
     def _record_write(self, spent_ns: int) -> None:
@@ -300,8 +324,14 @@ class AofWriter:
         )
         return False
 
+    @property
+    def holds_up_acks(self) -> bool:
+        """Whether cluster-write-acks lets this node acknowledge only the writes that it has fsynced."""
+        options = self._options
+        return options.cluster_enabled and options.cluster_write_acks > 0 and options.appendfsync == "always"
+
     def _skips_fsync(self) -> bool:
-        return self._options.no_appendfsync_on_rewrite and self.is_rewriting
+        return self._options.no_appendfsync_on_rewrite and self.is_rewriting and not self.holds_up_acks
 
     def _write_failed(self, error: Exception) -> None:
         reason = error_text(error)
@@ -337,7 +367,7 @@ class AofWriter:
 
     def _mark_synced(self, written: tuple[int, int]) -> None:
         """Records an fsync up to `written`, (AOF bytes, replication offset), and wakes WAITAOF clients."""
-        if self.state == ON:
+        if self.state == ON and not self.is_suspended:
             self._aof_buffer.synced_bytes, self._server.replication.synced_offset = written
             self._server.replication.attachments.wake_waiters()
 
@@ -355,6 +385,8 @@ class AofWriter:
             self._positions.append_if_id_changed()
         if self._aof_buffer.pending and (not self._write_error or now_ms >= self._retry_ms):
             self.flush()
+        if self._file is not None and self._unsynced_bytes and self.is_healthy:
+            self._sync_if_always(self._file)  # They were written during a rewrite, or under another policy.
         if (
             self._file is not None
             and self._unsynced_bytes

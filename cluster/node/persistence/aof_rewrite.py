@@ -23,6 +23,8 @@ from starling.protocol.aof import timestamp_line
 FAILURES_BEFORE_LIMIT = 3
 LIMIT_MS_MAX = 60 * 60_000
 MINUTE_MS = 60_000
+URGENT_RETRY_MS = 5000
+"""The longest wait for the next attempt at a first base file, if writes cannot be acknowledged without it."""
 
 
 class AofRewriter:
@@ -227,6 +229,7 @@ class AofRewriter:
         aof, began_ns = self._aof, self._server.clock.stopwatch_ns()
         manifest = self._folder.manifest.copy()
         base = manifest.set_base(self._folder.prefix, is_rdb=is_rdb)
+        aof.record_position()
         if aof.state == WAITING:
             aof.adopt_increment(manifest.add_increment(self._folder.prefix).name)
         elif aof.is_suspended:
@@ -238,7 +241,7 @@ class AofRewriter:
             self._folder.persist(manifest)
         self._server.record_latency("aof-rename", self._server.clock.stopwatch_ns() - began_ns)
         if aof.state == WAITING:
-            aof.state = ON
+            aof.base_installed()
         self.base_bytes = self._folder.size_bytes(base)
         aof.recompute_size()
         self._repaired_gaps = self._gaps_at_fork
@@ -255,7 +258,11 @@ class AofRewriter:
         """
         self.last_ok = False
         self._failed_attempts += 1
-        if self._failed_attempts >= FAILURES_BEFORE_LIMIT:
+        if self._failed_attempts < FAILURES_BEFORE_LIMIT:
+            return
+        if self._aof.state == WAITING and self._aof.holds_up_acks:
+            self._limited_until_ms = self._world.now_ms() + URGENT_RETRY_MS
+        else:
             wait_ms = min(LIMIT_MS_MAX, MINUTE_MS << (self._failed_attempts - FAILURES_BEFORE_LIMIT))
             self._limited_until_ms = self._world.now_ms() + wait_ms
             self._log(

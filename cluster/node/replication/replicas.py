@@ -102,7 +102,10 @@ class ReplicaLinks:
             return
         self._disconnect_primary()
         self.flush()
+        was_discarded = self._replication.data_discarded
         self._replication.promote(self._host.world.unix_ms())
+        if was_discarded:
+            self._host.data_replaced()  # Otherwise new writes would be appended to the discarded data's AOF.
         self._host.engine.restart_stream()
         self._host.log(
             "warning",
@@ -361,7 +364,7 @@ class ReplicaLinks:
             option = name.lower()
             if option == b"ack":
                 synced = _integer(argv[4]) if len(argv) > 4 and argv[3].lower() == b"fack" else None
-                return self._acknowledged(channel, value, -1 if synced is None else synced)
+                return self._acknowledged(channel, value, synced)
             if option == b"getack":
                 if self._primary_connection is not None:
                     self._primary_connection.acknowledge()
@@ -401,16 +404,20 @@ class ReplicaLinks:
             return b"Unrecognized REPLCONF option: " + option[:128]
         return b""
 
-    def _acknowledged(self, channel: ReplicaChannel, value: bytes, synced_offset: int) -> Reply:
+    def _acknowledged(self, channel: ReplicaChannel, value: bytes, synced: int | None) -> Reply:
+        """`synced` is the FACK offset: None without an AOF, and -1 while the replica awaits its AOF."""
         offset = _integer(value)
         if offset is None or channel.connection.session.kind is not Kind.REPLICA:
             return NO_REPLY
         if channel.replica.state == SEND_BULK and self._sync_sender.has_finished_sending(channel):
             self._go_online(channel)
         self._replication.attachments.acknowledge(
-            channel.replica, offset, self._host.world.unix_ms(), synced_offset=synced_offset
+            channel.replica,
+            offset,
+            self._host.world.unix_ms(),
+            synced_offset=-1 if synced is None else synced,
         )
-        if self._host.write_acks.acked(channel.replica.node_id, offset):
+        if synced != -1 and self._host.write_acks.acked(channel.replica.node_id, offset):
             self._host.engine.retry_soon()
         self._host.replication_advanced()
         return NO_REPLY
