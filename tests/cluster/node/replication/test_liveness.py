@@ -292,7 +292,7 @@ def test_a_replica_whose_acks_always_cross_a_ping_becomes_in_sync(monkeypatch):
     acked = node.write_acks.acked
 
     def ping_first(node_id, offset):
-        node.replication._feed_control([b"PING"])
+        node.replication.feed_control([b"PING"])
         return acked(node_id, offset)
 
     monkeypatch.setattr(node.write_acks, "acked", ping_first)
