@@ -238,6 +238,9 @@ def history(
         ),
     ] = None,
     without: Without = None,
+    shards: Annotated[
+        int | None, typer.Option(help="Number of shards; by default, each seed picks one.", min=3, max=5)
+    ] = None,
     duration_ms: FaultDuration = DURATION_MS,
     timeline: Timeline = False,
     brief: Brief = False,
@@ -250,7 +253,9 @@ def history(
     """
     known = history_kinds.NAMES
     kinds = history_kinds.select(_kinds(only, known, "--only"), _kinds(without, known, "--without"))
-    work = partial(try_history, acks=acks, kinds=kinds, duration_ms=duration_ms, with_timeline=timeline)
+    work = partial(
+        try_history, acks=acks, kinds=kinds, shards=shards, duration_ms=duration_ms, with_timeline=timeline
+    )
     results = run_jobs(work, range(seed, seed + seeds), workers=workers or None)
     results = _one_line_each(results) if brief and not as_json else progress(results, seeds, "history")
     found = sorted(results, key=lambda outcome: outcome.seed)
@@ -269,6 +274,7 @@ def history(
         if struck := Counter(step for outcome in found for step in outcome.struck_steps):
             counts = ", ".join(f"{step} {struck[step]}" for step in MIGRATION_STEPS)
             say(f"Faults and failovers aimed at steps of atomic migrations: {counts}")
+        _show_hits("Faults aimed at events", sum((Counter(each.hits) for each in found), Counter[str]()))
         if checked := sum(outcome.checked_liveness for outcome in found):
             say(f"Primaries that had to be replaced while they stayed down: {checked}")
         say(f"{acknowledged} acknowledged appends; {lost} lost; {len(broken)} seeds failed")
@@ -334,8 +340,12 @@ def _show_coverage(steps: Counter[str], hits: Counter[str]) -> None:
         counts = [steps[kind.name], *(others.pop(f"{kind.name} {each}", 0) for each in TRANSITIONS)]
         table.add_row(kind.name, *map(str, counts))
     out.print(table)
-    if others:
-        say(f"Other faults: {', '.join(f'{name} {count}' for name, count in sorted(others.items()))}")
+    _show_hits("Other faults", others)
+
+
+def _show_hits(title: str, hits: Counter[str]) -> None:
+    if hits:
+        say(f"{title}: {', '.join(f'{name} {count}' for name, count in sorted(hits.items()))}")
 
 
 def _one_line_each(outcomes: Iterable[_Outcome]) -> Iterator[_Outcome]:

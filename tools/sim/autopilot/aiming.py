@@ -1,4 +1,4 @@
-"""Aims faults at the moments at which a self-managing cluster changes its state."""
+"""Also aims faults at the moments at which a self-managing cluster changes its state."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from starling.tools.sim.autopilot.invariants import FOUNDING_MOMENTS
 from starling.tools.sim.autopilot.machines import Machine
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.autopilot.survival import may_disturb
+from starling.tools.sim.history.aiming import Aiming
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient
 from starling.tools.sim.nodes.process import SimProcess
 
@@ -30,16 +31,17 @@ _STALL_CHANCE = 0.15
 _PAUSE_CHANCE = 0.1
 
 
-class Aiming:
+class ManagedAiming(Aiming):
     """Decides at each such moment whether a fault strikes, and whom. `state.hits` counts those that did.
 
     `strikes_founding` enables faults during the founding.
     """
 
+    _state: ManagedState
+    _faults: Faults
+
     def __init__(self, state: ManagedState, faults: Faults, *, strikes_founding: bool) -> None:
-        self._state = state
-        self._faults = faults
-        self._random = state.random("aiming")
+        super().__init__(state, faults)
         self._founding_strikes_left = 2 * strikes_founding
         self._strikes_left = _STRIKES_MAX * ("transitions" in state.kinds)
         self._bursts = 0
@@ -86,7 +88,7 @@ class Aiming:
         source, target = state.by_id(step.node_id), state.by_id(step.peer_id)
         if source is None or target is None:
             return
-        if slots := [slot for slot in state.slots if source.core.serving[slot]]:
+        if slots := state.slots_of(source):
             self._bursts += 1
             client = HistoryClient(100 + self._bursts, state)
             SimProcess(state.fleet, CLIENT_HOST, partial(client.burst, rng.choice(slots)))

@@ -8,6 +8,7 @@ from functools import partial
 from starling.tools.sim.autopilot.machines import Machine
 from starling.tools.sim.autopilot.state import OTHER, SETTLE_MS, ManagedState
 from starling.tools.sim.autopilot.survival import may_crash, may_disturb, may_lose, may_restart
+from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.network import Conditions
 
 _DURATIONS_MS = (20, 200, 600, 1500, 2200, 4500)
@@ -31,7 +32,7 @@ class Faults:
         self._borrowed: list[Machine] = []
         self._of_one = self._enabled(
             {
-                "crash": (5, self._crash),
+                "crash": (5, self.restart),
                 "wipe": (2, self._wipe),
                 "machine-loss": (1, self._lose_machine),
                 "partition": (3, self._partition),
@@ -58,8 +59,12 @@ class Faults:
         running = self._state.running()
         return bool(running) and self._apply(self._of_one + self._of_many, self._random.choice(running))
 
-    def strike(self, machine: Machine) -> bool:
+    def may_disturb(self) -> bool:
+        return may_disturb(self._state)
+
+    def strike(self, machine: SimHost) -> bool:
         """Kills, wipes, pauses or cuts off one node. Returns False if the cluster could not survive that."""
+        assert isinstance(machine, Machine)
         return any(self._apply(self._of_one, machine) for _ in range(3))
 
     def _apply(self, choices: Sequence[Fault], machine: Machine) -> bool:
@@ -147,11 +152,13 @@ class Faults:
         machines = self._fleet.machines
         return [each for each in machines if not (each.world.alive or each.is_retired or each in self._down)]
 
-    def _crash(self, machine: Machine) -> None:
+    def restart(self, machine: SimHost, downtime_ms: int = 0) -> None:
+        """Kills a node if the cluster can survive that, by default for a random time."""
+        assert isinstance(machine, Machine)
         if may_crash(self._state, machine):
             self._note("kill -9", [machine])
             self._kill(machine)
-            self._restart_after(machine, self._duration_ms())
+            self._restart_after(machine, downtime_ms or self._duration_ms())
 
     def _destroy(self, machine: Machine) -> None:
         self._state.lost[machine.node_id] = machine, machine.host

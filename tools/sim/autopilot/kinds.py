@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from starling.tools.sim.history.kinds import expand
+from starling.tools.sim.history.kinds import AIMED, VARIATIONS, expand
 
 OPERATIONS = {
     "scale": "starling scale to one shard more or fewer",
@@ -17,6 +17,7 @@ OPERATIONS = {
     "directives": "one node after the other gets another cluster-shards or, if unsharded, cluster-replicas",
     "rolling-restart": "nodes restart one after the other, with no fault meanwhile",
     "memory": "unevenly spread data, with maxmemory and cluster-balance memory",
+    **VARIATIONS,
 }
 FAULTS = {
     "crash": "kill -9 and a restart, perhaps after the node has been removed",
@@ -37,8 +38,14 @@ FAULTS = {
     "stalled-move": "the source of a slot migration cannot reach the target, so that the step is cancelled",
     "founding": "faults also strike while the cluster is founded",
     "transitions": "faults are aimed at the coordinator and the participants at each transition of a step",
+    **AIMED,
 }
-GROUPS = {"all": (*OPERATIONS, *FAULTS), "operations": tuple(OPERATIONS), "faults": tuple(FAULTS)}
+GROUPS = {
+    "all": (*OPERATIONS, *FAULTS),
+    "operations": tuple(OPERATIONS),
+    "faults": tuple(FAULTS),
+    "aimed": tuple(AIMED),
+}
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS)
 DEFAULT = frozenset(GROUPS["all"])
 SHARDED_ONLY = frozenset(("scale", "memory", "stalled-move"))

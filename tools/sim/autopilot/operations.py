@@ -63,7 +63,7 @@ class Administrator:
 
     def _work(self, process: SimProcess) -> None:
         state, rng = self._state, self._random
-        process.sleep(rng.uniform(0, 0.5))
+        process.sleep(state.head_start_ms() / 1000 + rng.uniform(0, 0.5))
         while not state.is_over:
             kind, operation = rng.choice(self._choices)
             entry = rng.choice([each for each in state.running() if each.is_member] or state.machines())

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from starling.protocol.gossip.autopilot_state import Shape, StepKind
-from starling.tools.sim.autopilot.aiming import Aiming
+from starling.tools.sim.autopilot.aiming import ManagedAiming
 from starling.tools.sim.autopilot.ballast import FULLEST_BYTES, Ballast
 from starling.tools.sim.autopilot.convergence import Convergence, GaveUp
 from starling.tools.sim.autopilot.faults import Faults
@@ -21,6 +21,8 @@ from starling.tools.sim.autopilot.machines import Fleet
 from starling.tools.sim.autopilot.operations import Administrator
 from starling.tools.sim.autopilot.state import REPLACE_AFTER_MS, SETTLE_MS, ManagedState, Setup
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
+from starling.tools.sim.history.copies import differing_copy
+from starling.tools.sim.history.kinds import is_drawn
 from starling.tools.sim.history.run import Outcome, evaluate, without_gc
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS
 from starling.tools.sim.nodes.process import SimProcess
@@ -34,9 +36,8 @@ _FOUNDING_FAULTS_MS = 1200
 
 @dataclass
 class ManagedOutcome(Outcome):
-    """The result of one seed. `hits` counts the aimed faults, and `steps` the agreed steps by kind."""
+    """The result of one seed. `steps` counts the agreed steps by kind."""
 
-    hits: dict[str, int] = field(default_factory=dict)
     steps: dict[str, int] = field(default_factory=dict)
     simulated_ms: int = 0
 
@@ -84,7 +85,10 @@ def _new_state(seed: int, kinds: frozenset[str], *, unsharded: bool) -> ManagedS
         "cluster_settle_ms": str(SETTLE_MS),
         "cluster_replace_after_ms": str(REPLACE_AFTER_MS),
     }
-    if fsync := rng.choice(("", "", "everysec", "always")):
+    fsync = rng.choice(("", "", "everysec", "always"))
+    if is_drawn(seed, kinds, "blackout", 0.2):
+        fsync = "always"
+    if fsync:
         settings |= {"appendonly": "yes", "appendfsync": fsync}
     if unsharded:
         settings["cluster_fast_failover"] = rng.choice(("yes", "no"))
@@ -100,8 +104,8 @@ class _Run:
         self._random = state.random("run")
         self._faults = Faults(state)
         self._strikes_founding = self._draws("founding", 0.35)
-        aiming = Aiming(state, self._faults, strikes_founding=self._strikes_founding)
-        self._invariants = Invariants(state, aiming.reached)
+        self._aiming = ManagedAiming(state, self._faults, strikes_founding=self._strikes_founding)
+        self._invariants = Invariants(state, self._aiming.reached)
         self._convergence = Convergence(state, self._invariants)
         self._administrator = Administrator(state)
         self._ballast = Ballast(state)
@@ -137,9 +141,7 @@ class _Run:
         if history.wrong or history.appends.lost:
             history.stuck = "; ".join(filter(None, ("invariant 7", history.stuck)))
         steps = Counter(each.kind.name for each in invariants.steps)
-        return ManagedOutcome(
-            **vars(history), hits=dict(+state.hits), steps=dict(steps), simulated_ms=state.now_ms - started_ms
-        )
+        return ManagedOutcome(**vars(history), steps=dict(steps), simulated_ms=state.now_ms - started_ms)
 
     def _found(self) -> None:
         state, rng = self._state, self._random
@@ -167,7 +169,8 @@ class _Run:
     def _disturb(self) -> None:
         state, rng, faults = self._state, self._random, self._faults
         self._administrator.start()
-        for _ in range(rng.choice((0, 1, 2, 2, 3))):
+        self._aiming.start()
+        for _ in range(0 if state.is_aimed else rng.choice((0, 1, 2, 2, 3))):
             state.later(self._duration_ms * rng.random() ** 2, faults.inject)
         for _ in range(2 * self._has_other_cluster):
             state.later(rng.uniform(0, self._duration_ms), faults.swap_with_other_cluster)
@@ -201,6 +204,7 @@ class _Run:
         state, convergence, administrator = self._state, self._convergence, self._administrator
         state.is_over = True
         state.note("CHECK", "faults end")
+        self._aiming.stop()
         self._faults.stop()
         steps_before = len(self._invariants.steps)
         convergence.wait(
@@ -209,6 +213,7 @@ class _Run:
         reader = SimProcess(state.fleet, CLIENT_HOST, self._use_keys)
         convergence.check_outcome(administrator.wanted, steps_before)
         convergence.wait(lambda: "keys cannot be read or written" * reader.alive)
+        convergence.wait(partial(differing_copy, state))
         self._ballast.check()
         for machine in self._faults.exited():
             state.failures.append(f"node exited: {machine.name}: {machine.world.lines[-1]}")

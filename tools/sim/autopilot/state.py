@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from dataclasses import dataclass
 
 from starling.protocol.gossip.autopilot_state import ClusterConfig, Shape
 from starling.tools.sim.autopilot.machines import Fleet, Machine, Partitions
-from starling.tools.sim.history.clients import CLIENT_HOST
+from starling.tools.sim.history.clients import CLIENT_HOST, READER_HOST
 from starling.tools.sim.history.state import ADMIN_HOST, RunState
 from starling.tools.sim.nodes.cluster import PORT
 
@@ -41,7 +40,6 @@ class ManagedState(RunState):
 
     - `lost`: the machine and the address of each node whose disk is gone, by its id.
     - `is_protected`: no fault may start, because a rolling restart is under way.
-    - `hits`: counts the faults that were aimed at each kind of moment.
     """
 
     def __init__(self, fleet: Fleet, kinds: frozenset[str], setup: Setup, *, any_crash: bool) -> None:
@@ -49,11 +47,10 @@ class ManagedState(RunState):
         self.fleet = fleet
         self.setup = setup
         fleet.data_slots.update(self.slots)
-        self.partitions = Partitions(fleet, MAIN, [CLIENT_HOST, ADMIN_HOST])
+        self.partitions = Partitions(fleet, MAIN, [CLIENT_HOST, READER_HOST, ADMIN_HOST])
         self.lost: dict[str, tuple[Machine, str]] = {}
         self.paused: set[Machine] = set()
         self.is_protected = False
-        self.hits: Counter[str] = Counter()
 
     @property
     def now_ms(self) -> int:

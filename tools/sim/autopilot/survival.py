@@ -106,7 +106,8 @@ def _keeps_a_seed(state: ManagedState, lost: Collection[Machine]) -> bool:
 
 def _is_calm(state: ManagedState) -> bool:
     """Returns whether all voters run and reach each other, and no failover is under way."""
-    if state.partitions or state.paused or state.fleet.network.conditions.loss:
+    network = state.fleet.network
+    if state.partitions or state.paused or network.sides or network.blocked or network.conditions.loss:
         return False
     views = {each.core.voters.ids for each in _clustered(state) if each.is_up}
     voters = [state.by_id(node_id) for view in views for node_id in view]

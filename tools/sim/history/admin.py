@@ -29,8 +29,8 @@ class Admin:
     """
 
     def __init__(self, state: RunState, faults: Faults) -> None:
-        self._migrations = Migrations(state, faults, self.spawn, self._failover)
-        self.operator = operator = Operator(state, self._migrations.aim)
+        self.migrations = Migrations(state, faults, self.spawn, self._failover)
+        self.operator = operator = Operator(state, self.migrations.aim)
         self._state = state
         self._faults = faults
         self._random = state.random("admin")
@@ -40,11 +40,12 @@ class Admin:
         the reply is shown too.
         """
         self._pause_s = self._random.choice((0.02, 0.1, 0.25))
-        self._operations: dict[str, Callable[[], None]] = {
+        self._operations: dict[str, Callable[[], object]] = {
             "cli-reshard": partial(operator.reshard, "cli-reshard"),
             "reshard": partial(operator.reshard, "reshard"),
             "atomic-reshard": partial(operator.reshard, "atomic-reshard"),
-            "migrate-slots": self._migrations.start,
+            "migrate-slots": self.migrations.start,
+            "change-voters": self.migrations.change_voters,
             "fix": operator.fix,
             "add-primary": operator.add_primary,
             "del-node": operator.del_node,
@@ -55,8 +56,9 @@ class Admin:
 
     def start(self) -> None:
         """Starts running admin operations at random times. Each one schedules the next."""
-        self._state.later(self._random.uniform(0, 300), self._next_exclusive)
-        self._state.later(self._random.uniform(100, 2500), self._next_concurrent)
+        delay_ms = self._state.head_start_ms()
+        self._state.later(delay_ms + self._random.uniform(0, 300), self._next_exclusive)
+        self._state.later(delay_ms + self._random.uniform(100, 2500), self._next_concurrent)
 
     def stop(self) -> None:
         """Kills the running admin tools if the fault kind "kill-tool" is enabled. Otherwise they run to
@@ -71,7 +73,7 @@ class Admin:
         """Whether no simulated admin tool (reshard, fix, add-node, ...) is running."""
         return not any(process.alive for process in self._processes)
 
-    def spawn(self, name: str, operation: Callable[[], None]) -> SimProcess:
+    def spawn(self, name: str, operation: Callable[[], object]) -> SimProcess:
         """Runs `operation` as a simulated admin tool process, and returns that process.
 
         An AdminError is only logged. Any other exception is a bug in the tool and fails the simulation.
@@ -114,7 +116,7 @@ class Admin:
         if open_slots(self._state):
             return self._draw("fix") if self._random.random() < 0.6 else ""
         moves = ["cli-reshard", "reshard"] * 5 + ["atomic-reshard"] * 2 + ["migrate-slots"] * 12
-        return self._draw(*moves, *["add-primary", "del-node"] * 3, "fix")
+        return self._draw(*moves, *["add-primary", "del-node", "change-voters"] * 3, "fix")
 
     def _next_concurrent(self) -> None:
         if kind := self._draw(*["failover", "config-set"] * 3, "add-replica"):

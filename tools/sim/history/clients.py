@@ -7,11 +7,12 @@ from __future__ import annotations
 import itertools
 import random
 from collections.abc import Sequence
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Arg, Client, ServerError, UnreachableError
+from starling.tools.sim.history.forms import Form, draw_form
 from starling.tools.sim.history.state import RunState, core_of
 from starling.tools.sim.linearizability import (
     ACQUIRE,
@@ -29,6 +30,8 @@ from starling.tools.sim.nodes.cluster import PORT, SimHost
 from starling.tools.sim.nodes.process import SimProcess
 
 CLIENT_HOST = "10.9.9.9"
+READER_HOST = "10.9.9.7"
+"""A client machine that reaches both sides of every partition."""
 REPLY_S = 1.3
 """How long a client waits for a reply. It is slightly longer than cluster-write-acks-timeout-ms, the time
 that a primary waits for replica acks.
@@ -109,24 +112,35 @@ class HistoryClient:
             if self._state.is_over or not self._run(process, self._random.choice(_MIX[type_of(key)]), [key]):
                 return
 
+    def write_and_read(self, host: SimHost, process: SimProcess) -> None:
+        """Writes keys on one node and reads each back, even if the write has failed and may be undone."""
+        for slot in self._state.slots_of(host)[:1]:
+            for key in keys_of(slot)[2:4]:
+                for run in (self.write, self.read, self.read):
+                    self._owners[slot] = host.host
+                    if not self._state.is_over:
+                        run(process, key)
+
     def read_behind_successor(self, old: SimHost, process: SimProcess) -> None:
         """Waits for a failover of `old`, then writes keys on its successor and reads them on `old`.
 
         Other clients rarely do that, because their writes get stuck on a primary that is cut off.
         """
         state = self._state
-        slots = [slot for slot in state.slots if core_of(old).serving[slot]]
         replicas = state.replicas_of(old)
-        for slot in slots[:1]:
+        for slot in state.slots_of(old)[:1]:
             while not (new := next((each for each in replicas if core_of(each).serving[slot]), None)):
                 if state.is_over:
                     return
                 process.sleep(_WATCH_S)
             for key in keys_of(slot)[:3]:
-                for host, run in ((new, self.write), (old, self.read)):
-                    self._owners[slot] = host.host
-                    if state.is_over or not run(process, key):
-                        return
+                self._owners[slot] = new.host
+                while not (state.is_over or self.write(process, key)):
+                    self._owners[slot] = new.host
+                    process.sleep(_RETRY_S)
+                self._owners[slot] = old.host
+                if state.is_over or not self.read(process, key):
+                    return
 
     def read(self, process: SimProcess, key: str) -> bool:
         """Reads a key and returns whether the read succeeded."""
@@ -144,7 +158,10 @@ class HistoryClient:
         args: list[Arg] = [("M" if len(keys) > 1 else "") + _COMMANDS[kind]]
         for part in parts:
             args += [part.key] if part.value is None else [part.key, part.value]
-        host, reply = self._request(process, key_slot(keys[0].encode()), [*args, *_OPTIONS.get(kind, ())])
+        form = draw_form(self._random, self._state.kinds, is_read=kind in READS)
+        host, reply = self._request(process, keys, form, [*args, *_OPTIONS.get(kind, ())])
+        if form != Form():
+            self._state.detail(f"client {self._number}", f"{kind} {keys[0]} was sent as {form}")
         for part in parts:
             part.node = host
         if isinstance(reply, Exception):
@@ -188,17 +205,20 @@ class HistoryClient:
         if first.kind == ACQUIRE:
             self._tokens[first.key] = first.value or ""
 
-    def _request(self, process: SimProcess, slot: int, args: list[Arg]) -> tuple[str, Any]:
+    def _request(
+        self, process: SimProcess, keys: Sequence[str], form: Form, args: list[Arg]
+    ) -> tuple[str, Any]:
         """Sends a command, following redirects. Returns the IP address of the last node tried, and that
         node's reply or the exception.
         """
+        slot, requests = key_slot(keys[0].encode()), form.requests(args, keys)
         host = self._owners.get(slot) or self._random.choice(self._state.cluster.hosts).host
         asking: list[list[Arg]] = []
         for attempt in range(1, _ATTEMPTS + 1):
             if host not in self._connections:
                 self._connections[host] = Client((host, PORT), timeout_s=REPLY_S)
             try:
-                reply = self._connections[host].pipeline([*asking, args])[-1]
+                reply = form.result((host, PORT), self._connections[host].pipeline([*asking, *requests]))
             except UnreachableError as error:
                 reply = error
                 break
@@ -216,3 +236,15 @@ class HistoryClient:
                     self._owners[slot] = host
         self._owners.pop(slot, None)
         return host, reply
+
+
+def watch_for_successor(state: RunState, primary: SimHost) -> None:
+    """Starts a client that looks for stale reads on a primary that may be replaced."""
+    client = HistoryClient(next(state.client_numbers), state)
+    SimProcess(state.cluster, READER_HOST, partial(client.read_behind_successor, primary))
+
+
+def start_burst(state: RunState, primary: SimHost) -> None:
+    """Starts a client that writes to a primary at once, so that the next fault has something to lose."""
+    client = HistoryClient(next(state.client_numbers), state)
+    SimProcess(state.cluster, READER_HOST, partial(client.write_and_read, primary))

@@ -6,23 +6,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from itertools import count
 
 from starling.cluster.node.clients.ports import StartError
 from starling.tools.sim.history import liveness
-from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient
+from starling.tools.sim.history.clients import CLIENT_HOST, watch_for_successor
 from starling.tools.sim.history.overlaps import Overlap
 from starling.tools.sim.history.redundancy import is_redundant, is_replaceable
 from starling.tools.sim.history.state import ADMIN_HOST, RunState, core_of, id_of
 from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.network import Conditions
-from starling.tools.sim.nodes.process import SimProcess
 
 _NODES_CONF = "nodes.conf"
 _ERRORS = ("EMFILE", "ENOSPC", "EIO", "ENOMEM")
 _SUPERVISOR_MS = 250
-_READER_HOST = "10.9.9.7"
-"""A client machine that reaches both sides of every partition."""
 
 
 class Faults:
@@ -42,7 +38,6 @@ class Faults:
         self._backups: dict[str, dict[str, bytes]] = {}
         self._has_wiped = False
         self._held_until_ms = 0
-        self._client_numbers = count(1000)
         weighted: dict[str, tuple[int, Callable[[SimHost], None]]] = {
             "crash": (2, partial(self._crash, (1800, 2500, 4000))),
             "quick-restart": (3, partial(self._crash, (10, 100, 600))),
@@ -60,10 +55,11 @@ class Faults:
         """Starts injecting faults at random times, along with periodic BGSAVEs and restarts of nodes that
         exit.
         """
-        self._state.later(self._random.uniform(100, 2000), self._inject_repeatedly)
+        if not self._state.is_aimed:
+            self._state.later(self._random.uniform(100, 2000), self._inject_repeatedly)
+            Overlap(self._state, self._lose, self._hold_up).start()
         self._state.later(self._random.uniform(100, 1000), self._save_repeatedly)
         self._supervise()
-        Overlap(self._state, self._lose, self._hold_up).start()
         if "bad-network" in self._state.kinds and self._random.random() < 0.4:
             self._vary_network()
 
@@ -93,17 +89,25 @@ class Faults:
         """Injects one random fault into a random node now, preferring nodes that are migrating a slot.
         Returns False if it has injected none, because the cluster could not survive it.
         """
-        if self._state.is_over or not self._choices or not self._state.may_disturb():
-            return False
-        logged = len(self._state.log)
         hosts = self._cluster.alive()
         targeted = [host for host in hosts if host.host in self.targets]
         if targeted and self._random.random() < 0.7:
             hosts = targeted
             if self._random.random() < 0.25:
                 hosts = [each for host in targeted for each in self._state.replicas_of(host)] or targeted
-        if hosts:
-            self._random.choice(self._choices)(self._random.choice(hosts))
+        return bool(hosts) and self.strike(self._random.choice(hosts))
+
+    def may_disturb(self) -> bool:
+        return not self._state.is_over and self._state.may_disturb()
+
+    def restart(self, host: SimHost, downtime_ms: int) -> None:
+        self._crash((downtime_ms,), host)
+
+    def strike(self, host: SimHost) -> bool:
+        """Injects one random fault into a node. Returns False if the cluster could not survive it."""
+        logged = len(self._state.log)
+        if self._choices and host.world.alive and self.may_disturb():
+            self._random.choice(self._choices)(host)
             self._state.is_disturbed = True
         return len(self._state.log) > logged
 
@@ -250,8 +254,7 @@ class Faults:
         voters = {each.host for each in hosts if core_of(each).me.owned}
         for each in hosts:
             if each.host in isolated & voters:
-                client = HistoryClient(next(self._client_numbers), self._state)
-                SimProcess(self._cluster, _READER_HOST, partial(client.read_behind_successor, each))
+                watch_for_successor(self._state, each)
         for side in sides:
             if "partition-admin" not in self._state.kinds and 2 * len(voters.intersection(side)) <= len(
                 voters

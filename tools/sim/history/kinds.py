@@ -2,7 +2,24 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Iterable, Mapping
+
+VARIATIONS = {
+    "scripts": "clients also send commands in scripts, some read-only and some that return data in an error",
+    "transactions": "clients also send commands in MULTI and EXEC",
+    "mixed-settings": "nodes have differing timeouts and failover settings, which change midway",
+}
+AIMED = {
+    "events": "faults start at a vote, a won election, a granted epoch, a finished sync or a new in-sync set",
+    "regroup": "several primaries are cut off, and the sides of the partition change at such events",
+    "blocked-replication": "replication links carry nothing, while the bus and the clients work",
+    "restart-replicas": "all replicas of a shard are killed, and restart at once",
+    "slow-rewrite": "AOF rewrites take up to 5 s",
+    "blackout": "at an event, all nodes are killed, if they have appendfsync always",
+}
+"""Like VARIATIONS, these are also kinds of `starling sim autopilot`."""
+_FEW_KINDS = 8
 
 OPERATIONS = {
     "cli-reshard": "the commands of redis-cli --cluster reshard",
@@ -15,6 +32,8 @@ OPERATIONS = {
     "del-node": "del-node of a spare replica, or of a primary after all its slots were moved away",
     "failover": "CLUSTER FAILOVER, with and without FORCE",
     "config-set": "CONFIG SET of persistence and replication settings, BGSAVE and BGREWRITEAOF",
+    "change-voters": "several primaries gain their first slot, or lose their last, at once",
+    **VARIATIONS,
 }
 FAULTS = {
     "crash": "kill -9, and a restart after the node timeout",
@@ -33,6 +52,7 @@ FAULTS = {
     "syscall-errors": "a node's system calls fail with EMFILE, ENOSPC, EIO or ENOMEM for a while",
     "kill-tool": "the tool that moves slots is killed midway",
     "migrate-timeout": "redis-cli gives MIGRATE a timeout of a few milliseconds",
+    **AIMED,
 }
 NOT_PROMISED = {
     "wipe-overlap": "a primary is wiped while other faults and failovers are under way",
@@ -49,6 +69,7 @@ GROUPS = {
     "all": (*OPERATIONS, *FAULTS),
     "operations": tuple(OPERATIONS),
     "faults": tuple(FAULTS),
+    "aimed": tuple(AIMED),
     "key-by-key": tuple(sorted(KEY_BY_KEY)),
 }
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)
@@ -60,6 +81,13 @@ def select(only: Iterable[str] = (), without: Iterable[str] = ()) -> frozenset[s
     those in `without`. Both also accept the groups in GROUPS.
     """
     return (expand(only, GROUPS) or DEFAULT) - expand(without, GROUPS)
+
+
+def is_drawn(seed: int, kinds: frozenset[str], kind: str, share: float) -> bool:
+    """Returns whether a run has a kind that only a share of all runs has. If few kinds are selected, every
+    run has them.
+    """
+    return kind in kinds and (len(kinds) <= _FEW_KINDS or random.Random(f"{kind} {seed}").random() < share)
 
 
 def expand(names: Iterable[str], groups: Mapping[str, Iterable[str]]) -> frozenset[str]:

@@ -28,6 +28,7 @@ _AIMED_SHARE = 0.7
 _POLL_MS = 0.25
 _WATCH_MS = 400
 _TIMEOUT_S = 2.0
+_FEW_SLOTS = 1000
 _NEIGHBOURS = 40
 """The most slots without keys that move along with a test slot, on each side of it."""
 
@@ -72,11 +73,35 @@ class Migrations:
         if not sources or not targets:
             raise AdminError(f"slot {slot} has no running source or target")
         source, target = rng.choice(sources), rng.choice(targets)
-        ranges = slotset.to_ranges(self._choose_slots(slot, source, target))
-        bounds = [bound for each in ranges for bound in each]
-        state.note("ADMIN", f"migrate-slots: {list(ranges)} from {source.host} to {target.host}")
+        slots = self._choose_slots(slot, source, target)
         self.aim(source, target, slot)
-        if rng.random() < 0.5:
+        self._move(slots, source, target)
+
+    def change_voters(self) -> int:
+        """Gives all primaries without slots their first, or else takes the last from all that have few.
+        Returns the number of migrations that it has started.
+        """
+        state, rng = self._state, self._random
+        large = [host for host in state.primaries() if core_of(host).me.owned.bit_count() > _FEW_SLOTS]
+        if "change-voters" not in state.kinds or not large:
+            return 0
+        others = [host for host in state.members() if host not in large and state.replicas_of(host)]
+        rng.shuffle(large)
+        pairs = list(zip(others, itertools.cycle(large)))
+        moves = [
+            (1 << rng.choice(list(slotset.to_slots(core_of(source).me.owned))), source, host)
+            for host, source in pairs
+            if not core_of(host).me.owned
+        ] or [(core_of(host).me.owned, host, target) for host, target in pairs]
+        for move in moves:
+            self._spawn("change-voters", partial(self._move, *move))
+        return len(moves)
+
+    def _move(self, slots: int, source: SimHost, target: SimHost) -> None:
+        ranges = slotset.to_ranges(slots)
+        bounds = [bound for each in ranges for bound in each]
+        self._state.note("ADMIN", f"migrate-slots: {list(ranges)} from {source.host} to {target.host}")
+        if self._random.random() < 0.5:
             self._call(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *bounds, "NODE", id_of(target))
         else:
             self._call(target, "CLUSTER", "MIGRATION", "IMPORT", *bounds)

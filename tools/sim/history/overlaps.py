@@ -37,7 +37,7 @@ class Overlap:
 
     def _begin(self) -> None:
         state, rng = self._state, self._random
-        primaries = [host for host in state.members() if core_of(host).me.owned]
+        primaries = state.primaries()
         safe = [host for host in primaries if liveness.holders(state, host) and is_redundant(state, host)]
         if state.is_over or state.wiped_primary:
             return

@@ -10,6 +10,7 @@ from starling.cluster.core.membership.members import FORGET_BAN_MS
 from starling.tools.sim.history import liveness, migrations
 from starling.tools.sim.history.admin import Admin
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
+from starling.tools.sim.history.copies import differing_copy
 from starling.tools.sim.history.kinds import KEY_BY_KEY
 from starling.tools.sim.history.operator import HOSTS_MAX
 from starling.tools.sim.history.state import RunState, core_of, id_of, open_slots
@@ -51,7 +52,8 @@ class Recovery:
 
     def run(self) -> None:
         """Checks that all test keys are readable and writable without any repair, that atomic migrations
-        end by themselves, and that `starling fix` leaves no slot open. Raises NotRecovered otherwise.
+        end by themselves, that `starling fix` leaves no slot open, and that replicas equal their primaries.
+        Raises NotRecovered otherwise.
         """
         state = self._state
         self._until("tool hangs", lambda: "" if self._admin.is_idle else "it did not finish", _TOOLS_MS)
@@ -68,6 +70,7 @@ class Recovery:
         else:
             self._until("needs fix", lambda: open_slots(state) or migrations.stray_keys(state), RECOVERY_MS)
             self.use_every_key("unreachable at the end", writes=False)
+        self._until("copies differ", partial(differing_copy, state), RECOVERY_MS)
 
     def _repair(self) -> None:
         state, problem = self._state, ""

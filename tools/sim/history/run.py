@@ -17,9 +17,10 @@ from dataclasses import dataclass, field, replace
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.history.admin import Admin
+from starling.tools.sim.history.aiming import Aiming
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient
 from starling.tools.sim.history.faults import Faults
-from starling.tools.sim.history.kinds import DEFAULT
+from starling.tools.sim.history.kinds import DEFAULT, is_drawn
 from starling.tools.sim.history.overlaps import SHORT_VALIDITY
 from starling.tools.sim.history.recovery import NotRecovered, Recovery
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of, id_of
@@ -42,7 +43,9 @@ _SLOTS = tuple(key_slot(tag) for tag in (b"3", b"1", b"0"))
 _SETUP_MS = 60_000
 _FAST_FAILOVER_SHARE = 0.75
 _SHAPES = ((3, 1), (3, 1), (3, 1), (3, 2), (4, 1), (4, 1))
-"""The numbers of shards and of replicas per shard."""
+"""The numbers of shards and of replicas of each of the first three. The others have as few as they need."""
+_AIMED_SHAPES = ((3, 1), (3, 2), (3, 2), (4, 2), (5, 2), (5, 2))
+"""Only with a second replica can a successor acknowledge writes while its predecessor is away."""
 
 
 @dataclass
@@ -52,7 +55,7 @@ class Outcome:
     `wrong` has the operations on each key that is not linearizable, `stuck` describes all other failures, and
     `trouble` logs the faults and admin operations. `struck_steps` lists the steps of atomic migrations that
     a fault or failover was aimed at. `checked_liveness` says that a primary had to be replaced while it was
-    still down after the faults.
+    still down after the faults. `hits` counts the other aimed faults.
     """
 
     seed: int
@@ -66,6 +69,7 @@ class Outcome:
     checked_liveness: bool = False
     trace_hash: str = ""
     timeline: list[str] = field(default_factory=list)
+    hits: dict[str, int] = field(default_factory=dict)
 
     @property
     def is_broken(self) -> bool:
@@ -97,15 +101,16 @@ def try_history(
     *,
     duration_ms: int = DURATION_MS,
     with_timeline: bool = False,
+    shards: int | None = None,
 ) -> Outcome:
     """Simulates a cluster with clients, admin operations and faults for one seed, and returns the result of
     the checks.
 
     `acks` is the number of replicas that must ack each write. `kinds` names the enabled operations and faults
-    (see kinds.py), which go on for `duration_ms`.
+    (see kinds.py), which go on for `duration_ms`. By default, the seed picks the number of `shards`.
     """
     with without_gc():
-        return _run(seed, acks, kinds, duration_ms, with_timeline)
+        return _run(seed, acks, kinds, shards, duration_ms, with_timeline)
 
 
 @contextmanager
@@ -123,25 +128,47 @@ def without_gc() -> Iterator[None]:
             gc.enable()
 
 
-def _run(seed: int, acks: int, kinds: frozenset[str], duration_ms: int, with_timeline: bool) -> Outcome:
-    rng = random.Random(f"history {seed}")
-    shards, replicas = rng.choice(_SHAPES)
-    replicas = max(replicas, min(acks, 2))
+def _new_state(seed: int, acks: int, kinds: frozenset[str], rng: random.Random) -> RunState:
     settings = {"cluster_node_timeout": str(NODE_TIMEOUT_MS), "cluster_write_acks": str(acks)}
     fsync = rng.choice(("", "", "", "everysec", "always", "always"))
+    any_crash = fsync == "always" and rng.random() < 0.6
+    if is_drawn(seed, kinds, "blackout", 0.1):
+        fsync, any_crash = "always", True
     if fsync:
         settings |= {"appendonly": "yes", "appendfsync": fsync}
     if random.Random(f"fast failover {seed}").random() < _FAST_FAILOVER_SHARE:
         settings["cluster_fast_failover"] = "yes"
     if acks and "overlap" in kinds:
         settings |= SHORT_VALIDITY
-    cluster = SimCluster(seed, shards * (1 + replicas), **settings)
-    state = RunState(cluster, kinds, list(_SLOTS), any_crash=fsync == "always" and rng.random() < 0.6)
+    state = RunState(SimCluster(seed, 0, **settings), kinds, list(_SLOTS), any_crash)
+    state.log.append(f"{settings}, any_crash={any_crash}")
+    return state
+
+
+def _add_hosts(state: RunState, shards: int | None, rng: random.Random) -> int:
+    """Starts the nodes, and returns the number of shards."""
+    drawn, replicas = rng.choice(_AIMED_SHAPES if state.is_aimed else _SHAPES)
+    shards, least = shards or drawn, min(max(state.cluster.write_acks, 1), 2)
+    count = shards * (1 + least) + 3 * (replicas > least)
+    state.note("SETUP", f"{shards} shards on {count} nodes")
+    for _ in range(count):
+        state.cluster.add_host()
+    return shards
+
+
+def _run(
+    seed: int, acks: int, kinds: frozenset[str], shards: int | None, duration_ms: int, with_timeline: bool
+) -> Outcome:
+    rng = random.Random(f"history {seed}")
+    state = _new_state(seed, acks, kinds, rng)
+    cluster = state.cluster
     if with_timeline:
         state.timeline, cluster.simulation.trace = [], []
-    state.note("SETUP", f"{shards} shards, {replicas} replicas each, {settings}, any_crash={state.any_crash}")
+    state.detail("SETUP", state.log[0])
+    shards = _add_hosts(state, shards, rng)
     faults = Faults(state)
     admin = Admin(state, faults)
+    aiming = Aiming(state, faults, admin.migrations.change_voters)
     recovery = Recovery(state, admin)
     try:
         _form(state, shards, rng)
@@ -154,10 +181,12 @@ def _run(seed: int, acks: int, kinds: frozenset[str], duration_ms: int, with_tim
             SimProcess(cluster, CLIENT_HOST, HistoryClient(number, state).work)
         faults.start()
         admin.start()
+        aiming.start()
         cluster.simulation.run_for(duration_ms)
         state.is_over = True
         state.note("CHECK", "faults end")
         admin.stop()
+        aiming.stop()
         if (dead := faults.stop()) is not None:
             recovery.await_replacement(dead)
         faults.restart_all()
@@ -177,14 +206,16 @@ def _form(state: RunState, shards: int, rng: random.Random) -> None:
     """Joins the simulated nodes into a cluster and assigns the slots.
 
     Three primaries share the slots and never lose all of them. Only slot owners can vote, so this leaves two
-    voters when one primary fails. An optional fourth primary starts with at most one slot, to test gaining a
+    voters when one primary fails. Each further primary starts with at most one slot, to test gaining a
     first slot and losing the last one.
     """
     cluster = state.cluster
     hosts = cluster.hosts
     owners = [min(slot // 5461, 2) for slot in range(16384)]
-    if shards > 3 and rng.random() < 0.5:
+    if shards == 4 and rng.random() < 0.5:
         owners[rng.choice(state.slots)] = 3
+    elif shards == 5 and (rng.random() < 0.65 or "change-voters" not in state.kinds):
+        owners[-2:] = 3, 4
     edges = [slot for slot in range(16384) if slot == 0 or owners[slot] != owners[slot - 1]]
     commands = [(host, f"CLUSTER SET-CONFIG-EPOCH {epoch}") for epoch, host in enumerate(hosts, 1)]
     commands += [
@@ -213,6 +244,7 @@ def evaluate(state: RunState, unreachable: list[str], names: Mapping[str, str]) 
     simulation, operations = state.cluster.simulation, state.operations
     outcome = Outcome(simulation.seed, len(operations), trouble=state.log, trace_hash=simulation.trace_hash())
     outcome.struck_steps, outcome.checked_liveness = state.struck_steps, state.checked_liveness
+    outcome.hits = dict(+state.hits)
     outcome.unknown = sum(each.returned_us == NEVER_US for each in operations)
     outcome.stuck = "; ".join(dict.fromkeys(state.failures))
     outcome.appends = _appends(operations)

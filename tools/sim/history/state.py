@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import itertools
 import random
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from starling.cluster.core.core import Core
 from starling.tools.sim.clock import START_US
+from starling.tools.sim.history.kinds import is_drawn
 from starling.tools.sim.linearizability import Operation
 from starling.tools.sim.nodes.cluster import SimCluster, SimHost
 
@@ -68,6 +72,10 @@ class RunState:
     """The clients' operations, which must be linearizable."""
     struck_steps: list[str] = field(default_factory=list)
     """The step of an atomic migration at which each aimed fault or failover began."""
+    hits: Counter[str] = field(default_factory=Counter)
+    """Counts the faults that were aimed at each kind of moment."""
+    client_numbers: Iterator[int] = field(default_factory=lambda: itertools.count(1000))
+    """The numbers of the clients that faults start."""
     log: list[str] = field(default_factory=list)
     """A timestamped line for each fault and admin operation."""
     failures: list[str] = field(default_factory=list)
@@ -80,6 +88,22 @@ class RunState:
         With separate generators, disabling one kind of fault barely changes the other random choices.
         """
         return random.Random(f"{purpose} {self.cluster.simulation.seed}")
+
+    def has(self, kind: str, share: float) -> bool:
+        """Returns whether this run is among the share of the runs that has a kind."""
+        return is_drawn(self.cluster.simulation.seed, self.kinds, kind, share)
+
+    @cached_property
+    def is_aimed(self) -> bool:
+        """Whether this run's faults follow from protocol events. Faults at random times would interrupt most
+        such chains, so it has none.
+        """
+        provoking = ("events", "regroup", "blocked-replication", "restart-replicas")
+        return self.has(next((kind for kind in provoking if kind in self.kinds), ""), 0.5)
+
+    def head_start_ms(self) -> int:
+        """Returns for how long the aimed faults go on before the admin operations begin."""
+        return self.is_aimed * self.random("head start").choice((0, 1000, 3000))
 
     def later(self, delay_ms: float, action: Callable[[], object]) -> None:
         """Schedules `action` to run after `delay_ms`."""
@@ -121,6 +145,19 @@ class RunState:
             return True
         peers = (core_of(host).peers.get(self.wiped_primary) for host in self.members())
         return not any(peer is not None and peer.owned for peer in peers)
+
+    def primaries(self) -> list[SimHost]:
+        """Returns the running nodes that own slots in their own view."""
+        return [host for host in self.members() if core_of(host).me.owned]
+
+    def slots_of(self, host: SimHost) -> list[int]:
+        """Returns the test slots that a node serves."""
+        return [slot for slot in self.slots if core_of(host).serving[slot]]
+
+    def shard_of(self, host: SimHost) -> list[SimHost]:
+        """Returns the running nodes of a node's shard, whatever their roles."""
+        ids = {each: core_of(each).shard_id(core_of(each).me) for each in self.members()}
+        return [each for each, shard_id in ids.items() if shard_id == ids.get(host)]
 
     def replicas_of(self, primary: SimHost) -> list[SimHost]:
         """Returns the running replicas of a primary."""

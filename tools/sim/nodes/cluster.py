@@ -46,6 +46,7 @@ class SimHost:
         self.world = self._new_world()
         self.node = ServerNode(self.world, self._cluster.options(**self.settings))
         self.node.start()
+        self.world.on_log = lambda line: self._cluster.on_log(self, line)
 
     def _new_world(self) -> SimWorld:
         self._runs += 1
@@ -143,6 +144,8 @@ class SimCluster:
         """`settings` are config directives for every node, written with underscores instead of hyphens."""
         self.simulation = Simulation(seed)
         self.network = Network(self.simulation)
+        self.on_log: Callable[[SimHost, str], None] = lambda _host, _line: None
+        """Called with each line that a started node logs, in the middle of that node's work."""
         self._settings = settings
         self._client_world = SimWorld(self.simulation, self.network, _CLIENT_HOST, SimDisk(), 0)
         self.hosts = [SimHost(self, f"10.0.0.{number}") for number in range(1, count + 1)]

@@ -22,10 +22,12 @@ class SimDisk:
     - `changes_left` is the number of changes that succeed before the power fails during the next one. None
       disables this.
     - `errors` injects failures into the machine's system calls, including those that do not touch the disk.
+    - `rewrite_ms` is the time that an AOF rewrite takes, as with a large data set.
     """
 
     def __init__(self) -> None:
         self.errors = ErrorInjector()
+        self.rewrite_ms = 0
         self.contents: dict[str, bytes] = {}
         self.locks: set[str] = set()
         self.unsynced: dict[str, bytes | None] = {}

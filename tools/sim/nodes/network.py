@@ -51,7 +51,10 @@ Received = Callable[[bytes, str, int], None]
 class Network:
     """A simulated network: tracks the listening ports of all machines and the partitions between them.
 
-    `names` is the simulated DNS, which maps hostnames to IP addresses.
+    `names` is the simulated DNS, which maps hostnames to IP addresses. Two kinds of faults outlast heal():
+
+    - `sides` separates the hosts that it maps to different names. Other hosts reach all of them.
+    - `blocked` has pairs of a host and an address to which its TCP connections carry nothing, either way.
     """
 
     def __init__(self, simulation: Simulation) -> None:
@@ -60,6 +63,8 @@ class Network:
         self.names: dict[str, str] = {}
         self.streams: dict[tuple[str, int], tuple[SocketOwner, Accept]] = {}
         self.datagrams: dict[tuple[str, int], tuple[SocketOwner, Received]] = {}
+        self.sides: dict[str, str] = {}
+        self.blocked: set[tuple[str, tuple[str, int]]] = set()
         self._cut: set[frozenset[str]] = set()
         self._rejecting: set[tuple[str, str]] = set()
         self._next_port = 40000
@@ -81,13 +86,19 @@ class Network:
         return (source, target) in self._rejecting
 
     def heal(self) -> None:
-        """Removes all partitions."""
+        """Undoes every cut() and reject()."""
         self._cut.clear()
         self._rejecting.clear()
 
     def is_cut(self, one: str, two: str) -> bool:
         """Returns whether a partition separates the two hosts."""
+        if one in self.sides and two in self.sides and self.sides[one] != self.sides[two]:
+            return True
         return frozenset((one, two)) in self._cut
+
+    def is_stalled(self, one: tuple[str, int], two: tuple[str, int]) -> bool:
+        """Returns whether TCP packets between the two addresses are dropped."""
+        return self.is_cut(one[0], two[0]) or (one[0], two) in self.blocked or (two[0], one) in self.blocked
 
     def delay_us(self) -> int:
         """Draws a random transit time for one packet."""
@@ -133,11 +144,11 @@ class Network:
             )
 
         def arrive(left_us: int = timeout_ms * 1000) -> None:
-            if self.is_cut(source[0], target[0]) and left_us > _SYN_RETRY_US:
+            if self.is_stalled(source, target) and left_us > _SYN_RETRY_US:
                 # TCP sends the SYN again, so a connect with a long timeout succeeds when the cut heals.
                 retry = partial(arrive, left_us - _SYN_RETRY_US)
                 simulation.at(simulation.now_us + _SYN_RETRY_US, target[0], what, retry)
-            elif self.is_cut(source[0], target[0]):
+            elif self.is_stalled(source, target):
                 fail("Connection timed out", left_us)
             elif target not in self.streams or self.rejects(source[0], target[0]):
                 fail(REFUSED, self.delay_us())
@@ -273,7 +284,7 @@ class SimLink:
         self._network.simulation.at(when_us, self.peer.owner.host, what, self._deliver)
 
     def _deliver(self) -> None:
-        if self._network.is_cut(self.owner.host, self.peer.owner.host):
+        if self._network.is_stalled(self.local_address, self.peer_address):
             # Retransmit until the partition heals or the stall timeout expires.
             now_us = self._network.simulation.now_us
             if self._stall_us and now_us - self._leaving[0][0] >= self._stall_us:

@@ -6,6 +6,7 @@ import errno
 import random
 from collections import deque
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import NoReturn
 
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
@@ -22,6 +23,7 @@ from starling.tools.sim.nodes.network import Network, SimLink
 _WILDCARDS = ("*", "0.0.0.0")
 _CHUNK_BYTES = 1 << 16
 _FORK_CHUNK_US = 1000
+_SLOW_CHILD_US = 20_000
 _FAILED_CONNECT_US = 100
 
 __all__ = ["NO_ALLOCATIONS", "ProcessEnded", "SimAppendFile", "SimChild", "SimDisk", "SimWorld"]
@@ -126,9 +128,10 @@ class SimChild:
         done: Callable[[str], None],
         *,
         writes_file: bool = False,
+        delay_ms: int = 0,
     ) -> None:
         """The `chunk` callback gets each piece of the simulated child's output. At the end, `done` gets an
-        error message, or "" on success.
+        error message, or "" on success. The output begins after `delay_ms`.
 
         Set `writes_file` if `chunk` simulates the child writing to a file. An I/O error in `chunk` is then
         only passed to `done`, and is not also reported as an internal error of the node.
@@ -140,6 +143,7 @@ class SimChild:
         self._done = done
         self._paused = False
         self._failure = ""
+        self._ready_us = world.simulation.now_us + delay_ms * 1000
         self._schedule()
 
     def pause_reading(self) -> None:
@@ -162,6 +166,9 @@ class SimChild:
             return
         if not self._chunks:
             self._done(self._failure)
+            return
+        if self._world.simulation.now_us < self._ready_us:
+            self._world.later(_SLOW_CHILD_US, "child", self._step)  # In steps, so that kill() ends it soon.
             return
         try:
             self._failure = self._world.errors.reason("child")
@@ -203,6 +210,7 @@ class SimWorld:
         self.errors = disk.errors
         self.on_error: Callable[[str, Exception], None] = lambda _where, _error: None
         self.on_rejected: Callable[[PortKind], bytes] = lambda _kind: b""
+        self.on_log: Callable[[str], None] = lambda _line: None
         self.exit_code: int | None = None
         self.lines: list[str] = []
         self._disk = disk
@@ -395,9 +403,9 @@ class SimWorld:
     ) -> SimChild:
         self.errors.check("fork_save")
         data = _produced(produce, progress)
-        return SimChild(
-            self, [data], lambda chunk: self.files.write_atomically(name, chunk), done, writes_file=True
-        )
+        write = partial(self.files.write_atomically, name)
+        delay_ms = self._disk.rewrite_ms if "aof" in name else 0
+        return SimChild(self, [data], write, done, writes_file=True, delay_ms=delay_ms)
 
     def open_append(self, name: str) -> SimAppendFile:
         return SimAppendFile(self.later, self._disk, name)
@@ -405,6 +413,7 @@ class SimWorld:
     def log(self, line: str) -> None:
         self.simulation.note(self.host, line)
         self.lines.append(line)
+        self.on_log(line)
 
     def arm_watchdog(self, period_ms: int) -> None:
         """Does nothing, because code takes no simulated time and cannot stall the event loop."""
