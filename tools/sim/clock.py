@@ -96,7 +96,10 @@ class Simulation:
         """Advances virtual time by `duration_ms` and runs the events that become due."""
         end_us = self.now_us + duration_ms * 1000
         while self._heap and self._heap[0][0] <= end_us:
-            self.step()
+            if self._heap[0][2].cancelled:  # step() would go on to an event after `end_us`.
+                heapq.heappop(self._heap)
+            else:
+                self.step()
         self.now_us = end_us
 
     def run_until(self, condition: Callable[[], bool], timeout_ms: int) -> bool:

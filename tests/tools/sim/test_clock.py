@@ -55,3 +55,11 @@ def test_busy_loop_is_detected() -> None:
     again()
     with pytest.raises(BusyLoop, match=r"n at .*: spins"):
         simulation.run_for(1)
+
+
+def test_run_for_does_not_pass_its_end_after_a_cancelled_event() -> None:
+    simulation = Simulation(1)
+    simulation.at(START_US, "n", "cancelled", lambda: None).cancel()
+    simulation.at(START_US + 5000, "n", "later", lambda: None)
+    simulation.run_for(1)
+    assert simulation.events == 0
