@@ -70,6 +70,8 @@ class Delivery:
             after = pending.id_
             if ref.stream.has(after):
                 ref.group.assign(after, consumer, self._ctx.clock.now_ms, one_more(pending.deliveries))
+                if self._propagates:  # Redis does not, so its delivery counts go back after a failover.
+                    self._propagated.append(claim_command(ref, after))
                 self.budget.add_stored(out, ref.stream, after)
             else:
                 self.budget.add(out, [format_id(after), NULL_ARRAY])

@@ -99,3 +99,10 @@ def test_claim_works_when_the_group_is_at_the_maximum_id() -> None:
     local.call("XGROUP", "SETID", "s", "g", f"{2**64 - 1}-{2**64 - 1}")
     reply = local.call("XREADGROUP", "GROUP", "g", "bob", "CLAIM", 0, "STREAMS", "s", ">")
     assert reply == [[b"s", [[b"1-1", [b"f", b"v"], 0, 1]]]]
+
+
+def test_reading_history_propagates_the_delivery_time_and_count() -> None:
+    local = with_idle_entries()
+    local.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", "1-1")
+    expected = f"XCLAIM s g ann 0 2-1 TIME {local.now_ms} RETRYCOUNT 2 FORCE JUSTID LASTID 2-1"
+    assert local.written == [expected.encode().split()]
