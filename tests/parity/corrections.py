@@ -56,6 +56,8 @@ UNLIKE_REDIS_7_4: dict[bytes, Callable[[Command], bool]] = {
     b"LSET": lambda args: len(args) > 2 and len(args[2]) >= 19,
     # An expiry in the past deletes the key instead of storing it.
     b"SET": _has_past_expiry,
+    # A consumer without a name gets the delivery time 1 instead of 0.
+    b"XCLAIM": lambda args: args[3:4] == (b"",) and (b"TIME", b"0") in pairwise(args),
     # ENTRIESREAD is capped at the number of entries added.
     b"XGROUP": _has_read_counter,
     # NOSCORES is an option.
@@ -64,7 +66,7 @@ UNLIKE_REDIS_7_4: dict[bytes, Callable[[Command], bool]] = {
 """For each command, whether a request (in upper case) has another outcome than in Redis 7.4."""
 
 UNLIKE_REDIS_7_0: dict[bytes, Callable[[Command], bool]] = {
-    **{name: UNLIKE_REDIS_7_4[name] for name in (b"SET", b"XGROUP")},
+    **{name: UNLIKE_REDIS_7_4[name] for name in (b"SET", b"XCLAIM", b"XGROUP")},
     # The range is validated before the key is looked up, and BITCOUNT's end is optional.
     b"BITCOUNT": lambda args: len(args) == 3 or not _is_bit_range(args[2:]),
     b"BITPOS": lambda args: not _is_bit_range(args[3:]),

@@ -184,7 +184,10 @@ class _Claim:
             deliveries = self.deliveries
         elif not self.just_id:
             deliveries = one_more(deliveries)
-        self.ref.group.assign(id_, owner, self.delivered_ms, deliveries)
+        delivered_ms = self.delivered_ms
+        if not (delivered_ms or owner.name or owner is self.ref.group.unowned):
+            delivered_ms = 1  # Every copy would take an empty name with time 0 for a released entry.
+        self.ref.group.assign(id_, owner, delivered_ms, deliveries)
         owner.active_ms = self.ctx.clock.now_ms
         self._changed(id_)
         if self.just_id:

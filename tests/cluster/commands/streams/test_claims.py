@@ -105,3 +105,13 @@ def test_a_replica_has_the_same_pending_entries() -> None:
         replica.engine.apply(argv)
     request_ = ("XPENDING", "s", "g", "-", "+", 9)
     assert primary.call(*request_) == replica.call(*request_) == [[b"1-1", b"eve", 0, 2]]
+
+
+def test_a_claim_without_name_or_time_is_not_copied_as_a_release() -> None:
+    local, replica = with_pending_entries(), with_pending_entries()
+    local.call("XCLAIM", "s", "g", "", 0, "1-1", "TIME", 0)
+    for argv in local.written:
+        replica.engine.apply(argv)
+    local.call("RESTORE", "restored", 0, local.call("DUMP", "s"))
+    for node, key in ((local, "s"), (replica, "s"), (local, "restored")):
+        assert node.call("XGROUP", "DELCONSUMER", key, "g", "") == 1
