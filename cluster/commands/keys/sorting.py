@@ -195,8 +195,11 @@ def _store(ctx: Context, key: bytes, selected: _Selection, options: _SortOptions
         for pattern in options.get:
             result.push_one(pattern.find(element) or b"", left=False)
     size = len(result)
-    if (options.get or options.by is not None) and ctx.server.is_sharded and ctx.propagates():
-        # In a sharded cluster, a replica of an earlier release refuses the patterns.
+    # With BY and ALPHA, members of equal weight keep the order of their set, which differs between nodes.
+    may_tie = options.by is not None and options.alpha
+    # In a sharded cluster, a replica of an earlier release refuses the patterns.
+    may_be_refused = ctx.server.is_sharded and (options.by is not None or len(options.get) > 0)
+    if (may_tie or may_be_refused) and ctx.propagates():
         ctx.propagate_instead([[b"DEL", key], *([[b"RPUSH", key, *result]] if size else [])])
     if size:
         ctx.db.put(key, result)

@@ -83,3 +83,13 @@ def test_a_stored_alpha_sort_compares_past_nul_bytes(local: Local) -> None:
     assert local.call("SORT", "zeros", "ALPHA") == [b"\0b", b"\0a", b""]
     local.call("SORT", "zeros", "ALPHA", "STORE", "dest")
     assert local.call("LRANGE", "dest", 0, -1) == [b"", b"\0a", b"\0b"]
+
+
+def test_a_replica_stores_members_of_equal_weight_in_the_same_order() -> None:
+    local, replica = Local(), Local()
+    local.call("CONFIG", "SET", "set-max-intset-entries", 0)
+    local.call("SADD", "s", *range(20, 0, -1))
+    local.call("SORT", "s", "BY", "w*", "ALPHA", "LIMIT", 0, 10, "STORE", "d")
+    for argv in local.written:
+        replica.engine.apply(argv)
+    assert replica.call("LRANGE", "d", 0, -1) == local.call("LRANGE", "d", 0, -1)
