@@ -6,6 +6,7 @@ Source: https://redis.io/docs/latest/commands/?group=hyperloglog
 from __future__ import annotations
 
 from starling.cluster.server.context import Context
+from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import WRONG_TYPE, CommandError
 from starling.cluster.store.key_entry import KeyEntry, value_in
@@ -70,6 +71,8 @@ def _add(ctx: Context, key: bytes, elements: tuple[bytes, ...]) -> Reply:
             # Registers before the corrupt part have changed. Redis does not propagate that, but replicas need
             # it to stay in sync.
             ctx.propagate_instead([ctx.argv])
+            if ctx.session.kind is Kind.PRIMARY:
+                return 1  # The primary got no further, so this copy must not count as diverged.
         return CommandError(CORRUPT).reply
     if not updates:
         return 0

@@ -95,3 +95,14 @@ def test_a_hyperloglog_modified_as_a_string_is_parsed_again(local: Local, by_bit
     for key in ("k", "other"):
         local.call("PFADD", key, *range(2000, 2100))
     assert local.call("GET", "k") == local.call("GET", "other")
+
+
+def test_a_replica_applies_a_partial_pfadd_without_an_error() -> None:
+    local, replica = Local(), Local()
+    local.call("SET", "k", b"HYLL\x01" + bytes(11) + b"\x5f\xff")
+    elements = sorted((b"%d" % number for number in range(20)), key=hash_element)
+    assert local.call("PFADD", "k", *elements) == ErrorReply(CORRUPT.encode())
+    for argv in local.written:
+        replica.engine.apply(argv)
+    assert replica.call("GET", "k") == local.call("GET", "k")
+    assert replica.server.statistics.unexpected_errors == 0
