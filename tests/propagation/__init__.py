@@ -1,0 +1,1 @@
+"""A property test: after any commands, every copy of the data equals the primary's."""
