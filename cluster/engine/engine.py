@@ -321,7 +321,7 @@ class Engine:
         scripting = self._server.scripting
         if scripting.is_suspended and not scripting.is_busy and not is_sentinel:
             # Redis would not read the request until the script ends or becomes busy.
-            self._postponed[session] = argv
+            self._postponed[session] = session.context.argv = argv
             return LATER
         queued = self._queued(session) if found.name == "exec" else []
         request = Request(self._server, session, argv, found, queued)
