@@ -410,6 +410,27 @@ def _touches_transfer(server: Server, request: Request) -> bool:
     return not server.in_transfer.isdisjoint(keys)
 
 
+def check_late_asking(server: Server, request: Request) -> Reply:
+    """With cluster-write-acks, ignores the ASKING of a write unless the slot's owner still redirects it."""
+    session, core = request.session, server.core
+    if not session.asking or core is None or not server.options.cluster_write_acks:
+        return PASS
+    is_queued = session.queue is not None and request.entry.name != "exec"
+    if is_queued or not (request.any("write") or request.any("runs_scripts")):
+        return PASS
+    keys = keys_of(request.entry, request.argv, request.queued)
+    if common_slot(keys) not in core.importing:
+        return PASS
+    is_redirected = server.host.migrations.is_redirected(session, keys)
+    if is_redirected is None:
+        return LATER
+    if is_redirected:
+        return PASS
+    session.asking = False
+    session.refresh()
+    return check_slot(server, request)
+
+
 CHECKS: tuple[Check, ...] = (
     check_protected,
     check_authenticated,
@@ -429,6 +450,7 @@ CHECKS: tuple[Check, ...] = (
     check_replica_access,
     check_hand_over,
     check_paused,
+    check_late_asking,
 )
 """The pre-execution checks, in the order in which they run. Inside MULTI, a command is queued only after it
 has passed all of them.

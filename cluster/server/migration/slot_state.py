@@ -12,6 +12,7 @@ The stage of `starling import` is kept here for the same reason.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -47,6 +48,8 @@ class ReplicatedSlotState:
         self.in_doubt = InDoubtKeys(core, self._write)
         self.tokens = RestoreTokens(core, self._write_for_acks)
         self.write_offset = 0
+        self.import_counts: Counter[int] = Counter()
+        """How often each slot has become IMPORTING since the start."""
         self.on_migrations_changed: Callable[[], None] = lambda: None
         """Called when the stream or a file has changed the migration records, before the next command."""
         self.on_loaded: Callable[[], None] = lambda: None
@@ -209,6 +212,8 @@ class ReplicatedSlotState:
                 self.marks.pop(slot, None)
                 self.tokens.newest.pop(slot, None)
             elif mark[0] in _KINDS:
+                if _KINDS[mark[0]] is MarkKind.IMPORTING:
+                    self.import_counts[slot] += 1
                 self.marks[slot] = SlotMark(_KINDS[mark[0]], mark[1])
         self.in_doubt.apply(record)
         self.tokens.newest.update(record.restore_tokens)

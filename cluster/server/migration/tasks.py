@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from enum import StrEnum, auto
 from typing import Protocol
 
+from starling.cluster.session.session import Session
 from starling.protocol.gossip import slotset
 
 
@@ -123,6 +124,11 @@ class Migrator(Protocol):
 
     def start_import(self, slots: int, source_id: str, max_bandwidth: int = 0) -> MigrationTask:
         """Starts moving slots of another primary to this node."""
+
+    def is_redirected(self, session: Session, keys: list[bytes]) -> bool | None:
+        """Returns whether the source of an IMPORTING slot sends requests for these keys here, or None if the
+        request must be postponed until that is known.
+        """
 
     def save_imports(self) -> int:
         """Starts writing the keys that have come from other shards to disk, and returns an id."""

@@ -12,7 +12,8 @@ They go to the client port as `REPLCONF slot-migration <request> <migration id> 
 | `ABORT reason` | target | The target has given up. |
 
 `SAVING` means that the target has yet to do what a SAVE frame has asked. The target's replicas report on that
-with `REPLCONF slot-migration UNSAVED <number>` (saving.py).
+with `REPLCONF slot-migration UNSAVED <number>` (saving.py). The target of a key-by-key migration sends
+`REPLCONF slot-migration MISSING <target id> <key> ...` to check a client's redirect (late_asking.py).
 
 Any client with that permission can send these requests, so they are not trusted. Each node dials the other at
 the address that it knows from the cluster bus. The token thus reaches only the real target, and the target
@@ -32,7 +33,7 @@ from starling.protocol.resp.primitives import encode_command
 
 OPTION: Final = b"slot-migration"
 REQUEST, OFFER, PULL, ACK, ABORT = b"REQUEST", b"OFFER", b"PULL", b"ACK", b"ABORT"
-SAVING, UNSAVED = b"SAVING", b"UNSAVED"
+SAVING, UNSAVED, MISSING = b"SAVING", b"UNSAVED", b"MISSING"
 REASON_BYTES_MAX: Final = 512
 _LINE_BYTES_MAX: Final = 4096
 _ID_CHARACTERS: Final = 40

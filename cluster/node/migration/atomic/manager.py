@@ -6,13 +6,14 @@ and reports the outcome.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
 from starling.cluster.core.migration.atomic.records import Phase
+from starling.cluster.core.peers import Peer
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.connections import ClientConnection
@@ -27,6 +28,7 @@ from starling.cluster.node.migration.atomic.records import MigrationRecords
 from starling.cluster.node.migration.atomic.trimming import Trimmer
 from starling.cluster.node.migration.atomic.visibility import Visibility
 from starling.cluster.node.migration.atomic.write_router import WriteRouter
+from starling.cluster.node.migration.keys.late_asking import LateAsking
 from starling.cluster.node.migration.saving import ImportSaver
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
@@ -81,6 +83,7 @@ class Migrations:
         self._context = JobContext(world, server, core, engine, hooks, self)
         self._records = MigrationRecords(world, server, core, write_acks, aof.sync_soon)
         self._saver = ImportSaver(world, server, core, engine, rdb, aof, aof_rewriter)
+        self._late_asking = LateAsking(world, server, core, engine, self._ask_source)
         self._bandwidth = Bandwidth(self._max_bandwidth, world.now_ms)
         self._visibility = Visibility(server, core)
         self._trimmer = Trimmer(world, server, core, background)
@@ -123,6 +126,13 @@ class Migrations:
 
     def has_saved(self, save_id: int) -> bool:
         return self._saver.is_saved(save_id)
+
+    def is_redirected(self, session: Session, keys: list[bytes]) -> bool | None:
+        return self._late_asking.is_redirected(session, keys)
+
+    def _ask_source(self, source: Peer, keys: list[bytes], done: Callable[[str], None]) -> Callable[[], None]:
+        request = [handshake.MISSING, self._core.me.node_id.encode(), *keys]
+        return handshake.PeerConnection(self._world, self._server.options, source, request, done).close
 
     def cancel(self, migration_id: str) -> bool:
         job = self._jobs.get(migration_id)
@@ -225,6 +235,8 @@ class Migrations:
         ):
             return ErrorReply(b"ERR REPLCONF slot-migration is not allowed in this context")
         try:
+            if argv[2] == handshake.MISSING and len(argv) > 4:
+                return self._late_asking.answer(session, handshake.parse_id(argv[3]), argv[4:])
             return self._dispatch(connection, argv[2], handshake.parse_id(argv[3]), argv[4:])
         except ValueError:
             return ErrorReply(SYNTAX.encode())
@@ -356,6 +368,7 @@ class Migrations:
             self._hooks.after_requests()
 
     def tick(self) -> None:
+        self._late_asking.tick()
         self._saver.update()
         for job in list(self._jobs.values()):
             job.tick()
