@@ -12,7 +12,7 @@ from typing import Final
 
 from starling.cluster.core.slots.routing import DOWN
 from starling.cluster.engine.command_table import UNQUEUED, CommandEntry, common_slot
-from starling.cluster.engine.write_acks import is_unused
+from starling.cluster.engine.write_acks import CLIENT_KINDS, is_unused
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.scripting import busy_error
 from starling.cluster.server.server import Server
@@ -212,7 +212,7 @@ def check_hand_over(server: Server, request: Request) -> Reply:
     holds the requests that name a key of those slots.
     """
     core = server.core
-    if core is None or not server.slot_state.holds_writes or request.session.kind is not Kind.NORMAL:
+    if core is None or not server.slot_state.holds_writes or request.session.kind not in CLIENT_KINDS:
         return PASS
     commands = [(request.entry, request.argv), *request.queued]
     keyless = [entry for entry, argv in commands if not keys_of(entry, argv, [])]

@@ -98,3 +98,16 @@ def test_too_many_tracked_keys_are_invalidated_all_at_once(monkeypatch):
     client.pipeline(["HELLO", 3], ["CLIENT", "TRACKING", "ON"], ["MGET", KEY, f"{TAG}1"])
     moving.move()
     assert client.replies[3:] == [[b"invalidate", None]]
+
+
+def test_the_hand_over_holds_a_subscribed_clients_flush_too():
+    moving = Moving()
+    moving.fill(3)
+    client = moving.client(moving.source)
+    client.pipeline(["HELLO", 3], ["SUBSCRIBE", "news"])
+    moving.hold()
+    client.send(["FLUSHALL"])
+    assert moving.source.call("DBSIZE") == 3
+    moving.target.world.resume()
+    moving.complete()
+    assert moving.target.call("DBSIZE") == 3
