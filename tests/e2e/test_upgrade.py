@@ -1,9 +1,9 @@
-"""Tests rolling upgrades from the releases 41037ec and e662a7c9, as docs/upgrading.md describes them."""
+"""Tests rolling upgrades from 41037ec, e662a7c9 and ffe939d4, as docs/upgrading.md describes them."""
 
 from __future__ import annotations
 
 import time
-from contextlib import contextmanager, nullcontext
+from contextlib import closing, contextmanager, nullcontext
 
 import pytest
 
@@ -12,6 +12,7 @@ from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Appender
 from tests.e2e.managed import SeededCluster
+from tests.e2e.unsharded import UnshardedCluster
 from tests.support import releases
 from tests.support.waiting import until
 
@@ -107,12 +108,16 @@ class MixedCluster(RunningCluster):
 
 
 class MixedSeededCluster(MixedCluster, SeededCluster):
-    """A self-managing cluster that nodes of release e662a7c9 found."""
+    """A self-managing cluster that nodes of release e662a7c9 or later found."""
 
     def _are_old_nodes_counted(self):
-        """That release reports the count too. It differs from 0 only while some node lacks a capability."""
+        """Those report the count too. It differs from 0 only while some node lacks a capability."""
         counts = {self.info(port)["cluster_nodes_without_capabilities"] for port in self.ports}
         return counts == {"0"} or len(self.upgraded) < len(self.ports)
+
+
+class MixedUnshardedCluster(MixedSeededCluster, UnshardedCluster):
+    """An unsharded cluster that nodes of release ffe939d4 found."""
 
 
 @pytest.fixture(scope="module")
@@ -162,9 +167,12 @@ def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
 
 
 @pytest.mark.timeout(900)
-def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upgrade(tmp_path, by_tls):
+@pytest.mark.parametrize("release", releases.SELF_MANAGING, ids=lambda commit: commit[:8])
+def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upgrade(
+    tmp_path, by_tls, release
+):
     """With one replica, a shard refuses writes while either node restarts. Errors are therefore allowed."""
-    command = releases.node_command(releases.FIRST_SELF_MANAGING, tmp_path)
+    command = releases.node_command(release, tmp_path)
     options = {"nodes": 7, "cluster-write-acks": "1", "cluster-secret": "a-secret-of-16-characters"}
     with MixedSeededCluster(tmp_path / "cluster", command, tls=by_tls, **options) as cluster:
         founded = cluster.wait_for_shape(3, spares=1)
@@ -205,3 +213,37 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
         assert {one.id for one in status.members} == {one.id for one in founded.members}
         for port in cluster.ports:
             cluster.check_bus(port)
+
+
+@pytest.mark.timeout(900)
+def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_path, by_tls):
+    command = releases.node_command(releases.FIRST_UNSHARDED, tmp_path)
+    options = {"cluster-write-acks": "1", "appendfsync": "always"}
+    with MixedUnshardedCluster(tmp_path / "cluster", command, tls=by_tls, **options) as cluster:
+        primary, (first, second) = cluster.wait_for_roles()
+        founded = cluster.status()
+        with Appender(cluster, 0.02) as writer:
+
+            def check_service():
+                cluster.wait_for_roles()
+                writer.wait_for_writes(10)
+                for port in cluster.ports:
+                    cluster.check_bus(port)
+                    with closing(cluster.plain_client(port)) as relayed:
+                        assert relayed.call("SET", "relayed", port) == b"OK"
+
+            cluster.replace(first, upgrade=True)
+            check_service()
+            cluster.fail_over_to(first)
+            check_service()
+            # Two old voters replace a new primary after a crash.
+            cluster.kill(first)
+            until("the election", lambda: any(cluster.myself(port).slots for port in (primary, second)), 60)
+            cluster.restart(first)
+            check_service()
+            for port in sorted((primary, second), key=lambda port: cluster.myself(port).is_primary):
+                cluster.replace(port, upgrade=True)
+                check_service()
+        assert writer.lost() == []
+        status = cluster.status()
+        assert (status.cluster_id, set(status.voters)) == (founded.cluster_id, set(founded.voters))

@@ -1,4 +1,4 @@
-"""Opens the files that a self-managing cluster of release e662a7c9 has left in the middle of its work."""
+"""Opens the files that self-managing clusters of earlier releases have left in the middle of their work."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from starling.tools.admin.form import view
 from starling.tools.cli import main
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.managed import SeededCluster
+from tests.e2e.unsharded import UnshardedCluster
 from tests.peers.content import content
 from tests.peers.workloads import EVERY_TYPE, FIELD_EXPIRY, LIBRARY, STREAM_STATE
 from tests.support import releases
@@ -19,10 +20,11 @@ from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(900)]
 
+FLUSHES = [("FLUSHALL",), ("FUNCTION", "FLUSH")]
 
-@pytest.fixture(scope="module")
-def old_command(tmp_path_factory):
-    return releases.node_command(releases.FIRST_SELF_MANAGING, tmp_path_factory.mktemp("release"))
+
+def persistence(appendonly):
+    return {"appendonly": appendonly, "shutdown-on-sigterm": "nosave" if appendonly == "yes" else "save"}
 
 
 def fill(cluster):
@@ -84,10 +86,14 @@ def leave_a_hand_over_undecided(cluster, source, target):
     return set(range(first, first + 3000))
 
 
-@pytest.mark.parametrize("appendonly", ["no", "yes"], ids=["rdb", "aof"])
-def test_the_files_and_the_backup_of_a_cluster_open_whole(tmp_path, old_command, appendonly):
-    options = {"appendonly": appendonly, "cluster-node-timeout": "5000"}
-    options["shutdown-on-sigterm"] = "nosave" if appendonly == "yes" else "save"
+@pytest.mark.parametrize(
+    ("release", "appendonly"),
+    [(releases.FIRST_SELF_MANAGING, "no"), *((each, "yes") for each in releases.SELF_MANAGING)],
+    ids=["e662a7c9-rdb", "e662a7c9-aof", "ffe939d4-aof"],
+)
+def test_the_files_and_the_backup_of_a_cluster_open_whole(tmp_path, tmp_path_factory, release, appendonly):
+    old_command = releases.node_command(release, tmp_path_factory.mktemp("release"))
+    options = {"cluster-node-timeout": "5000", **persistence(appendonly)}
     with SeededCluster(tmp_path / "nodes", 7, tls=False, command=old_command, **options) as cluster:
         spare = next(one for one in cluster.wait_for_shape(3, spares=1).members if one.role == "spare")
         cluster.wait_until_ok()
@@ -124,3 +130,56 @@ def test_the_files_and_the_backup_of_a_cluster_open_whole(tmp_path, old_command,
             client.function_flush()
         assert main(["restore", cluster.address, str(tmp_path / "backup"), "--yes"]) == 0
         assert content_of(primary_ports(cluster)) == expected
+
+
+def start_import(client):
+    """Fills three databases, as `starling import` does."""
+    client.call("CLUSTER", "IMPORT", "START")
+    client.call("CLUSTER", "IMPORTAPPLY", 0, 3, "FUNCTION", "LOAD", LIBRARY)
+    for database in (0, 1, 15):
+        for command in (*EVERY_TYPE, *FIELD_EXPIRY, *STREAM_STATE, f"SET database {database}"):
+            client.call("CLUSTER", "IMPORTAPPLY", database, len(command.split()), *command.split())
+
+
+def all_databases(port):
+    return content(SimpleNamespace(port=port), databases=16)
+
+
+@pytest.mark.parametrize(("appendonly", "stage"), [("no", "copying"), ("yes", "complete")])
+def test_the_files_and_the_backup_of_an_unsharded_cluster_open_whole(tmp_path, appendonly, stage):
+    old_command = releases.node_command(releases.FIRST_UNSHARDED, tmp_path)
+    options = {"cluster-node-timeout": "5000", **persistence(appendonly)}
+    with UnshardedCluster(tmp_path / "nodes", command=old_command, **options) as cluster:
+        primary, replicas = cluster.wait_for_roles()
+        ports = [*replicas, primary]
+        client = cluster.client(primary)
+        start_import(client)
+        client.call("CLUSTER", "IMPORT", "END", "FORCE")
+        backed_up = all_databases(primary)
+        subprocess.run([*old_command[:-1], "backup", cluster.address, "backup"], cwd=tmp_path, check=True)
+        client.call_all(FLUSHES)
+        start_import(client)
+        if stage == "complete":
+            client.call("CLUSTER", "IMPORT", "COMPLETE")
+        expected, voters = all_databases(primary), cluster.status().voters
+        assert expected[15, b"database"][0] == b"15"
+        until("the settings to spread", lambda: len({settings(cluster, port)[-1] for port in ports}) == 1)
+        before = [settings(cluster, port) for port in ports]
+        stop(cluster, *ports)
+
+        cluster.local._command = NODE_COMMAND
+        # The replicas start first, so that they show what they have loaded.
+        for port in ports:
+            cluster.restart(port)
+            assert read_status(cluster.client(port)).voters == voters
+            assert f"import_stage:{stage}" in cluster.client(port).text("INFO", "cluster")
+            assert "db15:" in cluster.client(port).text("INFO", "keyspace")
+        primary, _ = cluster.wait_for_roles()
+        assert [settings(cluster, port) for port in ports] == before
+        client = cluster.client(primary)
+        until("writes", lambda: client.pipeline([("CLUSTER", "IMPORT", "END", "FORCE")]) == [b"OK"])
+        assert all_databases(primary) == expected
+
+        client.call_all(FLUSHES)
+        assert main(["restore", cluster.address, str(tmp_path / "backup"), "--yes"]) == 0
+        assert all_databases(primary) == backed_up

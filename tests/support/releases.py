@@ -13,6 +13,9 @@ FIRST_COMPATIBLE = "41037ec27eb253063982bff7f3e874ad92147d4a"
 """The commit of the oldest release that supports a rolling upgrade to this one."""
 FIRST_SELF_MANAGING = "e662a7c92508dfa2ee9b0f05e9072c9f8c0fff7f"
 """The commit of the first release with atomic slot migration, the autopilot and the Helm chart."""
+FIRST_UNSHARDED = "ffe939d45c1fb43b37f206c9f84b9fee8adbcdbf"
+"""The commit of the first release with unsharded clusters, their voter lists and `starling import`."""
+SELF_MANAGING = (FIRST_SELF_MANAGING, FIRST_UNSHARDED)
 
 _ROOT = Path(__file__).parents[2]
 _PACKAGES = ("starling", "cluster", "protocol", "tools")
