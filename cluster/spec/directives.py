@@ -406,7 +406,7 @@ class Directives:
     appendfsync = Choice("everysec", "everysec always no")
     """When the AOF is fsynced. See docs/durability.md."""
     no_appendfsync_on_rewrite = Boolean(default=False)
-    """Skip AOF fsyncs while an AOF rewrite runs."""
+    """Skip AOF fsyncs while an AOF rewrite runs, except with `always` under `cluster-write-acks`."""
     auto_aof_rewrite_percentage = Integer(100)
     """Rewrite the AOF when it has grown by this percentage. 0 disables automatic rewrites."""
     auto_aof_rewrite_min_size = Memory(64 << 20)
