@@ -25,7 +25,9 @@ from starling.cluster.core.failover.restart import Restart
 from starling.cluster.core.failover.roles import Roles
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.failover.voter import Voter
+from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.core.failover.voter_changes import VoterChanges
+from starling.cluster.core.failover.voter_state import VoterStates
 from starling.cluster.core.gossip.anti_entropy import AntiEntropy
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.round_trip import RoundTrip
@@ -117,10 +119,19 @@ class Components(Queries):
             leaving_id=lambda: self.autopilot.leaving_replica,
             has_spread_record=lambda: self.autopilot.is_record_on_majority(),
         )
+        states = VoterStates(self, self._records, self._merge)
+        self._agreement = VoterAgreement(self, states, self._voters_changed)
         self._crashes = Crashes(self, self._records, self._round_trip, self._prober, self._suspicion)
         self._voter = Voter(self, self._records, self._crashes)
         self._candidate = Candidate(
-            self, self._slots, self._roles, self._records, self._prober, self._crashes, self._manual_status
+            self,
+            self._slots,
+            self._roles,
+            self._records,
+            self._prober,
+            self._crashes,
+            self._manual_status,
+            self._agreement,
         )
         self._manual = ManualFailover(self, self._manual_status, self._candidate, self._epochs, self._in_sync)
         self._restart = Restart(self, self._records, self._in_sync, self._manual)
@@ -163,6 +174,7 @@ class Components(Queries):
             self._in_sync,
             self._reelection,
             self._voter_changes,
+            self._agreement,
             self._spare,
             self._publishing,
             self._capabilities,
@@ -173,12 +185,13 @@ class Components(Queries):
 
     def _restore(self, loaded: nodes_format.SavedView) -> None:
         self.current_epoch = loaded.current_epoch
-        self.last_vote_epoch = loaded.last_vote_epoch
+        self.last_vote_epoch = self.inherited_epoch = loaded.last_vote_epoch
         self.marks.restore(loaded.migrating, loaded.importing)
         self.me.incarnation = self.saved_incarnation = loaded.incarnation
         self.sync_records.update(loaded.sync_records)
         self.granted_votes = loaded.granted_votes
         self.promises.note_duration(self.now_ms, loaded.promise_ms)
+        self.voter_list = loaded.voter_list
         self.set_voters(loaded.voters)
         self.last_in_sync = loaded.last_in_sync
         self.cluster_id, self.retired_id = loaded.cluster_id, loaded.retired_id
@@ -202,7 +215,7 @@ class Components(Queries):
         self._roles.begin()
         if owns and self.members:
             self._health.restarted()
-        if self.members and (owns or self.settings.unsharded):
+        if self.members and (owns or self.voters.keep_their_votes):
             self._records.restarted()
         self._anti_entropy.was_away()
         self._capabilities.ask_all()
@@ -212,6 +225,7 @@ class Components(Queries):
         self._membership.reset(command)
         if self.me.node_id != old_id:
             self._records.reset()
+        self._agreement.reset()
         self._atomic.reset(was_replica=was_replica)
         self.discovery.reset()
         self.autopilot.reset()
@@ -245,6 +259,17 @@ class Components(Queries):
         self.stats.duplicates += not news
         return news
 
+    def _voters_changed(self) -> None:
+        """Starts every count again, because answers under two lists of voters make no majority of either."""
+        self._records.drop_superseded(*self._records.all())
+        self._candidate.voters_changed()
+        self._reelection.voters_changed()
+        self._in_sync.voters_changed()
+        self._read_lease.promises_handed_over()
+        self._grants.stop()
+        self._atomic.grants.stop()
+        self._atomic.target.voters_changed()
+
     def _member_changed(self, peer: Peer) -> None:
         """Rechecks a member's supported features and clears any suspicion of it, after it has joined or
         announced a higher SWIM incarnation number.
@@ -264,6 +289,7 @@ class Components(Queries):
         self._anti_entropy.compare(peer, view)
 
     def _acked(self, peer: Peer, message: bus.Ack) -> None:
+        self._agreement.counts(peer, message.voters_version)
         self._health.answered(peer.node_id, message.number, message.stale)
         self._candidate.note_doubts(peer, message.doubted)
         self._capabilities.heard_from(peer)

@@ -46,6 +46,7 @@ from starling.cluster.core.server_reports import (
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage
+from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
 from starling.protocol.position import Content
 
 
@@ -99,6 +100,16 @@ class Dispatch(Components):
 
     def _receive_failover(self, peer: Peer, message: bus.Message) -> None:
         match message:
+            case bus.Vote() | bus.InSyncAck() | bus.EpochGrant() | bus.OwnerConfirmed() if (
+                not self._agreement.counts(peer, message.voters_version)
+            ):
+                pass
+            case VoterProposal():
+                self._agreement.receive_proposal(peer, message)
+            case VoterPromise():
+                self._agreement.receive_promise(peer, message)
+            case VoterState():
+                self._agreement.receive_state(peer, self.autopilot.screened(message))
             case bus.VoterListUpdate():
                 self._voter_changes.receive(peer, message)
             case bus.VoterListAck():
@@ -238,6 +249,7 @@ class Dispatch(Components):
             self._restart.keep_loaded_data()
         elif not (revives and me.owned):
             self._manual.start("TAKEOVER")
+            self._agreement.suspend("CLUSTER FAILOVER TAKEOVER (user request)")
         if revives:
             self._voter_changes.drop_unreachable()
 
@@ -298,8 +310,8 @@ class Dispatch(Components):
         self.link_up = command.link_up
         self.syncing = command.syncing or command.void
         self.synced = (self.synced or command.link_up) and not command.void
-        if command.link_up and self.me.primary_id:
-            self.linked_to = self.me.primary_id
+        if command.link_up and (primary := self.primary()) is not None:
+            self.linked_to, self.data_source = primary.node_id, (primary.node_id, primary.config_epoch)
         self.primary_is_comparing = command.primary_is_comparing
         self.status_number += 1
         self.diverged, self.has_keys = command.diverged, command.has_keys

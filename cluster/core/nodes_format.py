@@ -36,6 +36,7 @@ from starling.cluster.core.migration.atomic.records import HANDED_OVER, SlotMigr
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint
 from starling.cluster.core.state import State
+from starling.cluster.core.voters import SavedVoterList
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, VoterList
 
@@ -167,12 +168,16 @@ def saved_text(state: State) -> str:
     )
     if state.sync_records:
         lines[-1] += f" inSync {records_text.to_text(state.sync_records.values())}"
+    if shards := records_text.shards_to_text(state.sync_records.values()):
+        lines[-1] += f" inSyncShards {shards}"
     if reelecting := sync_records.reelecting(state):
         lines[-1] += f" reelecting {','.join(reelecting)}"
     if votes := sync_records.open_votes(state):
         lines[-1] += f" openVotes {records_text.votes_to_text(votes)}"
     if state.voters.listed is not None:
         lines[-1] += f" voters {records_text.voters_to_text(state.voters.listed)}"
+    if state.voter_list != SavedVoterList():
+        lines[-1] += f" voterList {records_text.voter_list_to_text(state.voter_list)}"
     if state.promises.longest_ms:
         lines[-1] += f" promiseMs {state.promises.longest_ms}"
     if state.last_in_sync:
@@ -224,6 +229,7 @@ class SavedView:
     retired_id: str = ""
     autopilot: SavedAutopilot = field(default_factory=SavedAutopilot)
     voters: VoterList | None = None
+    voter_list: SavedVoterList = field(default_factory=SavedVoterList)
 
 
 def parse(text: str) -> SavedView:
@@ -304,7 +310,7 @@ class _Parser:
         view = self._view
         pairs = dict(zip(fields[1::2], fields[2::2], strict=True))
         try:
-            view.sync_records = records_text.from_text(pairs.get("inSync", ""))
+            view.sync_records = records_text.from_text(pairs.get("inSync", ""), pairs.get("inSyncShards", ""))
             reelecting = records_text.ids_from_text(pairs.get("reelecting", ""))
             votes = records_text.votes_from_text(pairs.get("openVotes", ""))
             for primary_id, record in view.sync_records.items():
@@ -313,6 +319,11 @@ class _Parser:
             view.last_in_sync = records_text.ids_from_text(pairs.get("inSyncKept", ""))
         except ValueError as error:
             raise self._fail(f"bad inSync: {error}") from error
+        try:
+            if "voterList" in pairs:
+                view.voter_list = records_text.voter_list_from_text(pairs["voterList"])
+        except ValueError as error:
+            raise self._fail(f"bad voterList: {error}") from error
         try:
             view.migrations = migration_records.from_text(pairs.get("migrations", ""))
             view.departed = migration_records.parse_slots(pairs["departed"]) if "departed" in pairs else 0

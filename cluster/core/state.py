@@ -29,7 +29,7 @@ from starling.cluster.core.migration.atomic.records import HELD, SlotMigration, 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import Settings
 from starling.cluster.core.slots.marks import MarkKind, Marks, SlotMark
-from starling.cluster.core.voters import ListedMembers, SlotOwners, Voters
+from starling.cluster.core.voters import ListedMembers, ListedNodes, SavedVoterList, SlotOwners, Voters
 from starling.protocol.gossip.autopilot_state import ClusterConfig
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Message, SyncRecord, VoterList
@@ -55,6 +55,10 @@ class State:
     - `failing`: the peers that are PFAIL or FAIL. `failing_primaries` are those that own slots, and
       `failed_primaries` those that own slots and are FAIL. Call failure_flags_changed() to keep them current.
     - `voters`: the nodes whose majority decides on failures and elections (voters.py).
+    - `voter_list`: what `voters` goes by in a sharded cluster (failover/voter_agreement.py).
+    - `awaits_voter_list`: a first list is due, and no majority is counted until it is agreed.
+    - `inherited_epoch`: up to this epoch, votes and grants that this node does not know may bind it. They are
+      those of earlier voters, or its own from before a restart.
     - `replica_index`: the replicas of each primary.
     - `changes`: counts the changes that can orphan a primary: failure flags, slot owners and roles.
     - `by_link`: the ids of the members that UDP does not reach (membership/tcp_fallback.py).
@@ -80,6 +84,7 @@ class State:
     - `diverged`: this replica could not apply a command from its primary.
     - `synced`: this node has had a working replication link since it became a replica.
     - `linked_to`: the primary with which this replica last had such a link, or "" after a change of primary.
+    - `data_source`: the id and config epoch of that primary, until the next such link or a promotion.
     - `sync_records`: the in-sync record of each primary, by id (failover/sync_records.py).
     - `granted_votes`: the failover votes behind the vote fences of those records.
     - `promises`: the read leases that this node must wait for.
@@ -166,6 +171,9 @@ class State:
         self.sync_records: dict[str, SyncRecord] = {}
         self.granted_votes = GrantedVotes()
         self.promises = Promises()
+        self.voter_list = SavedVoterList()
+        self.inherited_epoch, self.awaits_voter_list = 0, False
+        self.data_source: tuple[str, int] | None = None
         self.last_in_sync: tuple[str, ...] = ()
         self.is_comparing_data = self.primary_is_comparing = False
 
@@ -264,9 +272,13 @@ class State:
         return any(mark.kind is not MarkKind.MIGRATING for mark in self.replicated_marks.values())
 
     def set_voters(self, listed: VoterList | None = None) -> None:
-        """Starts over with a stored or first list of voters, or with none."""
-        is_listed = self.settings.unsharded
-        self.voters = ListedMembers(self, listed or VoterList(0, 0, ())) if is_listed else SlotOwners(self)
+        """Starts over with `voter_list` or, in an unsharded cluster, with a stored or first list."""
+        if self.settings.unsharded:
+            self.voters = ListedMembers(self, listed or VoterList(0, 0, ()))
+        elif self.voter_list.agreed.ids:
+            self.voters = ListedNodes(self, self.voter_list.agreed.ids)
+        else:
+            self.voters = SlotOwners(self)
 
     def needs_every_vote(self) -> bool:
         """Returns whether a majority must include the primary being replaced, as with one or two voters."""

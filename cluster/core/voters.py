@@ -1,13 +1,15 @@
 """Who votes. Failure reports, elections, in-sync records and the autopilot all need a majority of the voters.
 
-In a sharded cluster the voters are the primaries that own slots. An unsharded cluster has only one, so its
-members vote, by a list that failover/voter_changes.py keeps up to date.
+In a sharded cluster the voters are the primaries that own slots. With cluster-write-acks they vote by a list,
+which failover/voter_agreement.py keeps up to date. An unsharded cluster has only one primary, so its members
+vote, by the list of failover/voter_changes.py.
 """
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Set
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from starling.cluster.core.member_list import index_of
@@ -17,6 +19,30 @@ from starling.protocol.gossip.messages import VoterList
 if TYPE_CHECKING:
     from starling.cluster.core.state import State
 
+_NO_LIST = VoterList(0, 0, ())
+_BETWEEN_LISTS = 1
+"""A version that no list has."""
+
+
+@dataclass(slots=True)
+class SavedVoterList:
+    """A sharded cluster's list of voters, and the ballot and successor that this node has last agreed to."""
+
+    agreed: VoterList = _NO_LIST
+    ballot: int = 0
+    accepted: VoterList | None = None
+
+    @property
+    def stated_version(self) -> int:
+        """The `voters_version` of this node's answers."""
+        if self.accepted is not None:
+            return _BETWEEN_LISTS
+        return self.agreed.version if self.agreed.ids else 0
+
+    def counts(self, version: int) -> bool:
+        """Returns whether an answer with this `voters_version` counts toward a majority here."""
+        return self.accepted is None and version == self.stated_version
+
 
 class Voters(ABC):
     """The current voters, in this node's view. `node_id in voters` tests for one."""
@@ -24,7 +50,9 @@ class Voters(ABC):
     noun = "primaries"
     """What messages call the voters."""
     listed: VoterList | None = None
-    """The stored list, if the cluster has one."""
+    """The list of an unsharded cluster."""
+    keep_their_votes = False
+    """Whether a voter keeps its vote whatever its role, instead of losing it to its successor."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -65,6 +93,8 @@ class Voters(ABC):
 
     def is_majority(self, answers: Mapping[str, Iterable[str]]) -> bool:
         """Returns whether a majority has answered. `answers` has the primaries that each voted to replace."""
+        if self._state.voter_list.accepted is not None or self._state.awaits_voter_list:
+            return False
         counted = {each: doubted for each, doubted in answers.items() if each in self}
         replaced = self.replaced(node_id for doubted in counted.values() for node_id in doubted)
         return len(counted.keys() - replaced) >= self.quorum
@@ -79,7 +109,7 @@ class Voters(ABC):
 
 
 class SlotOwners(Voters):
-    """The voters of a sharded cluster. A failover passes a vote from a primary to its successor."""
+    """The voters of a sharded cluster without a list. A failover passes a primary's vote to its successor."""
 
     @property
     def ids(self) -> tuple[str, ...]:
@@ -97,19 +127,20 @@ class SlotOwners(Voters):
         return set(doubted)
 
 
-class ListedMembers(Voters):
-    """The voters of an unsharded cluster. Each keeps its vote whatever its role."""
+class ListedNodes(Voters):
+    """Voters by node id."""
 
-    noun = "voters"
-    listed: VoterList
+    keep_their_votes = True
 
-    def __init__(self, state: State, listed: VoterList) -> None:
+    def __init__(self, state: State, ids: tuple[str, ...]) -> None:
         super().__init__(state)
-        self.listed = listed
+        self._ids = ids
+        self._known_for: tuple[str, ...] = ()
+        self._unknown: set[str] = set()
 
     @property
     def ids(self) -> tuple[str, ...]:
-        return self.listed.ids
+        return self._ids
 
     @property
     def peers(self) -> Iterable[Peer]:
@@ -117,7 +148,21 @@ class ListedMembers(Voters):
 
     @property
     def failing_ids(self) -> Set[str]:
-        return {*self.ids} - {peer.node_id for peer in self.peers if not peer.failing}
+        state = self._state
+        if self._known_for is not state.member_ids:
+            self._known_for, self._unknown = state.member_ids, {*self._ids}.difference(state.member_ids)
+        return self._unknown.union(each for each in state.failing if each in self)
 
     def replaced(self, doubted: Iterable[str]) -> set[str]:  # noqa: ARG002
         return set()
+
+
+class ListedMembers(ListedNodes):
+    """The voters of an unsharded cluster."""
+
+    noun = "voters"
+    listed: VoterList
+
+    def __init__(self, state: State, listed: VoterList) -> None:
+        super().__init__(state, listed.ids)
+        self.listed = listed

@@ -51,6 +51,9 @@ class Capability(IntFlag):
     after a promotion.
     """
 
+    AGREED_VOTERS = 1 << 7
+    """In a sharded cluster with cluster-write-acks, the node counts votes by an agreed list of voters."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = ~NO_CAPABILITIES

@@ -107,6 +107,7 @@ from starling.protocol.gossip.messages import (
     VoterListUpdate,
     Welcome,
 )
+from starling.protocol.gossip.voter_messages import Lease, VoterPromise, VoterProposal, VoterState
 
 __all__ = [
     "DATAGRAM_BYTES_MAX",
@@ -194,18 +195,19 @@ _FAILURE_REPORT_GROUP = record(
     FailureReportGroup, {"voters": BITMAP, "reports": many(_FAILURE_REPORT, _ITEMS_MAX)}
 )
 _OPEN_VOTE = record(OpenVote, {"primary_id": NODE_ID, "candidate_id": NODE_ID, "epoch": VERSION})
-_SYNC_RECORD = record(
-    SyncRecord,
-    {
-        "primary_id": NODE_ID,
-        "term": VERSION,
-        "version": VERSION,
-        "vote_fence": VERSION,
-        "members": many(NODE_ID, _ITEMS_MAX),
-    },
-)
+_SYNC_FIELDS = {
+    "primary_id": NODE_ID,
+    "term": VERSION,
+    "version": VERSION,
+    "vote_fence": VERSION,
+    "members": many(NODE_ID, _ITEMS_MAX),
+}
+_SYNC_RECORD = record(SyncRecord, _SYNC_FIELDS)
+_SHARD_RECORD = record(SyncRecord, {**_SYNC_FIELDS, "shard_id": OPTIONAL_ID})
 _NODE_IDS = many(NODE_ID, _ITEMS_MAX)
 _VOTER_LIST = record(VoterList, {"term": VERSION, "version": VERSION, "ids": _NODE_IDS})
+_BY_VOTER = {"voters_version": VERSION}
+_LEASE = record(Lease, {"primary_id": OPTIONAL_ID, "remaining_ms": VERSION})
 _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
 
 # The wire number of each message kind. Append only: a number keeps its meaning while LAYOUT_VERSION is
@@ -224,7 +226,7 @@ _LAYOUTS: dict[int, Layout] = {
     ),
     31: Layout(AddressHint, {"target_id": NODE_ID, "host": HOST}),
     3: Layout(Probe, _PROBE),
-    4: Layout(Ack, {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS}, added={"promise_ms": U64}),
+    4: Layout(Ack, {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS}, added={"promise_ms": U64, **_BY_VOTER}),
     5: Layout(ProbeRequest, {"target_id": NODE_ID}),
     6: Layout(IndirectAck, {"target_id": NODE_ID}),
     7: Layout(Rumors, {"number": U32, "rumors": many(_RUMOR, RUMORS_MAX)}),
@@ -259,6 +261,7 @@ _LAYOUTS: dict[int, Layout] = {
             "coordinator_term": VERSION,
             "coordinator_record": optional(RECORD),
             "open_votes": many(_OPEN_VOTE, _ITEMS_MAX),
+            **_BY_VOTER,
         },
     ),
     11: Layout(Update, {"claim": _CLAIM}),
@@ -268,18 +271,43 @@ _LAYOUTS: dict[int, Layout] = {
     33: Layout(SlotsHandedOver, {"slots": SLOTS}),
     40: Layout(StillMigrating, {"slots": SLOTS}),
     41: Layout(EpochRequest, {"config_epoch": VERSION, "claim": _CLAIM}),
-    42: Layout(EpochGrant, {"config_epoch": VERSION, "doubted": _NODE_IDS}),
+    42: Layout(EpochGrant, {"config_epoch": VERSION, "doubted": _NODE_IDS}, added=_BY_VOTER),
     46: Layout(
         MigrationStatus,
         {"migration_id": NODE_ID, "slots": SLOTS, "report": U8, "epoch_floor": VERSION, "claim": _CLAIM},
     ),
     47: Layout(OwnerCheck, {"migration_id": NODE_ID, "slots": SLOTS, "claim": _CLAIM}),
-    48: Layout(OwnerConfirmed, {"migration_id": NODE_ID, "claim_version": VERSION, "doubted": _NODE_IDS}),
+    48: Layout(
+        OwnerConfirmed,
+        {"migration_id": NODE_ID, "claim_version": VERSION, "doubted": _NODE_IDS},
+        added=_BY_VOTER,
+    ),
     23: Layout(VoteRefused, {"election_epoch": VERSION}, added={"rival_id": OPTIONAL_ID}),
     80: Layout(CrashCheck, {"primary_id": NODE_ID}),
     81: Layout(CrashConfirmed, {"primary_id": NODE_ID}),
     82: Layout(VoterListUpdate, {"voters": _VOTER_LIST}),
     83: Layout(VoterListAck, {"voters": _VOTER_LIST, "is_fenced": FLAG}),
+    84: Layout(VoterProposal, {"version": VERSION, "ballot": VERSION, "proposed": optional(_VOTER_LIST)}),
+    85: Layout(
+        VoterPromise,
+        {"version": VERSION, "ballot": VERSION, "is_granted": FLAG, "accepted": optional(_VOTER_LIST)},
+    ),
+    86: Layout(
+        VoterState,
+        {
+            "voters": _VOTER_LIST,
+            "accepted_ballot": VERSION,
+            "last_vote_epoch": VERSION,
+            "members": many(_MEMBER, _ITEMS_MAX),
+            "claims": many(_CLAIM, _ITEMS_MAX),
+            "leases": many(_LEASE, _ITEMS_MAX),
+            "records": many(_SHARD_RECORD, _ITEMS_MAX),
+            "doubted": _NODE_IDS,
+            "open_votes": many(_OPEN_VOTE, _ITEMS_MAX),
+            "coordinator_term": VERSION,
+            "coordinator_record": optional(RECORD),
+        },
+    ),
     43: Layout(ElectionEnded, {"primary_id": NODE_ID, "election_epoch": VERSION}),
     17: Layout(ShardPublished, _PUBLISHED),
     18: Layout(
@@ -296,6 +324,7 @@ _LAYOUTS: dict[int, Layout] = {
             "vote_fence": VERSION,
             "doubted": _NODE_IDS,
         },
+        added=_BY_VOTER,
     ),
     26: Layout(RestartedWithoutData, {}),
     27: Layout(RestartedWithoutDataAck, {"has_data": FLAG}),

@@ -6,6 +6,8 @@ as in the SWIM membership protocol. A higher version replaces a lower one, so fa
 more than once and by any route. A *rumor* is a fact that is being gossiped through the cluster. A *message*
 is what one node sends to another.
 
+A voter's answer has a `voters_version`: that of its sharded cluster's list of voters, or 0 without one.
+
 Each message class has a `kind` name. These names appear in CLUSTER INFO, the metrics and the simulator's test
 scripts, and must not change.
 """
@@ -264,6 +266,7 @@ class SyncRecord:
     - `vote_fence` is set by the node that stores the record, to the epoch in which it last voted to replace
       the primary. That node rejects records with a lower term, so the primary cannot change the list after
       the vote.
+    - `shard_id` is set by that node too. Only VoterState carries it, and it is "" where it is not known.
     """
 
     primary_id: str
@@ -271,6 +274,7 @@ class SyncRecord:
     version: int
     vote_fence: int
     members: tuple[str, ...]
+    shard_id: str = field(default="", compare=False)
 
     @property
     def has_replica_lease(self) -> bool:
@@ -280,8 +284,8 @@ class SyncRecord:
 
 @value
 class VoterList:
-    """The sorted ids of an unsharded cluster's voters. `term` is the config epoch of the primary that issued
-    the list, and `version` counts the lists.
+    """The sorted ids of the voters. `version` counts the lists. In an unsharded cluster, `term` is the config
+    epoch of the primary that issued the list. In a sharded one, it is the ballot of the list's proposal.
     """
 
     term: int
@@ -426,6 +430,7 @@ class Ack(Message):
     stale: bool
     doubted: tuple[str, ...] = ()
     promise_ms: int = 0
+    voters_version: int = 0
 
 
 @value
@@ -533,6 +538,7 @@ class Vote(Message):
     coordinator_term: int = 0
     coordinator_record: Record | None = None
     open_votes: tuple[OpenVote, ...] = ()
+    voters_version: int = 0
 
 
 @value
@@ -571,6 +577,7 @@ class InSyncAck(Message):
     stored: bool
     vote_fence: int
     doubted: tuple[str, ...]
+    voters_version: int = 0
 
 
 @value
@@ -723,6 +730,7 @@ class EpochGrant(Message):
     kind: ClassVar[str] = "epoch-ack"
     config_epoch: int
     doubted: tuple[str, ...]
+    voters_version: int = 0
 
 
 class MigrationReport(IntEnum):
@@ -778,6 +786,7 @@ class OwnerConfirmed(Message):
     migration_id: str
     claim_version: int
     doubted: tuple[str, ...]
+    voters_version: int = 0
 
 
 @value

@@ -126,9 +126,9 @@ def _reported(member: Member, primary: Member | None) -> dict[bytes, Reply]:
 
 
 def autopilot_fields(core: Core) -> dict[str, str | int]:
-    """Returns the CLUSTER INFO fields of a managed cluster, and nothing for any other."""
+    """Returns the CLUSTER INFO fields of a managed cluster, and of a list of voters."""
     if not core.is_managed:
-        return {}
+        return _voter_fields(core)
     autopilot, shape, me = core.autopilot, _wanted(core), core.me
     progress = autopilot.progress or _NO_PROGRESS
     fields: dict[str, str | int] = {
@@ -149,7 +149,7 @@ def autopilot_fields(core: Core) -> dict[str, str | int]:
 
 def _voter_fields(core: Core) -> dict[str, str | int]:
     if not core.settings.unsharded:
-        return {}
+        return {"cluster_voter_ids": " ".join(core.voters.ids)} if core.voters.keep_their_votes else {}
     voters = core.voters
     return {
         "cluster_unsharded": 1,

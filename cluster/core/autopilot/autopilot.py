@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
+from typing import TypeVar
 
 from starling.cluster.core.autopilot.changes import ChangeForwarder
 from starling.cluster.core.autopilot.coordinator import Coordinator
@@ -24,6 +25,9 @@ from starling.protocol.gossip import autopilot_messages as bus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record, StepKind
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Vote
+from starling.protocol.gossip.voter_messages import VoterState
+
+_FromVoter = TypeVar("_FromVoter", Vote, VoterState)
 
 
 class Autopilot:
@@ -102,8 +106,8 @@ class Autopilot:
         if coordinator is not None and coordinator.polling.term != saved.term:
             self._resign("another term has begun")
 
-    def screened(self, vote: Vote) -> Vote:
-        """Returns a failover vote without the term and record if those are bogus. It still counts."""
+    def screened(self, vote: _FromVoter) -> _FromVoter:
+        """Returns a voter's message without the term and record if those are bogus. It still counts."""
         if self._limit.admits(vote):
             return vote
         return replace(vote, coordinator_term=0, coordinator_record=None)

@@ -8,6 +8,7 @@ from starling.cluster.core.state import State
 from starling.protocol.gossip import autopilot_messages as bus
 from starling.protocol.gossip.autopilot_state import Record
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Vote
+from starling.protocol.gossip.voter_messages import VoterState
 
 
 class CounterLimit:
@@ -17,7 +18,7 @@ class CounterLimit:
         self._state = state
         self._limit = COUNTER_MAX
 
-    def admits(self, message: bus.AutopilotMessage | Vote) -> bool:
+    def admits(self, message: bus.AutopilotMessage | Vote | VoterState) -> bool:
         highest = max(_counters(message))
         if highest <= self._limit:
             return True
@@ -28,11 +29,11 @@ class CounterLimit:
         return highest <= self._limit
 
 
-def _counters(message: bus.AutopilotMessage | Vote) -> Iterator[int]:
+def _counters(message: bus.AutopilotMessage | Vote | VoterState) -> Iterator[int]:
     """Yields the values that the receiver may store, and increment later."""
-    yield message.coordinator_term if isinstance(message, Vote) else message.term
+    yield message.coordinator_term if isinstance(message, Vote | VoterState) else message.term
     match message:
-        case Vote():
+        case Vote() | VoterState():
             yield from _in_record(message.coordinator_record)
         case bus.TermReply():
             yield from _in_record(message.record)

@@ -56,7 +56,11 @@ class Observer:
         return Snapshot(members, record.config, policy, is_settled, record.balancing, failures)
 
     def is_failing_over(self) -> bool:
-        """Returns whether some voter has voted to replace a node that we still take for a primary."""
+        """Returns whether some voter has voted to replace a node that we still take for a primary, or a
+        former primary has yet to hand over its vote.
+        """
+        if self._state.voter_list.agreed.ids not in ((), self._state.primary_ids):
+            return True
         doubted = {node_id for report in self._polling.voter_reports() for node_id in report.witness.doubted}
         return not doubted.isdisjoint(self._state.primary_ids)
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from starling.cluster.core.autopilot.participant import Participant
 from starling.cluster.core.autopilot.timing import COORDINATOR_LEASE_MS
 from starling.cluster.core.autopilot.voters import Outbox, Voters
+from starling.cluster.core.failover.sync_records import is_obsolete
 from starling.cluster.core.state import State
 from starling.protocol.gossip.autopilot_messages import Condition, Poll, Report
 from starling.protocol.gossip.autopilot_state import ClusterConfig
@@ -70,7 +71,8 @@ class Reporter:
         state.cluster_id = state.cluster_id or config.cluster_id
         state.removed = frozenset(config.removed)
         for node_id in state.removed.intersection(state.sync_records):
-            del state.sync_records[node_id]
+            if is_obsolete(state, state.sync_records[node_id]):
+                del state.sync_records[node_id]
         self._drop_removed()
         state.save(now=True)
 

@@ -20,6 +20,7 @@ class Voters:
     - A step adds or removes one voter. Majorities of the old and the new set then overlap. An answer counts
       only between nodes that see the same set, so a majority knows of each change before the next one starts.
 
+    With cluster-write-acks, the record moves with the list of voters instead (failover/voter_agreement.py).
     The list of an unsharded cluster changes without a step, but waits for the record in the same way
     (failover/voter_changes.py).
     """
@@ -38,7 +39,7 @@ class Voters:
             return Witness()
         if state.voters.ids is not self._hashed_ids:
             self._hashed_ids, self._hash = state.voters.ids, digest("".join(state.voters.ids))
-        return Witness(self._hash, self._records.doubted())
+        return Witness(self._hash ^ state.voter_list.stated_version, self._records.doubted())
 
     def is_majority(self, answers: Mapping[str, Witness]) -> bool:
         """Returns whether these members, by id, are a majority together with this node."""

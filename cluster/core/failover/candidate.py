@@ -33,6 +33,7 @@ from starling.cluster.core.failover.sync_records import (
     SyncRecords,
     newest_about,
 )
+from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
@@ -53,6 +54,10 @@ RANK_DELAY_MS = 1000
 CRASH_RANK_DELAY_MS = 200
 REPEAT_MS = 100
 BACKOFF_MS = 200
+LISTING_WAIT_MS = 300
+"""How long a winner waits for its primary's vote before it takes over. Without the wait, the failover would
+look complete while the loss of one more voter could still cost the majority.
+"""
 
 
 @dataclass(slots=True)
@@ -85,6 +90,7 @@ class Candidate:
         prober: Prober,
         crashes: Crashes,
         manual: ManualFailoverStatus,
+        agreement: VoterAgreement,
     ) -> None:
         self._state = state
         self._records = records
@@ -93,6 +99,9 @@ class Candidate:
         self._prober = prober
         self._crashes = crashes
         self._manual = manual
+        self._agreement = agreement
+        self._has_majority = False
+        """Whether the election is decided, and this replica only waits to be listed as a voter."""
         self._start_ms: int | None = None
         self._epoch: int | None = None
         self._rank = 0
@@ -147,7 +156,21 @@ class Candidate:
             self._state.emit(
                 ClusterEvent("verbose", text, "election-lost", self._state.me.node_id, epoch=self._epoch)
             )
-        self._epoch = None
+        self._epoch, self._has_majority = None, False
+        self._agreement.ask_for_vote_of("")
+
+    def voters_changed(self) -> None:
+        """Takes over if we have waited for this list. An undecided election starts again."""
+        primary = self._eligible_to_replace()
+        if not self._has_majority or primary is None:
+            if self._epoch is not None and primary is not None:
+                self._lose()
+                self._take_epoch(primary, skip=self._state.rng.randint(0, 2))
+            else:
+                self._give_up()
+        elif self._state.voters.include_me:
+            self._next_ask_ms = self._state.now_ms
+            self.tick()
 
     def deadline_ms(self) -> int | None:
         is_eligible = self._eligible_to_replace() is not None
@@ -226,7 +249,9 @@ class Candidate:
             self._take_epoch(primary)
         if now_ms < self._next_ask_ms:
             return
-        if self._epoch is not None:
+        if self._has_majority:
+            self._win(primary)
+        elif self._epoch is not None:
             self._request_votes(primary)
         elif self._backoffs:
             # Another election waits for our votes to be withdrawn, and the first request may have been lost.
@@ -375,10 +400,17 @@ class Candidate:
         """Returns False if our data is old and no in-sync record covers it. Voters without a record
         grant any request, for example if the primary did not have cluster-write-acks.
         """
-        if self._manual.can_start or not is_too_old(self._state):
-            return True
         record = self._newest_record(primary)
-        return record is not None and bool(record.members)
+        if record is None or not record.members:
+            return self._manual.can_start or not is_too_old(self._state)
+        return self._replaces_restarted() or not self._has_synced_from_rival(record)
+
+    def _has_synced_from_rival(self, record: SyncRecord) -> bool:
+        """Returns whether our data comes from a primary that the record's author has overtaken. That sync may
+        have discarded writes which we had acknowledged to the author.
+        """
+        source = self._state.data_source if self._state.me.node_id in record.members else None
+        return source is not None and source[0] != record.primary_id and source[1] < record.term
 
     def receive_record(self, source: Peer, message: InSync) -> None:
         """Handles an in-sync record. A voter stores it, and a candidate learns why a voter has refused."""
@@ -441,7 +473,7 @@ class Candidate:
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         state = self._state
-        if message.election_epoch != self._epoch or source.node_id not in state.voters:
+        if message.election_epoch != self._epoch or source.node_id not in state.voters or self._has_majority:
             return
         self._votes[source.node_id] = message
         self._rivals.pop(source.node_id, None)
@@ -455,22 +487,29 @@ class Candidate:
         if primary is None or not self._is_in_progress() or not self._may_win(primary):
             return
         if state.voters.is_majority(votes):
-            # Store the voters' in-sync records only after winning. Their vote fences may come from
-            # abandoned elections.
-            for vote in self._votes.values():
-                self._records.learn(vote)
-            text, epoch = "Failover election won: I'm the new master.", self._epoch
-            state.emit(
-                ClusterEvent("warning", text, "election-won", state.me.node_id, primary.node_id, epoch)
-            )
-            self._epoch = self._disputed_since_ms = None
-            newest = self._newest_record(primary), self._newest_record(state.me)
-            by_replicas = all(record is not None and record.has_replica_lease for record in newest)
-            self.take_over(primary, max(state.me.config_epoch, epoch), succeeds_replica_lease=by_replicas)
+            if state.voter_list.agreed.ids and primary.owned and not state.voters.include_me:
+                self._has_majority, self._next_ask_ms = True, state.now_ms + LISTING_WAIT_MS
+                self._agreement.ask_for_vote_of(primary.node_id)
+            else:
+                self._win(primary)
         elif len(votes) >= state.voters.quorum:
             self._disputed_since_ms = self._disputed_since_ms or state.now_ms
             if self._must_back_off(primary, votes):
                 self._back_off()
+
+    def _win(self, primary: Peer) -> None:
+        state, epoch = self._state, self._epoch
+        assert epoch is not None
+        # Store the voters' in-sync records only after winning. Their vote fences may come from abandoned
+        # elections.
+        for vote in self._votes.values():
+            self._records.learn(vote)
+        text = "Failover election won: I'm the new master."
+        state.emit(ClusterEvent("warning", text, "election-won", state.me.node_id, primary.node_id, epoch))
+        self._epoch = self._disputed_since_ms = None
+        newest = self._newest_record(primary), self._newest_record(state.me)
+        by_replicas = all(record is not None and record.has_replica_lease for record in newest)
+        self.take_over(primary, max(state.me.config_epoch, epoch), succeeds_replica_lease=by_replicas)
 
     def _back_off(self) -> None:
         self._give_up()
@@ -491,7 +530,7 @@ class Candidate:
 
     def receive_refusal(self, source: Peer, message: VoteRefused) -> None:
         state = self._state
-        if message.election_epoch != self._epoch or source.node_id not in state.voters:
+        if message.election_epoch != self._epoch or source.node_id not in state.voters or self._has_majority:
             return
         if message.rival_id:
             self._rivals[source.node_id] = message.rival_id
@@ -514,7 +553,7 @@ class Candidate:
 
         They are the unreachable ones, and the primary being replaced unless it is asked to vote.
         """
-        if primary is None or not primary.owned or self._asks_primary():
+        if primary is None or primary.node_id not in self._state.voters or self._asks_primary():
             return self._unreachable()
         return self._unreachable() | {primary.node_id}
 

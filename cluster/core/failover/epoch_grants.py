@@ -109,6 +109,8 @@ class EpochGrants:
     def _is_granted(self) -> bool:
         state = self._state
         is_current = self._epoch > state.me.config_epoch and state.now_ms < self._expires_ms
+        if state.voters.keep_their_votes and self._records.has_voted_against(state.me):
+            self._grants.pop(state.me.node_id, None)
         return is_current and (not state.voters.ids or state.voters.is_majority(self._grants))
 
     def _take(self) -> None:
@@ -142,7 +144,14 @@ class EpochGrants:
             state.last_vote_epoch = max(state.last_vote_epoch, epoch)
             state.save(durable=True)
         state.answer(
-            source, EpochGrant(state.me.node_id, state.current_epoch, epoch, self._records.doubted())
+            source,
+            EpochGrant(
+                state.me.node_id,
+                state.current_epoch,
+                epoch,
+                self._records.doubted(),
+                state.voter_list.stated_version,
+            ),
         )
 
     def _send_rivals(self, source: Peer) -> bool:

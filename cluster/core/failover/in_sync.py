@@ -91,6 +91,9 @@ class InSyncSets:
                 return
             self._old_leases_ended = self._records.succeeds_replica_lease
             self._records.succeeds_replica_lease = False
+        elif self._reelection.won_epoch > self._record.term:
+            # Voters may go by the record of a winner that we have overtaken, until they have our next one.
+            self.agreed = None
         if self.agreed is None:
             state.last_in_sync = tuple(sorted(self.holders()))
         known = state.sync_records.get(me.node_id)
@@ -173,6 +176,9 @@ class InSyncSets:
             state.trace("notice", f"Agreed in-sync set: {', '.join(self.agreed or ()) or 'none'}")
             state.emit(InSyncChanged())
 
+    def voters_changed(self) -> None:
+        self._stored_by, self._next_ms = {}, 0
+
     # Timers
 
     def deadline_ms(self) -> int | None:
@@ -207,8 +213,13 @@ class InSyncSets:
         elif state.now_ms >= self._next_ms:
             self._send()
             self._count()
-            if self.is_proposing() and self._reelection.fenced_at > record.term:
+            if self.is_proposing() and (
+                self._reelection.fenced_at > record.term or self._has_inherited_fence()
+            ):
                 self._reelection.start_soon()
+
+    def _has_inherited_fence(self) -> bool:
+        return bool(self._state.voter_list.agreed.ids) and self._records.has_voted_against(self._state.me)
 
     def electable_predecessor(self) -> str:
         """Returns the primary that this node has replaced if that primary has all of our data, otherwise "".

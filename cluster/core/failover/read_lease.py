@@ -31,6 +31,8 @@ from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Ack, SyncRecord
 
+RETRY_MS = 100
+
 
 class _Promise(NamedTuple):
     sent_ms: int = 0
@@ -57,11 +59,13 @@ class ReadLease:
         self._needs_voters = True
         self._needed_replicas: set[str] = set()
         self._ends_ms = self._next_voters_ms = self._next_replicas_ms = 0
+        self._voter_lease_ms = self._handed_over_ms = 0
+        """The end of the voter lease, and of the one that we had under the previous list of voters."""
 
     def give_up(self) -> None:
         self._by_voters, self._by_replicas = {}, {}
         self._needs_voters, self._needed_replicas = True, set()
-        self._ends_ms = 0
+        self._ends_ms = self._voter_lease_ms = self._handed_over_ms = 0
 
     def follow(self, record: SyncRecord, *, is_agreed: bool) -> None:
         """Also requires the lease of a record that we propose, or only that of one that is agreed."""
@@ -120,9 +124,15 @@ class ReadLease:
         promise = self._by_replicas[node_id] = _Promise(sent_ms, replica_lease_ms(duration_ms))
         if peer.primary_id == state.me.node_id:
             self._next_replicas_ms = min(self._next_replicas_ms, promise.after(2))
-        promise = self._by_voters[node_id] = _Promise(sent_ms, duration_ms, ack.doubted)
+        renew_ms = state.now_ms + RETRY_MS
+        # A voter that has inherited a vote against us, or has restarted since, may not know the winner.
+        if state.voter_list.counts(ack.voters_version) and state.me.node_id not in ack.doubted:
+            promise = self._by_voters[node_id] = _Promise(sent_ms, duration_ms, ack.doubted)
+            renew_ms = promise.after(2)
+            # We count ourselves too, so we may be the only one to report this lease to the next voters.
+            state.promises.give(state.me.node_id, promise.after(8))
         if node_id in state.voters:
-            self._next_voters_ms = min(self._next_voters_ms, promise.after(2))
+            self._next_voters_ms = min(self._next_voters_ms, renew_ms)
         self._update()
 
     def voters_changed(self) -> None:
@@ -130,16 +140,22 @@ class ReadLease:
         self._next_voters_ms = 0
         self._update()
 
+    def promises_handed_over(self) -> None:
+        """Keeps the voter lease, which binds a sharded cluster's new voters too, and counts anew."""
+        self._handed_over_ms, self._by_voters = self._voter_lease_ms, {}
+        self.voters_changed()
+
     def ends_ms(self) -> int:
         """Returns the time until which this primary may serve reads."""
         state = self._state
-        is_sole_voter = state.voters.quorum <= state.voters.include_me
+        is_sole_voter = state.voters.quorum <= state.voters.include_me and state.voter_list.accepted is None
         return state.now_ms + state.settings.node_timeout_ms if is_sole_voter else self._ends_ms
 
     def _update(self) -> None:
         ends = [self._replica_promise(each).after(7) for each in self._needed_replicas]
         if self._needs_voters:
-            ends.append(self._voter_lease_ends_ms())
+            self._voter_lease_ms = max(self._handed_over_ms, self._voter_lease_ends_ms())
+            ends.append(self._voter_lease_ms)
         if min(ends) != self._ends_ms:
             self._ends_ms = min(ends)
             self._state.emit(InSyncChanged())

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 
-from starling.protocol.gossip.messages import OpenVote, SyncRecord, VoterList
+from starling.cluster.core.voters import SavedVoterList
+from starling.protocol.gossip.messages import VERSION_MAX, OpenVote, SyncRecord, VoterList
 
 ID_LENGTH = 40
 _HEX = frozenset("0123456789abcdef")
@@ -18,7 +20,12 @@ def to_text(records: Iterable[SyncRecord]) -> str:
     )
 
 
-def from_text(text: str) -> dict[str, SyncRecord]:
+def shards_to_text(records: Iterable[SyncRecord]) -> str:
+    """Formats the inSyncShards variable. Older releases reject further fields in inSync."""
+    return ";".join(f"{each.primary_id},{each.shard_id}" for each in records if each.shard_id)
+
+
+def from_text(text: str, shards_text: str = "") -> dict[str, SyncRecord]:
     """Parses the inSync variable of nodes.conf into each primary's list of in-sync replicas, by primary id.
 
     Raises ValueError if the text is malformed.
@@ -29,6 +36,9 @@ def from_text(text: str) -> dict[str, SyncRecord]:
         ids_from_text(primary_id)
         ids = ids_from_text(members)
         records[primary_id] = SyncRecord(primary_id, _number(term), _number(version), _number(fence), ids)
+    for primary_id, shard_id in map(ids_from_text, shards_text.split(";") if shards_text else ()):
+        if primary_id in records:
+            records[primary_id] = replace(records[primary_id], shard_id=shard_id)
     return records
 
 
@@ -56,8 +66,21 @@ def voters_from_text(text: str) -> VoterList:
     return VoterList(_number(term), _number(version), tuple(sorted({*ids_from_text(ids)})))
 
 
+def voter_list_to_text(saved: SavedVoterList) -> str:
+    accepted = voters_to_text(saved.accepted) if saved.accepted is not None else ""
+    return f"{voters_to_text(saved.agreed)};{saved.ballot};{accepted}"
+
+
+def voter_list_from_text(text: str) -> SavedVoterList:
+    """Parses the voterList variable of nodes.conf. Raises ValueError."""
+    agreed, ballot, accepted = text.split(";")
+    return SavedVoterList(
+        voters_from_text(agreed), _number(ballot), voters_from_text(accepted) if accepted else None
+    )
+
+
 def _number(text: str) -> int:
-    if not (text.isascii() and text.isdigit()):
+    if not (text.isascii() and text.isdigit()) or int(text) >= VERSION_MAX:
         raise ValueError("invalid number")
     return int(text)
 

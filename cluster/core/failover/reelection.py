@@ -28,13 +28,17 @@ class Reelection:
     def __init__(self, state: State, announcer: Announcer) -> None:
         self._state = state
         self._announcer = announcer
-        self.fenced_at = 0
+        self.fenced_at = self.won_epoch = 0
         self._is_wanted = False
         self._wanted_since_ms = self._epoch = self._ends_ms = self._next_ms = 0
         self._votes: set[str] = set()
 
     def abandon(self) -> None:
         self._epoch, self._is_wanted = 0, False
+
+    def voters_changed(self) -> None:
+        if self._epoch:
+            self._epoch = self._ends_ms = 0
 
     def deadline_ms(self) -> int | None:
         is_due = self._is_wanted and self._state.can_be_failed_over()
@@ -77,7 +81,7 @@ class Reelection:
             text = f"Starting a re-election of this primary for epoch {self._epoch}."
             me = state.me.node_id
             state.emit(ClusterEvent("warning", text, "election", me, me, self._epoch))
-            if state.needs_every_vote() and state.voters.listed is None:
+            if state.needs_every_vote() and not state.voters.keep_their_votes:
                 state.last_vote_epoch = self._epoch
                 self._count(me)
         request = VoteRequest(
@@ -85,10 +89,8 @@ class Reelection:
             state.me.owned, force=True, voters=state.voters.listed,
         )  # fmt: skip
         for voter in state.voters.peers:
-            # In a sharded cluster, our vote may have passed to a successor.
-            if (
-                voter is not state.me or state.voters.listed is not None
-            ) and voter.node_id not in self._votes:
+            # Without a list of voters, our vote may have passed to a successor.
+            if (voter is not state.me or state.voters.keep_their_votes) and voter.node_id not in self._votes:
                 state.send(voter, request)
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
@@ -106,8 +108,8 @@ class Reelection:
         state = self._state
         self._votes.add(voter_id)
         if state.voters.is_majority(dict.fromkeys(self._votes, ())):
-            state.me.config_epoch, self._epoch = self._epoch, 0
-            self._is_wanted = False
+            state.me.config_epoch, self._epoch = max(state.me.config_epoch, self._epoch), 0
+            self._is_wanted, self.won_epoch = False, state.me.config_epoch
             text = f"configEpoch set to {state.me.config_epoch} after re-election"
             me = state.me.node_id
             state.emit(ClusterEvent("warning", text, "election-won", me, me, state.me.config_epoch))

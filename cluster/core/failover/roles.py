@@ -77,7 +77,7 @@ class Roles:
         me = self._state.me
         me.shard_id = self._state.shard_id(me)
         self._state.set_primary(me, None)
-        me.is_loading = False
+        me.is_loading, self._state.data_source = False, None
         me.claims = claims
         me.config_epoch = config_epoch
         self._announcer.claim()

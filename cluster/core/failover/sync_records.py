@@ -9,14 +9,14 @@ record's *term* is its primary's config epoch. No acknowledged write is lost, fo
   stored the record first, it refuses candidates that the record leaves out. If it voted first, it has stored
   no record of that primary since: a vote sets a *vote fence*, which blocks records of a lower term. Both
   rules apply to the owner of the requested slots, whichever primary the candidate was last seen to replicate.
-- A voter may itself be replaced without knowing it. Votes carry the records, so its successor knows
+- Majorities overlap because votes move only by agreement (voter_agreement.py). Beside an older release, a
+  voter may instead be replaced without knowing it. Votes carry the records, so its successor knows
   everything that the electing majority knew. The old voter's record acks, votes and probe acks must then stop
   counting. Each of those messages lists the primaries that its sender has voted to replace (the *doubted*
   ones), and every majority includes such a sender. A sender keeps listing a primary after it learns of the
   successor, because others may not have. It stops when the old primary has stepped down and its last messages
   are too old to count.
-- Until a new primary has a record of its own, the last record that names it as in sync applies to its
-  replicas too.
+- Until a new primary has a record of its own, the newest record of its shard applies to its replicas too.
 - A primary that was replaced without knowing it may serve reads until its read lease ends. A voter stores no
   record from the successor before then, so no write is acknowledged earlier. A voter that has just been
   promoted or restarted does not know which leases it or its predecessor granted, so it waits too. Nobody
@@ -47,6 +47,7 @@ from starling.protocol.gossip.messages import (
     SyncRecord,
     Vote,
 )
+from starling.protocol.gossip.voter_messages import VoterState
 
 
 class SyncRecords:
@@ -70,7 +71,7 @@ class SyncRecords:
         state.sync_records.clear()
         state.last_in_sync = ()
         state.set_voters()
-        state.me.voted_epoch = state.me.granted_epoch = 0
+        state.me.voted_epoch = state.me.granted_epoch = state.inherited_epoch = 0
         state.granted_votes, state.promises = GrantedVotes(), Promises()
 
     def restarted(self) -> None:
@@ -80,7 +81,9 @@ class SyncRecords:
     def promoted(self, *, succeeds_replica_lease: bool) -> None:
         """Records a promotion. `succeeds_replica_lease` says that the predecessor had no voter lease."""
         self.succeeds_replica_lease = succeeds_replica_lease
-        self._await_leases(is_new_voter=not self._state.voters.include_me)
+        self._await_leases(
+            is_new_voter=not (self._state.voters.include_me or self._state.voter_list.agreed.ids)
+        )
 
     def _await_leases(self, *, is_new_voter: bool) -> None:
         state = self._state
@@ -102,7 +105,8 @@ class SyncRecords:
         return duration_ms
 
     def _is_in_use(self) -> bool:
-        return bool(self._state.sync_records or self._state.settings.write_acks)
+        state = self._state
+        return bool(state.sync_records or state.settings.write_acks or state.voter_list.stated_version)
 
     def promise_ends_ms(self) -> int:
         """Returns until when this node's predecessor may serve reads under a replica lease."""
@@ -122,11 +126,7 @@ class SyncRecords:
         known = self._state.sync_records
         own = known.get(primary.node_id)
         found = [own] if own is not None and own.version else []
-        found += [
-            record
-            for record in known.values()
-            if primary.node_id in record.members and not self._owns_slots(record.primary_id)
-        ]
+        found += [each for each in self._of_other_primaries(primary) if each.version]
         newest = max(found, key=_recency, default=None)
         if newest is None:
             return None
@@ -135,6 +135,21 @@ class SyncRecords:
             if is_next and self._is_ahead(record):
                 newest = record
         return newest
+
+    def _of_other_primaries(self, primary: Peer) -> list[SyncRecord]:
+        """Returns the records of the shard's other primaries, earlier or later. They need not list this one,
+        because a record can be proposed too late to prevent an election.
+        """
+        state, shard_id = self._state, self._state.shard_id(primary)
+        return [
+            each
+            for each in state.sync_records.values()
+            if primary.node_id in each.members or each.shard_id == shard_id
+            if not self._owns_slots(each.primary_id)
+            # Older releases could leave two working shards with one id.
+            if primary.node_id in each.members
+            or sum(state.shard_id(peer) == shard_id for peer in state.primaries) < 2
+        ]
 
     def _is_ahead(self, record: SyncRecord) -> bool:
         """Returns whether a list of in-sync replicas has a greater config epoch than the last one that we
@@ -156,7 +171,8 @@ class SyncRecords:
         record = self.about(primary)
         if record is None or not record.members:
             return False
-        return candidate.node_id not in (record.primary_id, *record.members)
+        has_won = candidate is primary and candidate.config_epoch > record.term
+        return not has_won and candidate.node_id not in (record.primary_id, *record.members)
 
     def fence(self, primary: Peer, candidate: Peer, epoch: int, slots: int) -> None:
         """Records our vote for `candidate` to take these slots from `primary`. The caller saves nodes.conf.
@@ -168,8 +184,10 @@ class SyncRecords:
         primary.voted_epoch = epoch
         known = self._state.sync_records
         # The autopilot's majorities must leave out replaced voters too, even without cluster-write-acks.
-        if known or self._state.settings.write_acks or self._state.is_managed:
-            record = known.get(primary.node_id) or SyncRecord(primary.node_id, 0, 0, 0, ())
+        if self._is_in_use() or self._state.is_managed:
+            record = known.get(primary.node_id) or SyncRecord(
+                primary.node_id, 0, 0, 0, (), self._state.shard_id(primary)
+            )
             known[primary.node_id] = replace(record, vote_fence=max(record.vote_fence, epoch))
 
     def withdraw(self, candidate: Peer, message: ElectionEnded) -> None:
@@ -254,7 +272,9 @@ class SyncRecords:
         claimants = [each for each in self._state.members if each.stale() and each.claims & owner.owned]
         if not owner.owned:
             claimants += [each for each in self._state.members if shards.supersedes(self._state, owner, each)]
-        fences = (self._fence(each) for each in (owner, *claimants))
+        fences = [self._fence(each) for each in (owner, *claimants)]
+        # Their claims may be gone, after a restart or once they have stepped down.
+        fences += [max(each.vote_fence, each.term) for each in self._of_other_primaries(owner)]
         return max(self._state.granted_votes.last_epoch_for_slots(owner.owned), *fences)
 
     def has_voted_against(self, primary: Peer) -> bool:
@@ -275,37 +295,43 @@ class SyncRecords:
     def all(self) -> tuple[SyncRecord, ...]:
         return tuple(self._state.sync_records.values())
 
-    def learn(self, vote: Vote) -> None:
-        """Merges the lists of in-sync replicas that another primary sent along with its vote for this node.
+    def learn(self, vote: Vote | VoterState) -> None:
+        """Merges the lists of in-sync replicas that a voter has sent, with the votes that fence them.
 
         The caller saves nodes.conf.
         """
         state = self._state
         for record in vote.records:
-            if record.primary_id in state.removed:
+            if is_obsolete(state, record):
                 continue
             is_against = record.primary_id not in state.peers or record.primary_id in vote.doubted
             state.granted_votes.inherit(record, vote.open_votes, is_against=is_against)
             known = state.sync_records.get(record.primary_id, record)
-            newest = max(known, record, key=_recency)
+            newest = max(known, record, key=lambda each: (_recency(each), each.shard_id))
             state.sync_records[record.primary_id] = replace(
                 newest, vote_fence=max(record.vote_fence, known.vote_fence)
             )
 
     def store(self, record: SyncRecord) -> None:
-        """Stores a primary's newest list of in-sync replicas. nodes.conf is fsynced before the ack is sent.
+        """Stores a primary's newest record. nodes.conf is fsynced before the ack is sent."""
+        state = self._state
+        self.drop_superseded(record)
+        shard_id = state.shard_id(state.peers[record.primary_id])
+        state.sync_records[record.primary_id] = replace(record, shard_id=shard_id)
+        state.save(durable=True)
 
-        The lists of the shard's earlier primaries are dropped. If we voted to replace one of those primaries
-        and the vote still applies, that primary's list is kept, because the vote is stored with it.
+    def drop_superseded(self, *newer: SyncRecord) -> None:
+        """Drops the records of the primaries that the authors of `newer` have replaced. A record stays while
+        the vote that is stored with it still applies.
         """
-        known = self._state.sync_records
-        for other in list(known.values()):
-            author = self._state.peers.get(other.primary_id)
-            is_over = author is None or not (author.owned or self._is_doubted(author))
-            if is_over and record.primary_id in other.members and _recency(other) < _recency(record):
-                del known[other.primary_id]
-        known[record.primary_id] = record
-        self._state.save(durable=True)
+        known, by_author = self._state.sync_records, {each.primary_id: each for each in newer}
+        by_shard = {each.shard_id: each for each in sorted(newer, key=_recency) if each.shard_id}
+        for old in list(known.values()):
+            successors = filter(None, (by_shard.get(old.shard_id), *map(by_author.get, old.members)))
+            if any(_recency(old) < _recency(each) and old.vote_fence <= each.term for each in successors):
+                author = self._state.peers.get(old.primary_id)
+                if author is None or not (author.owned or self._is_doubted(author)):
+                    del known[old.primary_id]
 
     def receive(self, source: Peer, message: InSync) -> None:
         """Stores the list of in-sync replicas that a primary has sent, and replies whether it was stored.
@@ -320,7 +346,8 @@ class SyncRecords:
         fence = self._owner_fence(author)
         known = state.sync_records.get(author.node_id)
         is_known = known is not None and _recency(known) == _recency(record)
-        is_stored = is_known or (
+        # Only the checks below make a record count. One that came with a list of voters has not passed them.
+        is_stored = (is_known and not state.voter_list.agreed.ids) or (
             fence <= record.term
             and self._may_store(author, record, known)
             and (
@@ -337,7 +364,7 @@ class SyncRecords:
             source,
             InSyncAck(
                 state.me.node_id, state.current_epoch, record.term, record.version, is_stored, fence,
-                self.doubted(),
+                self.doubted(), state.voter_list.stated_version,
             ),
         )  # fmt: skip
 
@@ -377,11 +404,11 @@ class SyncRecords:
     def counts_own_vote(self, *, may_skip_lease: bool) -> bool:
         """Returns whether this primary counts toward the majority that stores its own record.
 
-        In a sharded cluster, it shares one vote with the predecessor that may still count itself. A listed
+        Without a list, it shares one vote with the predecessor that may still count itself. A listed
         voter has its own vote, and is bound by its promises like any other.
         """
         state, me = self._state, self._state.me
-        if state.voters.listed is not None:
+        if state.voters.keep_their_votes:
             return not self.has_voted_against(me) and (
                 may_skip_lease or not self._old_read_lease_may_hold(None)
             )
@@ -394,6 +421,15 @@ def newest_about(primary: Peer, records: Iterable[SyncRecord]) -> SyncRecord | N
     """Returns the newest of the records that `primary` has issued, or that name it as a replica."""
     found = (each for each in records if each.version and primary.node_id in (each.primary_id, *each.members))
     return max(found, key=_recency, default=None)
+
+
+def is_obsolete(state: State, record: SyncRecord) -> bool:
+    """Returns whether a record's author has left the cluster, and no successor still depends on it."""
+    return record.primary_id in state.removed and all(
+        _recency(state.sync_records.get(peer.node_id, record)) > _recency(record)
+        for peer in state.primaries
+        if state.shard_id(peer) == record.shard_id
+    )
 
 
 def open_votes(state: State) -> tuple[OpenVote, ...]:

@@ -54,7 +54,7 @@ class Voter:
             return
         epoch = message.election_epoch
         self._remember_votes()
-        if self._voted.get(epoch) == source.node_id:
+        if self._voted.get(epoch) == source.node_id and epoch > state.inherited_epoch:
             self._send_vote(source, epoch)
             return
         if self._has_voted(epoch):
@@ -120,7 +120,7 @@ class Voter:
         """
         listed = self._state.voters.listed
         used = max(self._voted_up_to or 0, self._state.me.config_epoch, listed.term if listed else 0)
-        return epoch in self._voted or epoch <= used
+        return epoch in self._voted or epoch <= max(used, self._state.inherited_epoch)
 
     def _send_vote(self, source: Peer, epoch: int) -> None:
         state, saved = self._state, self._state.autopilot_saved
@@ -129,8 +129,9 @@ class Voter:
         )
         if saved.term and not source.lacks(Capability.AUTOPILOT):
             vote = replace(vote, coordinator_term=saved.term, coordinator_record=saved.record)
-        if source.supports(Capability.EXTENSIBLE):
-            vote = replace(vote, open_votes=open_votes(state))
+        version = state.voter_list.stated_version
+        if version or source.supports(Capability.EXTENSIBLE):
+            vote = replace(vote, open_votes=open_votes(state), voters_version=version)
         state.answer(source, vote)
 
     def _primary_to_replace(self, source: Peer) -> Peer | None:
@@ -153,7 +154,7 @@ class Voter:
         may_step_down = state.voters.listed is not None or (
             state.is_comparing_data and state.needs_every_vote()
         )
-        if primary is state.me and state.settings.write_acks and not may_step_down:
+        if primary is state.me and source is not primary and state.settings.write_acks and not may_step_down:
             return "it would replace this node"
         if self._records.forbids(source, primary):
             if source.is_replica and (record := self._records.about(primary)) is not None:

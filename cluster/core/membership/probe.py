@@ -363,6 +363,7 @@ class Prober:
             stale,
             doubted,
             promise_ms,
+            state.voter_list.stated_version if message.number >= FIRST_PROBE_NUMBER else 0,
         )
         state.answer(source, answer)
 

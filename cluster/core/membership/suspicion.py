@@ -72,7 +72,7 @@ class Suspicion:
         self._returning: dict[str, Peer] = {}
         self._member_ids: tuple[str, ...] = ()
         self._members_hash = 0
-        self._listed = state.voters.listed
+        self._listed = state.voters
         self._is_voter = False
         self._rechecks = 0
         self._rechecks_since_ms = state.now_ms
@@ -130,7 +130,7 @@ class Suspicion:
         """
         was_voter, self._is_voter = self._is_voter, self._state.voters.include_me
         # A new list of voters may need fewer reports than the old one.
-        was_listed, self._listed = self._listed, self._state.voters.listed
+        was_listed, self._listed = self._listed, self._state.voters
         if self._is_voter and (not was_voter or was_listed is not self._listed):
             for peer in [each for each in self._state.failing.values() if each.suspected]:
                 self._report(peer)

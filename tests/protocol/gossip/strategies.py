@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import strategies as st
 
 from starling.protocol.gossip import autopilot_messages as autopilot
-from starling.protocol.gossip import autopilot_state, slotset
+from starling.protocol.gossip import autopilot_state, slotset, voter_messages
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.usage import Metric, Move, Usage
 
@@ -85,7 +85,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.Welcome, ids, versions, members, claims, hosts, ids),
     st.builds(bus.AddressHint, ids, versions, ids, hosts),
     st.builds(bus.Probe, ids, versions, u32, u64, u64, versions),
-    st.builds(bus.Ack, ids, versions, u32, u64, u64, versions, st.booleans(), many_ids, u64),
+    st.builds(bus.Ack, ids, versions, u32, u64, u64, versions, st.booleans(), many_ids, u64, versions),
     st.builds(bus.ProbeRequest, ids, versions, ids),
     st.builds(bus.IndirectAck, ids, versions, ids),
     st.builds(bus.Rumors, ids, versions, u32, st.lists(rumors, max_size=4).map(tuple)),
@@ -96,6 +96,24 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
         bus.VoteRequest, ids, versions, versions, versions, slots, st.booleans(), st.none() | voter_lists
     ),
     st.builds(bus.VoterListUpdate, ids, versions, voter_lists),
+    st.builds(voter_messages.VoterProposal, *header, versions, st.none() | voter_lists),
+    st.builds(voter_messages.VoterPromise, *header, versions, flags, st.none() | voter_lists),
+    st.builds(
+        voter_messages.VoterState,
+        ids,
+        versions,
+        voter_lists,
+        versions,
+        versions,
+        st.tuples(members),
+        st.tuples(claims),
+        st.tuples(st.builds(voter_messages.Lease, ids, versions)),
+        st.tuples(sync_records),
+        many_ids,
+        st.tuples(st.builds(bus.OpenVote, ids, ids, versions)),
+        versions,
+        st.none() | records,
+    ),
     st.builds(bus.VoterListAck, ids, versions, voter_lists, st.booleans()),
     st.builds(bus.Vote, ids, versions, versions, st.lists(sync_records, max_size=3).map(tuple), many_ids),
     st.builds(

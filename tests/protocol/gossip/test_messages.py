@@ -20,9 +20,7 @@ def test_each_kind_of_message_has_its_own_name() -> None:
 
 
 def test_wire_numbers_and_kind_names_are_stable() -> None:
-    """Other releases rely on each message's type number, and CLUSTER INFO, metrics and test scripts on its
-    name.
-    """
+    """Other releases rely on the type numbers, and CLUSTER INFO, metrics and test scripts on the names."""
     assert {number: layout.kind.kind for number, layout in codec._LAYOUTS.items()} == {
         3: "ping",
         4: "pong",
@@ -75,6 +73,9 @@ def test_wire_numbers_and_kind_names_are_stable() -> None:
         81: "crash-ack",
         82: "voters",
         83: "voters-ack",
+        84: "voters-propose",
+        85: "voters-promise",
+        86: "voters-state",
     }
     assert bus.UnknownMessage.kind == "unknown"
 

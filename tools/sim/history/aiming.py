@@ -10,7 +10,7 @@ from functools import partial
 from typing import Protocol
 
 from starling.tools.sim.history.clients import start_burst, watch_for_successor
-from starling.tools.sim.history.events import EPOCH, SYNCED, VOTE, WON, AGREED, event_in
+from starling.tools.sim.history.events import AGREED, EPOCH, SYNCED, VOTE, WON, event_in
 from starling.tools.sim.history.regrouping import Regrouping
 from starling.tools.sim.history.settings import MixedSettings
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of, id_of

@@ -129,11 +129,13 @@ class Target:
         if source and is_live and (task.report not in _RELEASES or source.claims & task.record.slots):
             return
         voters = {state.me.node_id: self._records.doubted(), **task.confirmations}
-        if state.voters.is_majority(voters):
+        may_lose = self._may_lose(state.me, task.record.slots)
+        if not may_lose and state.voters.is_majority(voters):
             self._table.remove(task)
             self._table.report_outcome(task, "")
             return
-        if self._table.has_lasted(task, "unconfirmed", holds=True) and self._table.may_take_slots(task):
+        is_overdue = self._table.has_lasted(task, "unconfirmed", holds=True)
+        if (is_overdue or may_lose) and self._table.may_take_slots(task):
             # Voters refuse while they have allowed a rival a greater epoch than we had.
             task.epoch_floor = None
             del task.waits_since_ms["unconfirmed"]
@@ -147,9 +149,14 @@ class Target:
         check = OwnerCheck(
             me.node_id, state.current_epoch, record.migration_id, record.slots, me.claim_fact()
         )
-        for voter in state.primaries:
+        for voter in state.voters.peers:
             if voter is not me and voter.node_id not in skipped and voter.supports(Capability.EXTENSIBLE):
                 state.send(voter, check)
+
+    def voters_changed(self) -> None:
+        for task in self._table.tasks.values():
+            task.confirmations.clear()
+            task.confirm_ms = 0
 
     def receive_confirmation(self, voter: Peer, message: OwnerConfirmed) -> None:
         task = self._table.tasks.get(message.migration_id)
@@ -161,16 +168,29 @@ class Target:
         them. We refuse any such epoch from now on, because it would be for slots that have a newer owner.
         """
         state = self._state
-        if not state.me.owned or without(message.slots, source.owned & source.claims):
+        if not state.voters.include_me or without(message.slots, source.owned & source.claims):
             return
-        rivals = (peer for peer in state.members if peer is not source and peer.claims & message.slots)
-        if self._records.has_voted_against(source) or any(
-            rival.granted_epoch >= source.config_epoch for rival in rivals
-        ):
+        if self._may_lose(source, message.slots):
             return
         state.save(durable=True)
         me, doubted = state.me.node_id, self._records.doubted()
         state.answer(
             source,
-            OwnerConfirmed(me, state.current_epoch, message.migration_id, source.claim_version, doubted),
+            OwnerConfirmed(
+                me,
+                state.current_epoch,
+                message.migration_id,
+                source.claim_version,
+                doubted,
+                state.voter_list.stated_version,
+            ),
+        )
+
+    def _may_lose(self, owner: Peer, slots: int) -> bool:
+        state = self._state
+        rivals = (peer for peer in state.members if peer is not owner and peer.claims & slots)
+        return (
+            owner.config_epoch < state.inherited_epoch
+            or self._records.has_voted_against(owner)
+            or any(max(rival.granted_epoch, state.inherited_epoch) >= owner.config_epoch for rival in rivals)
         )

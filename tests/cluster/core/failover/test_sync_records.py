@@ -12,6 +12,7 @@ from starling.cluster.core.effects import Effect, Persist, Send
 from starling.cluster.core.failover.records_text import from_text, to_text
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import SyncRecord
 from tests.cluster.core.cluster import Cluster
 from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, lose_primary, run, voter
@@ -155,10 +156,13 @@ def test_a_re_election_vote_fences_the_winner_of_an_earlier_election() -> None:
 
 
 def cluster_in_a_re_election() -> Cluster:
-    """Returns three shards in which n1 is dead, and n3 has only n2's vote for its re-election."""
+    """Returns three shards in which n1 is dead, and n3 has only n2's vote for its re-election. As beside
+    an older release, they have no list of voters.
+    """
     cluster = Cluster()
     cluster.form(3, 1)
     for node in cluster.nodes.values():
+        node.core.peers[cluster.id("n6")].capabilities &= ~Capability.AGREED_VOTERS
         node.core.settings.write_acks = 1
     cluster.kill("n1")
     cluster.core("n3")._reelection.start_soon()

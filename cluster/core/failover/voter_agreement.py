@@ -1,0 +1,308 @@
+"""Keeps the list of a sharded cluster's voters equal to the slot owners, for cluster-write-acks.
+
+If votes moved with slots and roles, two nodes with different views could count majorities that have no voter
+in common. So there is one rule: **a vote moves only when a majority of the voters hands it over.**
+
+- The voters are a numbered list of nodes. Each answer of a voter states the list's version, and counts only
+  on a node that has the same. Any two majorities of one list overlap.
+- The voters of one list choose the next by single-decree Paxos, so that it is unique. No node leads all
+  shards, so any may propose, and the next list may differ by any number of nodes.
+- A voter that accepts a proposal stops voting, and replies with all that it knows (voter_state.py). Once a
+  majority has, the old list can decide nothing more, and the replies include all that it has decided.
+- A list is passed on only together with that state.
+
+An empty list means that the slot owners vote as such, which is all that older releases know.
+
+See docs/internals/write-acks.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field, replace
+
+from starling.cluster.core.effects import ClusterEvent
+from starling.cluster.core.failover.voter_state import VoterStates
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import State
+from starling.cluster.core.voters import SavedVoterList, SlotOwners
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, VoterList
+from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
+
+REPEAT_MS = 100
+REPEAT_MAX_MS = 800
+DELAY_MS = 20
+"""The least time before a node asks for its own vote to move. The claims of one move arrive meanwhile."""
+_SERIES = 1 << 32
+
+
+@dataclass(slots=True)
+class _Round:
+    """One attempt to have a list accepted. `proposed` is None until a majority has promised the ballot."""
+
+    ballot: int
+    ends_ms: int
+    repeat_ms: int = REPEAT_MS
+    proposed: VoterList | None = None
+    promised: dict[str, VoterList | None] = field(default_factory=dict)
+    accepted: dict[str, VoterState] = field(default_factory=dict)
+
+
+class VoterAgreement:
+    """Proposes, accepts and spreads lists of voters. It calls `voters_changed` when it has adopted one."""
+
+    def __init__(self, state: State, states: VoterStates, voters_changed: Callable[[], None]) -> None:
+        self._state = state
+        self._states = states
+        self._voters_changed = voters_changed
+        self._round: _Round | None = None
+        self._due_ms: int | None = None
+        self._promised_to = self._replaced_id = ""
+        self._highest_ballot = self._refusals = self._next_comparison_ms = 0
+
+    # Adopting and spreading a list
+
+    def counts(self, source: Peer, version: int) -> bool:
+        """Returns whether an answer that states this version counts. If not, the newer list is exchanged."""
+        state, saved = self._state, self._state.voter_list
+        if not version and source.lacks(Capability.AGREED_VOTERS):
+            self.suspend(f"node {source.node_id} runs an older release")
+        elif version != saved.stated_version and state.now_ms >= self._next_comparison_ms:
+            self._next_comparison_ms = state.now_ms + DELAY_MS
+            self._compare(source)
+        return state.voter_list.counts(version)
+
+    def _compare(self, peer: Peer) -> None:
+        state = self._state
+        if peer.supports(Capability.AGREED_VOTERS):
+            state.answer(
+                peer, VoterProposal(state.me.node_id, state.current_epoch, state.voter_list.agreed.version)
+            )
+
+    def suspend(self, reason: str) -> None:
+        """Gives up the list without agreement. The slot owners vote until they have agreed on a new one."""
+        if self._state.voter_list.stated_version:
+            self._state.trace("warning", f"Giving up the list of voters: {reason}")
+            self._adopt(VoterList(0, self._new_series(), ()))
+            self._spread()
+
+    def _new_series(self) -> int:
+        """Returns the version for a list that no earlier list has agreed on. It is random, so that two such
+        lists differ, and grows with the epoch, so that it also beats a list that a downgrade has erased here.
+        """
+        state = self._state
+        last = max(state.voter_list.agreed.version // _SERIES, min(state.current_epoch, 1 << 28))
+        return (last + 1) * _SERIES + state.rng.randrange(_SERIES // 2)
+
+    def reset(self) -> None:
+        """Forgets the list, because this node has left its cluster."""
+        if self._state.voter_list != SavedVoterList():
+            self._adopt(SavedVoterList().agreed)
+
+    def _adopt(self, voters: VoterList) -> None:
+        state = self._state
+        state.voter_list = SavedVoterList(replace(voters, ids=tuple(sorted({*voters.ids}))))
+        state.set_voters()
+        state.inherited_epoch, state.awaits_voter_list = state.last_vote_epoch, False
+        state.changes += 1
+        state.save(durable=True)
+        self._round = self._due_ms = None
+        self._highest_ballot = self._refusals = 0
+        if voters.ids:
+            text = f"The voters are now {', '.join(voters.ids)}"
+            state.emit(ClusterEvent("verbose", text, "voters", voters=voters.ids))
+        self._voters_changed()
+
+    def _spread(self) -> None:
+        message = self._states.own()
+        for peer in self._state.members:
+            if peer.supports(Capability.AGREED_VOTERS) and not peer.fail_holds():
+                self._state.send(peer, message)
+
+    def receive_state(self, source: Peer, message: VoterState) -> None:
+        state, round_ = self._state, self._round
+        self._states.merge_view(source, message)
+        version = state.voter_list.agreed.version
+        if message.voters.version > version and self._is_credible(message.voters):
+            self._states.merge_promises(message)
+            self._adopt(message.voters)
+        elif (
+            round_
+            and round_.proposed
+            and (message.voters.version, message.accepted_ballot) == (version, round_.ballot)
+        ):
+            round_.accepted[source.node_id] = message
+            if self._is_quorum(round_.accepted):
+                for each in round_.accepted.values():
+                    self._states.merge_promises(each)
+                self._adopt(round_.proposed)
+                self._spread()
+
+    def _is_credible(self, voters: VoterList) -> bool:
+        """Keeps a bogus message from exhausting the versions, or from leaving the cluster without voters."""
+        state, version = self._state, self._state.voter_list.agreed.version
+        if state.settings.unsharded or not version < voters.version <= max(
+            VERSION_MAX // 2, version + 2 * _SERIES
+        ):
+            return False
+        return not voters.ids or any(each in state.peers for each in voters.ids)
+
+    # The acceptor
+
+    def receive_proposal(self, source: Peer, message: VoterProposal) -> None:
+        state, saved = self._state, self._state.voter_list
+        if message.version > saved.agreed.version:
+            self._compare(source)
+        elif message.version < saved.agreed.version:
+            state.answer(source, self._states.own())
+        elif not 0 < message.ballot <= max(COUNTER_MAX, saved.ballot + EPOCH_STEP_MAX):
+            return
+        elif message.proposed is None or message.ballot < saved.ballot:
+            if message.ballot > saved.ballot:
+                self._promise(source, message.ballot)
+            is_granted = (message.ballot, source.node_id) == (saved.ballot, self._promised_to)
+            header = state.me.node_id, state.current_epoch, message.version
+            state.answer(source, VoterPromise(*header, saved.ballot, is_granted, saved.accepted))
+        elif self._is_credible(message.proposed):
+            if saved.accepted != message.proposed:
+                saved.accepted = message.proposed
+                self._promise(source, message.ballot)
+            state.answer(source, self._states.own(message.ballot))
+
+    def _promise(self, proposer: Peer, ballot: int) -> None:
+        self._state.voter_list.ballot, self._promised_to = ballot, proposer.node_id
+        self._state.save(durable=True)
+        if proposer is not self._state.me:
+            self._back_off()
+
+    # The proposer
+
+    def ask_for_vote_of(self, primary_id: str) -> None:
+        """Has this replica listed in place of the primary that it was elected to replace. "" cancels."""
+        if primary_id != self._replaced_id:
+            self._replaced_id, self._due_ms = primary_id, None
+
+    def _wanted(self) -> tuple[str, ...]:
+        state = self._state
+        if self._replaced_id:
+            return tuple(sorted({state.me.node_id, *state.primary_ids} - {self._replaced_id}))
+        # Unassigned slots suggest that our view lacks an owner.
+        is_partial = not state.primary_ids or (state.uncovered and state.settings.require_full_coverage)
+        return state.voter_list.agreed.ids if is_partial else state.primary_ids
+
+    def _must_propose(self) -> bool:
+        state, saved = self._state, self._state.voter_list
+        if saved.accepted is not None:
+            return True
+        if saved.agreed.ids:
+            is_concerned = bool(state.me.owned or self._replaced_id or state.voters.include_me)
+        else:
+            is_concerned = bool(state.settings.write_acks and state.members) and not (
+                state.settings.unsharded or state.is_founding
+            )
+        return is_concerned and self._wanted() != saved.agreed.ids
+
+    def _delay_ms(self) -> int:
+        """Staggers the proposers. The node whose own vote is to move goes first."""
+        state = self._state
+        if self._replaced_id:
+            return 0
+        if state.voters.include_me != bool(state.me.owned):
+            return state.rng.randint(DELAY_MS, 2 * DELAY_MS)
+        rank = state.primary_index(state.me.node_id)
+        if rank is None:
+            rank = len(state.primary_ids)
+        return (rank + 2 * bool(state.voter_list.stated_version)) * REPEAT_MS
+
+    def _back_off(self) -> None:
+        """Leaves another proposer time to finish, and more after each collision."""
+        self._refusals += self._round is not None
+        wait_ms = REPEAT_MS << min(self._refusals, 5)
+        self._round = None
+        self._due_ms = self._state.now_ms + self._delay_ms() + self._state.rng.randint(wait_ms // 2, wait_ms)
+
+    def deadline_ms(self) -> int | None:
+        if not self._must_propose():
+            return None if self._due_ms is None else self._state.now_ms
+        return self._due_ms or self._state.now_ms
+
+    def tick(self) -> None:
+        state = self._state
+        if state.voter_list.agreed.ids and self._needs_forgotten_voter():
+            self.suspend("there is no majority without a node that was forgotten")
+        state.awaits_voter_list = False
+        if not self._must_propose():
+            self._round = self._due_ms = None
+            return
+        if not state.voter_list.stated_version:
+            if any(peer.lacks(Capability.AGREED_VOTERS) and not peer.failed for peer in state.members):
+                self._round, self._due_ms = None, state.now_ms + REPEAT_MS + self._delay_ms()
+                return
+            state.awaits_voter_list = True
+        self._due_ms = self._due_ms or state.now_ms + self._delay_ms()
+        if state.now_ms < self._due_ms:
+            return
+        if self._round is None or state.now_ms >= self._round.ends_ms:
+            ballot = max(state.voter_list.ballot, self._highest_ballot) + 1
+            self._round = _Round(ballot, state.now_ms + state.settings.election_ms)
+            self._promise(state.me, ballot)
+        self._send(self._round)
+
+    def _needs_forgotten_voter(self) -> bool:
+        """Returns whether the operator has given up a voter by CLUSTER FORGET, and the others are too few."""
+        state = self._state
+        if state.voters.can_reach_majority() or not SlotOwners(state).can_reach_majority():
+            return False
+        return any(each not in state.peers and each not in state.removed for each in state.voters.ids)
+
+    def _send(self, round_: _Round) -> None:
+        state = self._state
+        self._due_ms = state.now_ms + round_.repeat_ms
+        round_.repeat_ms = min(2 * round_.repeat_ms, REPEAT_MAX_MS)
+        if round_.proposed is None:
+            ids = {*state.voters.ids, *self._wanted()} - round_.promised.keys()
+        else:
+            ids = {*state.voters.ids} - round_.accepted.keys()
+        header = state.me.node_id, state.current_epoch, state.voter_list.agreed.version
+        # Our own answer has the others counted again, in case that fewer are needed by now.
+        for peer in map(state.peers.get, sorted({*ids, state.me.node_id})):
+            if peer is not None and peer.supports(Capability.AGREED_VOTERS):
+                state.send(peer, VoterProposal(*header, round_.ballot, round_.proposed))
+
+    def receive_promise(self, source: Peer, message: VoterPromise) -> None:
+        state, round_ = self._state, self._round
+        if (
+            round_ is None
+            or message.version != state.voter_list.agreed.version
+            or message.ballot < round_.ballot
+        ):
+            return
+        if message.ballot > round_.ballot:
+            self._highest_ballot = min(message.ballot, max(COUNTER_MAX, round_.ballot + EPOCH_STEP_MAX // 2))
+            self._back_off()
+        elif not message.is_granted and round_.proposed is None:
+            # Another proposer has picked the same ballot, and neither may get a majority.
+            round_.ends_ms = self._due_ms = state.now_ms + state.rng.randint(DELAY_MS, REPEAT_MS)
+        elif round_.proposed is None:
+            round_.promised[source.node_id] = message.accepted
+            if self._is_quorum(round_.promised) and (chosen := self._choose(round_)) is not None:
+                round_.proposed, round_.repeat_ms = replace(chosen, term=round_.ballot), REPEAT_MS
+                round_.ends_ms = state.now_ms + state.settings.election_ms
+                self._send(round_)
+
+    def _choose(self, round_: _Round) -> VoterList | None:
+        """Returns the list to propose, or None while too few of its members have answered for a majority."""
+        if accepted := [each for each in round_.promised.values() if each is not None]:
+            return max(accepted, key=lambda each: each.term)  # It may have been chosen already.
+        wanted, agreed = self._wanted(), self._state.voter_list.agreed
+        if 2 * len(round_.promised.keys() & wanted) <= len(wanted):
+            return None
+        return VoterList(0, agreed.version + 1 if agreed.ids else self._new_series(), wanted)
+
+    def _is_quorum(self, ids: Collection[str]) -> bool:
+        """The first list also needs every slot owner that is not FAIL, because their views may differ."""
+        voters = self._state.voters
+        if not (voters.keep_their_votes or all(peer.node_id in ids or peer.failed for peer in voters.peers)):
+            return False
+        return sum(each in voters for each in ids) >= voters.quorum
