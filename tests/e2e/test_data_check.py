@@ -296,6 +296,7 @@ def redis_cli_writes(cluster):
         thread.join()
 
 
+@pytest.mark.timeout(300 + KEYS // 1000)
 @pytest.mark.skipif(REDIS_CLI is None, reason="redis-cli is not installed")
 def test_a_cluster_passes_after_a_reshard_and_a_kill_and_one_changed_key_is_found(tmp_path):
     with ExitStack() as stack:
