@@ -89,8 +89,9 @@ class _Run:
         cluster, is_ok = self._cluster, True
         for member in cluster.absent.values():
             if member.is_primary:
-                say(f"[{'ERR' if member.slots else 'WARNING'}] Not compared: {cluster.lost[member.id]}")
-                is_ok &= not member.slots
+                has_data = any(shard.primary == member.address for shard in self._shards)
+                say(f"[{'ERR' if has_data else 'WARNING'}] Not compared: {cluster.lost[member.id]}")
+                is_ok &= not has_data
         for shard in self._shards:
             if not shard.replicas and cluster.members[0].is_standalone:  # Its replicas may all be down.
                 say(f"[ERR] No replica is connected to {show(shard.primary)}, so nothing was compared.")

@@ -43,7 +43,11 @@ def find_shards(cluster: Cluster) -> list[Shard]:
     if cluster.members[0].is_standalone:
         return [_plain_shard(cluster)]
     members = {member.id: member for member in cluster.members} | cluster.absent
-    replicas: dict[Address, list[Address]] = {each.address: [] for each in members.values() if each.slots}
+    # The node that describes a dead primary may not know yet that it was replaced.
+    served: set[int] = set().union(*(each.slots for each in cluster.members))
+    owners = [each for each in cluster.members if each.slots]
+    owners += [each for each in cluster.absent.values() if each.slots - served]
+    replicas: dict[Address, list[Address]] = {each.address: [] for each in owners}
     for member in members.values():
         if "slave" in member.flags:
             primary = members.get(member.primary_id or "")
