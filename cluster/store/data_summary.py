@@ -107,7 +107,7 @@ def _live_fields(value: Hash, now_ms: int) -> Iterator[bytes]:
 
 
 def _stream_parts(stream: Stream) -> Iterator[bytes]:
-    """Leaves out idle times and delivery counts. As in Redis, reads change them without propagating that."""
+    """Leaves out idle times, which depend on each node's clock."""
     yield b"%d %d %d" % (stream.last_id, stream.entries_added, stream.max_deleted_id)
     for id_, items in stream.range(0, ID_MAX):
         yield b"entry %d %d" % (id_, len(items))
@@ -117,7 +117,8 @@ def _stream_parts(stream: Stream) -> Iterator[bytes]:
         yield b"group %d %d %b" % (group.last_id, read, name)
         # In a copy, a consumer without a name may stand for the entries that XNACK has released.
         yield from (b"consumer %b" % each for each in sorted(group.consumers) if each)
-        yield from (b"pending %d %b" % (each.id_, each.consumer.name) for each in group.listed())
+        for pending in group.listed():
+            yield b"pending %d %d %b" % (pending.id_, pending.deliveries, pending.consumer.name)
 
 
 def _ordered(kind: bytes, parts: Iterable[bytes | bytearray]) -> int:

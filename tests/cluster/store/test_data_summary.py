@@ -40,11 +40,12 @@ def are_equal(one, other):
         ("PFADD k a", "PFADD k b"),
         (STREAM, "XDEL k 2"),
         (STREAM, "XSETID k 9"),
+        (STREAM, "XREADGROUP GROUP g c STREAMS k 0"),
         (STREAM, "XACK k g 1"),
         (STREAM, "XGROUP SETID k g 2"),
         (STREAM, "XGROUP CREATE k h 0"),
         (STREAM, "XGROUP CREATECONSUMER k g d"),
-        (f"{STREAM}; XGROUP CREATECONSUMER k g d", "XCLAIM k g d 0 1"),
+        (f"{STREAM}; XGROUP CREATECONSUMER k g d", "XCLAIM k g d 0 1 JUSTID"),
     ],
 )
 def test_a_change_is_seen(common, change):
@@ -62,7 +63,7 @@ def test_a_change_is_seen(common, change):
         ("SADD k 1 2", "SADD k x 2 1; SREM k x"),
         ("ZADD k -0 a", "CONFIG SET zset-max-listpack-entries 0; ZADD k -0 a"),
         ("PFADD k a; PFCOUNT k", "CONFIG SET hll-sparse-max-bytes 0; PFADD k a"),
-        (STREAM, f"CONFIG SET stream-node-max-entries 1; {STREAM}; XREADGROUP GROUP g c STREAMS k 0"),
+        (STREAM, f"CONFIG SET stream-node-max-entries 1; {STREAM}; XCLAIM k g c 0 1 IDLE 9 JUSTID"),
     ],
 )
 def test_correct_copies_are_equal(one, other):
