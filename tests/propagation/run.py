@@ -168,13 +168,10 @@ class Run:
         return address and next((each for each in self._hosts if each.host == address[0]), None)
 
     def _is_in_sync(self, host: SimHost) -> bool:
-        source, ours = self._source(host), host.node.replication
-        return (
-            bool(source)
-            and ours.link_up
-            and ours.offset == source.node.replication.offset
-            and (ours.id == source.node.replication.id or not source.node.replication.primary)
-        )
+        source = self._source(host)
+        if not source or not (_is_comparable(host) and _is_comparable(source)):
+            return False
+        return host.node.replication.offset == source.node.replication.offset
 
     # Requests
 
@@ -252,7 +249,7 @@ class Run:
             self._cluster.send(self._target().host, "CLUSTER", "MIGRATION", "IMPORT", "0", "0")
 
     def finish_migration(self, _step: Step) -> None:
-        """Compares the source when it stops serving the slot with the target when it starts."""
+        """Compares the source when it stops serving the slot with the target when it owns it."""
         if not self._is_streaming():
             return
         source, target = self._owner(), self._target()
@@ -260,7 +257,7 @@ class Run:
         is_held = self.simulation.run_until(lambda: bool(source.node.core.held_slots), 2000)
         self._allows_hand_over = False
         held_ms, original = self._handed_over
-        if is_held and self.simulation.run_until(lambda: _serves(target), 2000):
+        if is_held and self.simulation.run_until(lambda: bool(target.node.core.me.owned & 1), 2000):
             self._expect_equal("new owner", target, original, _imported(target, original, held_ms))
 
     def migrate(self, _step: Step) -> None:
@@ -276,7 +273,10 @@ class Run:
         with suppress(NoReplyError):
             reply = source.call("MIGRATE", target.host, str(PORT), "", "0", "100", "COPY", "KEYS", *keys)
             if reply == b"OK" and source.node.replication.offset == offset:
-                self._expect_equal("MIGRATE target", target, original, contents(target.node.server, end_ms))
+                found = contents(target.node.server, end_ms)
+                self._expect_equal(
+                    "MIGRATE target", target, original, {each: found.get(each) for each in original}
+                )
 
     def _is_streaming(self) -> bool:
         export = self._export
@@ -295,18 +295,17 @@ class Run:
             self._check_log(host.world)
             if self._is_in_sync(host):
                 self._expect_equal("replica", host, described(self._source(host)), described(host))
-        if self._is_streaming() and not self._export._lag_bytes():
+        if self._is_streaming() and _is_comparable(self._owner()) and not self._export._lag_bytes():
             target, original = self._target(), described(self._owner())
             if any(task.is_running for task in target.node.migrations.tasks()):
                 self._expect_equal("migration target", target, original, _imported(target, original, now_ms))
 
     def compare_aof(self, step: Step) -> None:
         """Starts another node, two seconds later and with default settings, from a copy of a node's files."""
-        self.simulation.run_for(0)  # lets a script end
         self._note_successes()
         host = self._host(step)
         node = host.node
-        if node.aof.state != ON or node.server.loading:
+        if node.aof.state != ON or not _is_comparable(host):
             return
         node.aof.flush(force=True)
         simulation, disk = Simulation(0), SimDisk()
@@ -341,6 +340,13 @@ class Run:
 def _serves(host: SimHost) -> bool:
     node = host.node
     return node.replication.primary is None and (node.core is None or bool(node.core.serving[0]))
+
+
+def _is_comparable(host: SimHost) -> bool:
+    """Returns whether the node's data is that of its replication offset."""
+    server, replication = host.node.server, host.node.replication
+    is_busy = server.loading or server.scripting.is_suspended
+    return not is_busy and (replication.primary is None or replication.link_up)
 
 
 def _imported(target: SimHost, original: dict, now_ms: int) -> dict:

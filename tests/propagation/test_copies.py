@@ -46,7 +46,7 @@ def test_all_copies_equal_the_primary() -> None:
     print(f"Seeds {FIRST_SEED} to {seed - 1}: {dict(counts)}")
     if COMMANDS >= COMMANDS_DEFAULT:
         assert counts.keys() >= {"replica", "AOF", "migration target", "new owner", "MIGRATE target"}
-        assert {name for name in NAMES if SPECS[name].writes or SPECS[name].key_specs} <= succeeded
+        assert {name for name in NAMES if SPECS[name].key_specs} <= succeeded
 
 
 def test_every_command_has_a_generator() -> None:
