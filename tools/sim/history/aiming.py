@@ -154,7 +154,7 @@ class Aiming:
         # Only a shard with the clients' keys can be seen to lose a write.
         primaries.sort(key=lambda host: (not state.slots_of(host), rng.random()))
         minority = max(1, (len(primaries) - 1) // 2)
-        count = rng.choice((minority, minority, minority, rng.randint(1, minority + 1)))
+        count = rng.choice((minority, rng.randint(1, minority)))
         event = rng.choice((VOTE, WON, WON, WON, WON, SYNCED))
         self._regrouping.begin(primaries[:count], event, rng.randint(1, 3) if event == VOTE else count)
 
@@ -182,4 +182,4 @@ class Aiming:
         start_burst(state, primary)
         if rng.random() < 0.7:
             # An election undoes the writes that the primary has executed meanwhile.
-            state.later(rng.uniform(0.5, 2) * NODE_TIMEOUT_MS, partial(self._faults.strike, primary))
+            state.later(rng.uniform(0.1, 1.5) * NODE_TIMEOUT_MS, partial(self._faults.strike, primary))

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import itertools
 import random
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cache, partial
 from typing import Any
 
@@ -39,6 +39,7 @@ that a primary waits for replica acks.
 _ATTEMPTS = 5
 _RETRY_S = 0.05
 _BURST = 10
+_READERS = 4
 _WATCH_S = 0.02
 
 _MIX = {
@@ -113,16 +114,14 @@ class HistoryClient:
                 return
 
     def write_and_read(self, host: SimHost, process: SimProcess) -> None:
-        """Writes keys on one node and reads each back, even if the write has failed and may be undone."""
+        """Writes keys on one node, while other clients read them before the writes are confirmed."""
         for slot in self._state.slots_of(host)[:1]:
             for key in keys_of(slot)[2:4]:
-                for run in (self.write, self.read, self.read):
-                    self._owners[slot] = host.host
-                    if not self._state.is_over:
-                        run(process, key)
+                self._start_readers(host, key)
+                self._run_at(host, self.write, key, process)
 
     def read_behind_successor(self, old: SimHost, process: SimProcess) -> None:
-        """Waits for a failover of `old`, then writes keys on its successor and reads them on `old`.
+        """Waits for a failover of `old`, then writes a key on its successor and has it read on `old`.
 
         Other clients rarely do that, because their writes get stuck on a primary that is cut off.
         """
@@ -133,14 +132,24 @@ class HistoryClient:
                 if state.is_over:
                     return
                 process.sleep(_WATCH_S)
-            for key in keys_of(slot)[:3]:
-                self._owners[slot] = new.host
-                while not (state.is_over or self.write(process, key)):
-                    self._owners[slot] = new.host
-                    process.sleep(_RETRY_S)
-                self._owners[slot] = old.host
-                if state.is_over or not self.read(process, key):
-                    return
+            key = self._random.choice(keys_of(slot)[:4])
+            while not (state.is_over or self._run_at(new, self.write, key, process)):
+                process.sleep(_RETRY_S)
+            self._start_readers(old, key)
+
+    def _start_readers(self, host: SimHost, key: str) -> None:
+        """Starts several clients that read a key, since a node may hold back only some forms of a read."""
+        state = self._state
+        for number in range(_READERS):
+            client = HistoryClient(next(state.client_numbers), state)
+            read = partial(client._run_at, host, client.read, key)
+            state.later(2 * number, partial(SimProcess, state.cluster, READER_HOST, read))
+
+    def _run_at(
+        self, host: SimHost, run: Callable[[SimProcess, str], bool], key: str, process: SimProcess
+    ) -> bool:
+        self._owners[key_slot(key.encode())] = host.host
+        return not self._state.is_over and run(process, key)
 
     def read(self, process: SimProcess, key: str) -> bool:
         """Reads a key and returns whether the read succeeded."""

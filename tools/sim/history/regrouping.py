@@ -26,19 +26,22 @@ class Regrouping:
         self._random = state.random("regrouping")
         self._event = ""
         self._events_left = 0
+        self._old_primaries: list[SimHost] = []
+        self._has_cut_off = False
         self._step = 0
         """Counts the changes of the partition. Each one outdates the timer of the previous one."""
 
     def begin(self, cut_off: Sequence[SimHost], event: str, count: int) -> None:
         """Cuts off some nodes, perhaps none, and regroups at the next `count` events of a kind."""
         self._event, self._events_left = event, count
+        self._old_primaries, self._has_cut_off = self._state.primaries(), bool(cut_off)
         self._sides.update({host.host: _UNDECIDED for host in self._state.cluster.hosts})
         if self._random.random() < 0.5:
             # A write that waits for acks would hold up all reads, and so hide a stale one.
             self._sides[CLIENT_HOST] = _UNDECIDED
         self._move(cut_off, _BEHIND)
         self._advance_after(3 * NODE_TIMEOUT_MS)
-        for host in self._state.primaries():
+        for host in self._old_primaries:
             watch_for_successor(self._state, host)
 
     def reached(self, event: str, host: SimHost) -> None:
@@ -74,18 +77,22 @@ class Regrouping:
         if self._event:
             self._event = ""
             self._divide()
-            self._advance_after(self._random.uniform(1.5, 4) * NODE_TIMEOUT_MS)
+            self._advance_after(self._random.uniform(2, 4.5) * NODE_TIMEOUT_MS)
         else:
             self._state.note("FAULT", "regroup: healed")
             self._sides.clear()
 
     def _divide(self) -> None:
-        """Divides the primaries evenly, and then the rest of each shard, so that both sides have a chance."""
+        """Usually leaves a bare majority of the old primaries behind, and half of each shard's replicas."""
         state, rng = self._state, self._random
         hosts = self._undecided(state.cluster.hosts)
         rng.shuffle(hosts)
         primaries = [host for host in hosts if core_of(host).me.owned]
-        ahead = primaries[int(rng.random() < 0.7) :: 2]
+        gone = sum(self._sides.get(host.host) == _AHEAD for host in self._old_primaries)
+        # A primary that may have been replaced does not count itself, so its side needs one more.
+        needed = len(self._old_primaries) // 2 + 1 + self._has_cut_off
+        spare = max(0, len(self._old_primaries) - gone - needed)
+        ahead = primaries[: spare if rng.random() < 0.75 else rng.randint(0, len(primaries))]
         others = [host for host in hosts if host not in primaries]
         ahead += sorted(others, key=lambda host: core_of(host).me.primary_id or "")[rng.randrange(2) :: 2]
         self._move(ahead, _AHEAD)

@@ -11,6 +11,7 @@ _VALUES = {
     "cluster-fast-failover": ("yes", "no"),
     "cluster-write-acks-timeout-ms": (300, 1000),
     "cluster-require-full-coverage": ("yes", "no"),
+    "cluster-allow-reads-when-down": ("yes", "no"),
     "repl-diskless-sync": ("yes", "no"),
     "repl-diskless-load": ("disabled", "swapdb"),
 }
@@ -39,7 +40,11 @@ class MixedSettings:
         primaries = [host for host in hosts if core_of(host).me.owned] or hosts
         group = rng.choice((primaries, [rng.choice(primaries)], rng.sample(hosts, len(hosts) // 2)))
         groups = [group, [host for host in hosts if host not in group]]
-        for each, value in zip(groups, rng.sample(_VALUES[name], 2), strict=True):
+        values = rng.sample(_VALUES[name], 2)
+        if name == _TIMEOUT and rng.random() < 0.7:
+            # If most nodes have the long timeout, the run ends before any failover.
+            values.sort(key=_VALUES[name].index, reverse=True)
+        for each, value in zip(groups, values, strict=True):
             if rng.random() < 0.8:
                 self._set(each, name, str(value))
 

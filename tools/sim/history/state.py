@@ -103,7 +103,7 @@ class RunState:
 
     def head_start_ms(self) -> int:
         """Returns for how long the aimed faults go on before the admin operations begin."""
-        return self.is_aimed * self.random("head start").choice((0, 1000, 3000))
+        return self.is_aimed * self.random("head start").choice((500, 1500, 3000))
 
     def later(self, delay_ms: float, action: Callable[[], object]) -> None:
         """Schedules `action` to run after `delay_ms`."""

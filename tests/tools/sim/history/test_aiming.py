@@ -1,0 +1,58 @@
+"""Tests that faults at protocol events find the losses and stale reads that a removed safeguard allows."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from starling.cluster.engine import write_acks
+from starling.cluster.node.persistence.aof import AofWriter
+from starling.tools.sim.autopilot.run import try_autopilot
+from starling.tools.sim.history import aiming
+from starling.tools.sim.history.events import LOG_TEXTS, event_in
+from starling.tools.sim.history.run import try_history
+
+pytestmark = pytest.mark.slow
+
+unsharded = partial(try_autopilot, unsharded=True)
+five_shards = partial(try_history, shards=5)
+
+
+def acknowledge_before_the_first_aof(monkeypatch):
+    wait_for_base = AofWriter.wait_for_base
+
+    def claim_an_fsync(self):
+        wait_for_base(self)
+        self._server.replication.synced_offset = 0
+
+    monkeypatch.setattr(AofWriter, "wait_for_base", claim_an_fsync)
+
+
+def answer_scripts_at_once(monkeypatch):
+    reads_data = write_acks.reads_data
+    monkeypatch.setattr(write_acks, "reads_data", lambda spec: spec.name != "eval" and reads_data(spec))
+
+
+@pytest.mark.parametrize(
+    ("remove_safeguard", "run", "kinds"),
+    [
+        (acknowledge_before_the_first_aof, unsharded, "events crash restart-replicas slow-rewrite blackout"),
+        (answer_scripts_at_once, unsharded, "blocked-replication partition scripts"),
+    ],
+)
+def test_a_history_is_wrong_only_without_the_safeguard(monkeypatch, remove_safeguard, run, kinds):
+    run = partial(run, kinds=frozenset(kinds.split()))
+    with monkeypatch.context() as broken:
+        remove_safeguard(broken)
+        found = next(each for each in map(run, range(1, 61)) if each.wrong)
+    assert run(found.seed).reason == ""
+
+
+def test_nodes_log_every_kind_of_event(monkeypatch):
+    missing = set(LOG_TEXTS.values())
+    monkeypatch.setattr(aiming, "event_in", lambda line: missing.discard(event_in(line)))
+    for seed in range(1, 11):
+        if missing:
+            try_history(seed, kinds=frozenset(("failover", "migrate-slots")), duration_ms=2000)
+    assert not missing
