@@ -9,6 +9,7 @@ import gc
 import os
 import signal
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -18,6 +19,7 @@ from tests.support.certificates import Certificates
 from tests.support.oracle import SERVER, Oracle
 from tests.support.peers import NO_PEER, is_expected, peer_program
 from tests.support.process import Process, Start
+from tests.support.shadow import shadowing
 
 settings.register_profile("starling", deadline=None, derandomize=True, database=None)
 settings.load_profile("starling")
@@ -54,6 +56,15 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def pytest_collection_finish() -> None:
     """Freezes the objects created during collection, so that garbage collections do not rescan them."""
     gc.freeze()
+
+
+@pytest.fixture(autouse=True)
+def _shadowed(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Compares each in-process node of the test with a shadow replica and AOF."""
+    marker = request.node.get_closest_marker("no_shadow")
+    assert marker is None or marker.args, "no_shadow needs a reason"
+    with nullcontext() if marker else shadowing():
+        yield
 
 
 def real_server() -> str:

@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator
 
 from starling.cluster.core.core import Core
 from starling.cluster.engine.engine import Engine
-from starling.cluster.replication.replication import Replication
 from starling.cluster.server.host import BusLink, Migration, SocketState, Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.server import Server
@@ -22,6 +21,7 @@ from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, Reply
 from starling.protocol.resp.writer import encode
 from tests.support.oracle import to_argv
+from tests.support.shadow import Shadow, ShadowedReplication
 
 NOW_MS = 1_700_000_000_000
 DATABASES = 4
@@ -191,6 +191,7 @@ class Client:
 
     def __init__(self, harness: EngineHarness) -> None:
         self.engine = harness.engine
+        self._shadow = harness.shadow
         self.got: list[Reply] = []
         self.closed = False
         self.session = self.engine.open("127.0.0.1:5000", "127.0.0.1:6379", self.got.append, self._close)
@@ -204,7 +205,10 @@ class Client:
         """Runs a command and returns its reply, LATER if the command blocks, or NO_REPLY if it sends no
         reply.
         """
-        return self.engine.serve(self.session, to_argv(argv))
+        request = to_argv(argv)
+        reply = self.engine.serve(self.session, request)
+        self._shadow.served(request)
+        return reply
 
     def raw(self, *argv: bytes | str | int) -> bytes:
         """Runs a command and returns the RESP bytes that the client would receive, including pending
@@ -227,7 +231,7 @@ class EngineHarness:
         self.options = options or ServerOptions()
         self.stopwatch = Stopwatch()
         self.clock = Clock(NOW_MS, self.stopwatch)
-        self.replication = Replication(self.options, random.Random(1))
+        self.replication = ShadowedReplication(self.options, random.Random(1))
         self.host = RecordingHost(self.clock)
         is_sharded = core and not self.options.cluster_unsharded
         self.server = Server(
@@ -241,6 +245,7 @@ class EngineHarness:
             NOW_MS,
         )
         self.engine = Engine(self.server)
+        self.shadow = Shadow(self.server)
         self.client = Client(self)
 
     def call(self, *argv: bytes | str | int) -> Reply:

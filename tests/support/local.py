@@ -10,7 +10,6 @@ from starling.cluster.core.admin_commands import AddSlots
 from starling.cluster.core.core import Core, Settings
 from starling.cluster.engine.engine import Engine
 from starling.cluster.replication.backlog import Backlog
-from starling.cluster.replication.replication import Replication
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import BusLink, Host, SocketState, Usage
 from starling.cluster.server.memory_accounting import Allocated
@@ -24,13 +23,14 @@ from starling.protocol.resp.reader import RequestReader
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
 from tests.support.oracle import to_argv
+from tests.support.shadow import Shadow, ShadowedReplication
 
 NOW_MS = 1_700_000_000_000
 PORT = 7000
 NOTHING = Allocated(0, 0)
 
 
-class TappedReplication(Replication):
+class TappedReplication(ShadowedReplication):
     """A replication backend for tests that records in `fed` each command that would be sent to replicas."""
 
     def __init__(self, options: ServerOptions, rng: random.Random) -> None:
@@ -41,7 +41,7 @@ class TappedReplication(Replication):
     def feeds_anyone(self) -> bool:
         return True
 
-    def feed(self, data: bytes | bytearray, database: int = 0) -> None:
+    def send(self, data: bytes, database: int) -> None:
         reader = RequestReader()
         reader.feed(bytes(data))
         while (argv := reader.next()) is not None:
@@ -156,6 +156,7 @@ class Local:
             now_ms,
         )
         self.engine = Engine(self.server)
+        self.shadow = Shadow(self.server)
         self.session = self.connect(protocol)
 
     def connect(self, protocol: int = 2) -> Session:
@@ -193,7 +194,10 @@ class Local:
 
         The result is LATER if the command blocks, and NO_REPLY if it sends no reply.
         """
-        return self.engine.serve(session or self.session, to_argv(argv))
+        request = to_argv(argv)
+        reply = self.engine.serve(session or self.session, request)
+        self.shadow.served(request)
+        return reply
 
     def raw(self, *argv: bytes | str | int, session: Session | None = None) -> bytes:
         """Runs a command and returns its reply encoded as RESP."""

@@ -114,6 +114,7 @@ def test_an_eviction_breaks_a_watch() -> None:
     assert local.call("EXISTS", "watched") == 0
 
 
+@pytest.mark.no_shadow("the faked measurement leaves out the AOF buffer, which the cron fills")
 def test_eviction_per_request_is_bounded_and_the_cron_continues_it() -> None:
     local = limited("allkeys-lru", 10_000)
     for number in range(500):

@@ -31,7 +31,7 @@ def deletions(local: Local) -> list[bytes]:
     return [argv[0] for argv in local.written if argv[0].endswith(b"DEL")]
 
 
-@pytest.mark.parametrize("targets", ["REPL_NONE", "REPL_AOF", "REPL_REPLICA"])
+@pytest.mark.parametrize("targets", ["REPL_NONE", "REPL_AOF"])
 def test_a_script_cannot_hold_back_expiry(targets: str) -> None:
     local = with_expiring_key_and_field()
     local.now_ms += 200

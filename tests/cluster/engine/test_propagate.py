@@ -6,6 +6,7 @@ import pytest
 
 from starling.protocol.resp.primitives import encode_command
 from tests.support.engine_harness import EngineHarness
+from tests.support.shadow import shadowing
 
 
 def stream(*commands: str) -> bytes:
@@ -115,3 +116,9 @@ def test_replacement_commands_from_outside_a_call_are_ignored() -> None:
     harness.client.session.context.instead = []
     harness.call("SET", "k", "1")
     assert harness.feeds() == stream("SELECT 0", "SET k 1")
+
+
+@pytest.mark.no_shadow("tests the shadow itself")
+def test_the_shadow_finds_a_write_that_was_not_propagated() -> None:
+    with pytest.raises(AssertionError, match=r"replica differs.*'k'.*\n.*AOF differs"), shadowing():
+        EngineHarness().server.databases[0].put(b"k", b"v")

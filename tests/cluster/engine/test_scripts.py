@@ -33,6 +33,7 @@ def test_a_scripts_effects_are_replicated_instead_of_the_script() -> None:
     assert harness.feeds() == stream("incr a")
 
 
+@pytest.mark.no_shadow("reads the AOF buffer")
 def test_set_repl_excludes_writes_from_replicas_or_the_aof() -> None:
     harness = EngineHarness(ServerOptions())
     harness.server.aof_buffer.is_open = True

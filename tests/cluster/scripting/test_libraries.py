@@ -19,6 +19,7 @@ def libraries() -> Libraries:
     return Local().server.scripting.libraries
 
 
+@pytest.mark.no_shadow("adds libraries without a command")
 def test_adding_several_libraries_is_atomic(libraries: Libraries) -> None:
     libraries.load(library("one"), replaces=False)
     compiled = [libraries.compile(library(*names)) for names in (("two", "f"), ("three", "one"))]
@@ -35,6 +36,7 @@ def test_a_library_has_no_two_functions_whose_names_differ_only_in_case(librarie
         libraries.load(code, replaces=False)
 
 
+@pytest.mark.no_shadow("adds libraries without a command")
 def test_restore_keeps_the_code_of_a_library_that_fails_to_load(libraries: Libraries) -> None:
     newer = b"#!lua name=newer\nfuture.register_function('f', function() end)"
     codes = [library("one"), newer, library("two")]

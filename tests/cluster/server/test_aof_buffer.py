@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import pytest
+
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.store.clock import Clock
 from starling.protocol.resp.primitives import encode_command
@@ -52,6 +54,7 @@ def test_writes_are_rejected_after_an_aof_write_error() -> None:
     assert harness.client.raw("SET", "a", "1") == b"+OK\r\n"
 
 
+@pytest.mark.no_shadow("reads the AOF buffer")
 def test_transactions_are_wrapped_and_replayed_commands_are_not_appended_again() -> None:
     harness = EngineHarness()
     aof_buffer = harness.server.aof_buffer

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from starling.cluster.replication.primary import ONLINE, Replica
 from starling.cluster.server.overhead import overhead
 from starling.cluster.session.session import SESSION_BYTES
@@ -31,6 +33,7 @@ def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas() -> No
     assert overhead(local.server).replicas == 100
 
 
+@pytest.mark.no_shadow("reads the AOF buffer")
 def test_the_total_is_the_sum_of_the_parts() -> None:
     local = Local()
     local.server.aof_buffer.is_open = True

@@ -3,6 +3,8 @@ from __future__ import annotations
 import gc
 from weakref import ref
 
+import pytest
+
 from tests.support.local import Local
 
 
@@ -30,6 +32,7 @@ def test_declared_flags_come_from_the_scripts_shebang() -> None:
     assert scripting.declared_flags("fcall", b"none") is None
 
 
+@pytest.mark.no_shadow("the shadow would keep the server alive")
 def test_a_server_that_has_run_scripts_can_be_garbage_collected() -> None:
     local = Local()
     local.call("EVAL", "return redis.call('PING')", 0)

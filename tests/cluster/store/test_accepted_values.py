@@ -133,6 +133,7 @@ def play(node: Node, replica: Node, rng: Random, type_name: str) -> None:
 
 
 @pytest.mark.parametrize("type_name", extremes.TYPES)
+@pytest.mark.no_shadow("loads files without a command")
 def test_an_accepted_value_works_and_is_saved_again(type_name: str) -> None:
     node, replica, accepted = Node(), Node(), 0
     replica.session.kind = Kind.PRIMARY
@@ -172,6 +173,7 @@ def test_a_stream_is_saved_after_its_counter_has_reached_the_limit() -> None:
     check_saving(node, Node(), Random(0))
 
 
+@pytest.mark.no_shadow("loads files without a command")
 def test_overlapping_nodes_are_refused_by_restore_and_repaired_in_a_file() -> None:
     node, payload = Node(), stream([1, 5], [3, 7])
     assert node.ask("RESTORE", "k", 0, payload).text == b"ERR Bad data format"

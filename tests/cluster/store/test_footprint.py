@@ -101,6 +101,7 @@ def test_a_reference_cycle_terminates() -> None:
         "PFADD {key} element{at} other{at} third{at}",
     ],
 )
+@pytest.mark.no_shadow("measures allocations")
 def test_the_estimate_matches_what_python_allocates(template: str) -> None:
     """The tolerance is 25%, because tables keep spare capacity and keys share some integer objects."""
     local, count = Local(), 1000
