@@ -129,8 +129,8 @@ class CommandEntry:
         if self.runs_scripts or not self.may_replicate:
             self.targets = 0  # The commands that a script or EXEC calls propagate themselves.
         self.is_atomic = spec.name not in ("scan", "randomkey", "clusterscan", "debug")
-        """Whether the command's writes are propagated as one transaction. The expired keys that a scan finds
-        are unrelated and may be in different slots, which a transaction must not mix.
+        """Whether the command's writes are propagated as one transaction. The expired keys that a scan or
+        DEBUG RELOAD finds are unrelated and may be in different slots, which a transaction must not mix.
         """
         self.is_denyoom = "denyoom" in self.flags
         self.implies_asking = "asking" in self.flags
