@@ -182,6 +182,7 @@ class Export(Job):
         if not slots:
             self._child_wrote(b"".join(produce()))
             return
+        assert not self._server.runner.is_mid_request(), "A fork inside a request"
         try:
             self._child = self._world.fork_stream(
                 produce, self._child_wrote, self._child_ended, self._progress
