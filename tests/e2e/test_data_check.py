@@ -234,6 +234,7 @@ def test_the_upgrade_steps_keep_the_writes_that_an_old_primary_left_out(serve):
 def test_an_unsharded_cluster_through_its_standalone_port_with_tls_and_a_user(tmp_path):
     with UnshardedCluster(tmp_path, tls=True) as cluster:
         primary, replicas = cluster.wait_for_roles()
+        until("the read lease", lambda: cluster.client(primary).pipeline([("GET", "k")]) == [None])
         for port in (primary, *replicas):
             rules = "on >secret +info +replconf +cluster|nodes +config|get +bgrewriteaof +bgsave"
             cluster.client(port).call("ACL", "SETUSER", "checker", *rules.split())
