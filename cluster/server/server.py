@@ -322,6 +322,8 @@ class Server:
         A client is disconnected if its user was deleted or may no longer access one of its subscriptions.
         """
         for session in list(self.sessions.values()):
+            if session.kind is Kind.PRIMARY:  # The link to our primary has no ACL user.
+                continue
             user = self.users.get(session.user.encode(errors="surrogateescape"))
             if user is None or not (session.origin.is_sentinel or _may_keep_subscriptions(user, session)):
                 # A transaction that deletes its own user runs to completion as the default user.

@@ -144,3 +144,10 @@ def test_other_errors_are_repaired_by_full_syncs_at_growing_intervals():
         assert info(shard.replica)["slave_apply_status"] == "err"
         shard.run(2000)
         assert (info(shard.replica)["slave_apply_status"], replicas_reached(shard)) == ("ok", 1)
+
+
+def test_an_acl_change_keeps_the_link_to_the_primary():
+    shard = Shard()
+    assert shard.replica.call("ACL", "SETUSER", "reader") == b"OK"
+    shard.write()
+    assert shard.primary.node.replication.partial_syncs == 0
