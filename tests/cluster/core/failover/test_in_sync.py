@@ -212,6 +212,13 @@ def test_the_lease_counts_from_the_probe_that_a_majority_acked() -> None:
     assert core.read_lease_ends_ms() == at_ms + 1000 - 125
 
 
+def test_a_primary_without_a_lease_soon_asks_again() -> None:
+    core = primary()
+    core.settings.node_timeout_ms = 15_000
+    ack_probe(core, 4, stale=True)
+    assert core._read_lease.deadline_ms() == core.now_ms + 100
+
+
 def test_a_voter_that_another_has_voted_to_replace_does_not_extend_the_lease() -> None:
     core = primary()
     add_member(core, 6, slots=range(300, 400), epoch=6)
