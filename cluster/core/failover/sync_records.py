@@ -126,7 +126,11 @@ class SyncRecords:
         known = self._state.sync_records
         own = known.get(primary.node_id)
         found = [own] if own is not None and own.version else []
-        found += [each for each in self._of_other_primaries(primary) if each.version]
+        found += [
+            each
+            for each in self._of_other_primaries(primary)
+            if each.version and not self._has_dissolved(primary, each)
+        ]
         newest = max(found, key=_recency, default=None)
         if newest is None:
             return None
@@ -150,6 +154,14 @@ class SyncRecords:
             if primary.node_id in each.members
             or sum(state.shard_id(peer) == shard_id for peer in state.primaries) < 2
         ]
+
+    def _has_dissolved(self, primary: Peer, record: SyncRecord) -> bool:
+        """Returns whether a record's author has replaced `primary`, given all slots away and left the shard.
+        `primary` then has no successor to replicate, and must be re-elected to end its migrations.
+        """
+        author = self._state.peers.get(record.primary_id)
+        has_left = author is None or not shards.same_shard(self._state, author, primary)
+        return has_left and not primary.claims and record.term > primary.config_epoch
 
     def _is_ahead(self, record: SyncRecord) -> bool:
         """Returns whether a list of in-sync replicas has a greater config epoch than the last one that we

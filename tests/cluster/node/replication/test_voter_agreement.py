@@ -168,6 +168,17 @@ def test_a_change_is_completed_after_a_power_cut(victims):
     cluster.write()
 
 
+def test_a_replaced_primary_ends_its_migration_although_its_shard_has_dissolved():
+    cluster = cluster_of(4)
+    source, target = cluster.hosts[:2]
+    cluster.send(source.host, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", "4095", "NODE", id_of(target))
+    cluster.until(lambda: target.node.core.me.owned & 1, 5000)
+    cluster.isolate(source)
+    cluster.until(lambda: cluster.replica.node.core.me.primary_id == id_of(target), 20_000)
+    assert_kept(cluster, [])
+    cluster.until(lambda: not source.node.core.own_migrations, 20_000)
+
+
 def test_other_shards_keep_their_read_leases_during_a_change():
     cluster = cluster_of(cluster_fast_failover="no")
     core = cluster.hosts[1].node.core
