@@ -22,6 +22,7 @@ from starling.tools.sim.autopilot.operations import Administrator
 from starling.tools.sim.autopilot.state import REPLACE_AFTER_MS, SETTLE_MS, ManagedState, Setup
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
 from starling.tools.sim.history.copies import differing_copy
+from starling.tools.sim.history.events import LOG_LEVEL
 from starling.tools.sim.history.kinds import is_drawn
 from starling.tools.sim.history.run import Outcome, evaluate, without_gc
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS
@@ -84,6 +85,7 @@ def _new_state(seed: int, kinds: frozenset[str], *, unsharded: bool) -> ManagedS
         "cluster_write_acks": str(acks),
         "cluster_settle_ms": str(SETTLE_MS),
         "cluster_replace_after_ms": str(REPLACE_AFTER_MS),
+        "loglevel": LOG_LEVEL,
     }
     fsync = rng.choice(("", "", "everysec", "always"))
     if is_drawn(seed, kinds, "blackout", 0.2):

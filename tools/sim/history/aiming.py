@@ -10,14 +10,14 @@ from functools import partial
 from typing import Protocol
 
 from starling.tools.sim.history.clients import start_burst, watch_for_successor
-from starling.tools.sim.history.events import AGREED, EPOCH, SYNCED, VOTE, WON, event_in
+from starling.tools.sim.history.events import AGREED, EPOCH, SYNCED, VOTE, VOTERS, WON, event_in
 from starling.tools.sim.history.regrouping import Regrouping
 from starling.tools.sim.history.settings import MixedSettings
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of, id_of
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 
 _STRIKES_MAX = 4
-_CHANCES = {VOTE: 0.1, WON: 0.2, EPOCH: 0.5, SYNCED: 0.6, AGREED: 0.8}
+_CHANCES = {VOTERS: 0.05, VOTE: 0.1, WON: 0.2, EPOCH: 0.5, SYNCED: 0.6, AGREED: 0.8}
 """The probability of a fault at each event. It is higher for those that a failover reaches last."""
 _DELAYS_MS = {SYNCED: (0, 3, 100, 200), AGREED: (0, 20, 50, 200)}
 """After these events, the writes that are acknowledged next are at stake."""
@@ -149,13 +149,13 @@ class Aiming:
             return
         primaries = state.primaries()
         if rng.random() < (0.25 if len(primaries) > 3 else 0.8) and (count := self._change_voters()):
-            self._regrouping.begin([], EPOCH, count)
+            self._regrouping.begin([], rng.choice((EPOCH, EPOCH, VOTERS)), count)
             return
         # Only a shard with the clients' keys can be seen to lose a write.
         primaries.sort(key=lambda host: (not state.slots_of(host), rng.random()))
         minority = max(1, (len(primaries) - 1) // 2)
         count = rng.choice((minority, rng.randint(1, minority)))
-        event = rng.choice((VOTE, WON, WON, WON, WON, SYNCED))
+        event = rng.choice((VOTE, WON, WON, WON, WON, VOTERS, SYNCED))
         self._regrouping.begin(primaries[:count], event, rng.randint(1, 3) if event == VOTE else count)
 
     def _restart_replicas(self, host: SimHost) -> None:

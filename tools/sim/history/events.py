@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 VOTE, WON, EPOCH, SYNCED, AGREED = "vote", "won election", "granted epoch", "finished sync", "in-sync set"
+VOTERS = "list of voters"
+LOG_LEVEL = "verbose"
 LOG_TEXTS = {
     "Failover auth granted to": VOTE,
     "Failover election won": WON,
@@ -11,6 +13,7 @@ LOG_TEXTS = {
     "sync: Finished with success": SYNCED,
     "accepted a Partial Resynchronization": SYNCED,
     "Agreed in-sync set": AGREED,
+    "The voters are now": VOTERS,
 }
 
 

@@ -85,7 +85,8 @@ class Migrations:
         large = [host for host in state.primaries() if core_of(host).me.owned.bit_count() > _FEW_SLOTS]
         if "change-voters" not in state.kinds or not large:
             return 0
-        others = [host for host in state.members() if host not in large and state.replicas_of(host)]
+        primaries = [host for host in state.members() if not core_of(host).me.is_replica]
+        others = [host for host in primaries if host not in large and state.replicas_of(host)]
         rng.shuffle(large)
         pairs = list(zip(others, itertools.cycle(large)))
         moves = [

@@ -19,6 +19,7 @@ from starling.protocol.keyslot import key_slot
 from starling.tools.sim.history.admin import Admin
 from starling.tools.sim.history.aiming import Aiming
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient
+from starling.tools.sim.history.events import LOG_LEVEL
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.kinds import DEFAULT, is_drawn
 from starling.tools.sim.history.overlaps import SHORT_VALIDITY
@@ -130,6 +131,7 @@ def without_gc() -> Iterator[None]:
 
 def _new_state(seed: int, acks: int, kinds: frozenset[str], rng: random.Random) -> RunState:
     settings = {"cluster_node_timeout": str(NODE_TIMEOUT_MS), "cluster_write_acks": str(acks)}
+    settings["loglevel"] = LOG_LEVEL
     fsync = rng.choice(("", "", "", "everysec", "always", "always"))
     any_crash = fsync == "always" and rng.random() < 0.6
     if is_drawn(seed, kinds, "blackout", 0.1):

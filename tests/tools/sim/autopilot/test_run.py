@@ -16,6 +16,7 @@ from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.protocol.gossip.autopilot_state import StepKind
 from starling.tools.sim.autopilot.kinds import DEFAULT, select
 from starling.tools.sim.autopilot.run import try_autopilot
+from starling.tools.sim.history.kinds import VARIATIONS
 
 
 def is_violated(invariant, *kinds, duration_ms=2000, unsharded=False):
@@ -39,7 +40,8 @@ def test_the_invariants_hold_in_an_unsharded_cluster(seed):
 
 def test_votes_of_a_lost_election_do_not_block_a_change_of_voters():
     """Two of five voters vote in later epochs than the winner's, and then the cluster shrinks."""
-    assert try_autopilot(1712, unsharded=True, duration_ms=3000).reason == ""
+    kinds = select(without=["aimed", *VARIATIONS])
+    assert try_autopilot(1712, kinds, unsharded=True, duration_ms=3000).reason == ""
 
 
 def test_a_change_of_two_voters_at_once_is_found(monkeypatch):

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 import pytest
 
+from starling.cluster.core.failover.read_lease import ReadLease
+from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.engine import write_acks
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.tools.sim.autopilot.run import try_autopilot
@@ -34,11 +37,27 @@ def answer_scripts_at_once(monkeypatch):
     monkeypatch.setattr(write_acks, "reads_data", lambda spec: spec.name != "eval" and reads_data(spec))
 
 
+def move_votes_with_slots(monkeypatch):
+    monkeypatch.setattr(VoterAgreement, "_must_propose", lambda _: False)
+
+
+def ignore_the_duration_of_promises(monkeypatch):
+    probe_confirmed = ReadLease.probe_confirmed
+
+    def assume_own_timeout(self, peer, sent_ms, ack):
+        probe_confirmed(self, peer, sent_ms, replace(ack, promise_ms=0))
+
+    monkeypatch.setattr(ReadLease, "probe_confirmed", assume_own_timeout)
+
+
 @pytest.mark.parametrize(
     ("remove_safeguard", "run", "kinds"),
     [
         (acknowledge_before_the_first_aof, unsharded, "events crash restart-replicas slow-rewrite blackout"),
         (answer_scripts_at_once, unsharded, "blocked-replication partition scripts"),
+        (move_votes_with_slots, five_shards, "regroup"),
+        (move_votes_with_slots, five_shards, "regroup change-voters"),
+        (ignore_the_duration_of_promises, unsharded, "regroup mixed-settings"),
     ],
 )
 def test_a_history_is_wrong_only_without_the_safeguard(monkeypatch, remove_safeguard, run, kinds):

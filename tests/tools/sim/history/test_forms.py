@@ -17,7 +17,8 @@ def results(cluster, command):
     def send(_):
         client = Client(address)
         for form in {draw_form(rng, DEFAULT, is_read=True) for _ in range(1000)}:
-            found.append(form.result(address, client.pipeline(form.requests(args, args[1:2]))))
+            replies = client.pipeline(form.requests(args, args[1:2]))
+            found.append(form.result(address, replies))
 
     process = SimProcess(cluster, "10.9.9.1", send)
     cluster.until(lambda: not process.alive, 1000)

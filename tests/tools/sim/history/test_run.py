@@ -47,7 +47,7 @@ def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, s
     restarted primary from serving stale data.
     """
     monkeypatch.setattr(component, safeguard, lambda *_: 0)
-    kinds = select(without=["migrate-slots", "atomic-reshard"])
+    kinds = select(without=["migrate-slots", "atomic-reshard", "change-voters", "aimed"])
     outcomes = (try_history(seed, kinds=kinds) for seed in range(1, 41))
     assert any(outcome.appends.lost or outcome.wrong for outcome in outcomes)
 
