@@ -1,0 +1,151 @@
+"""Tests the rules whose absence loses a write in the model (docs/internals/model.md), on the real core."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from starling.cluster.core.admin_commands import FailoverCommand
+from starling.cluster.core.core import Core
+from starling.cluster.core.nodes_format import saved_text
+from starling.cluster.core.server_reports import ReplicationStatus
+from starling.protocol.gossip import messages as bus
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.voter_messages import VoterState
+from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, run, voter
+from tests.cluster.core.failover.test_in_sync import R2, primary, propose
+from tests.cluster.core.failover.test_sync_records import is_stored, record, send_record
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
+
+SHARD = node_id(1)
+VERSION = 7
+
+
+def adopt(core: Core, *records: bus.SyncRecord, version: int = VERSION) -> None:
+    """Delivers the slot owners as a list of voters, and the records that come with it."""
+    voters = bus.VoterList(0, version, core.primary_ids)
+    epoch = max((each.vote_fence for each in records), default=0)
+    deliver(core, 2, VoterState(node_id(2), epoch, voters, 0, epoch, (), (), (), records, (), (), 0, None))
+    assert core.voter_list.agreed == voters
+
+
+def announce(core: Core, number: int, epoch: int, *, of: int = 0) -> None:
+    """Makes a member claim the shard's slots, or become a replica of member `of`."""
+    version = core.peers[node_id(number)].claim_version + 1
+    role = (node_id(of), 0) if of else ("", slotset.from_slots(SLOTS), SHARD)
+    deliver(core, number, rumor(number, bus.ClaimFact(node_id(number), version, epoch, *role)))
+
+
+def listed_voter() -> Core:
+    core = voter()
+    add_member(core, 4, of=1)
+    adopt(core)
+    return core
+
+
+def test_a_record_applies_to_a_successor_that_it_does_not_list() -> None:
+    core = listed_voter()
+    assert is_stored(send_record(core, 1, record(1, 4)))
+    announce(core, 2, 9)
+    for number in (3, 4):
+        announce(core, number, 0, of=2)
+    assert not sent(ask(core, 3, 10, config_epoch=9, force=True), bus.Vote)
+    assert sent(ask(core, 4, 11, config_epoch=9, force=True), bus.Vote)
+
+
+@pytest.mark.parametrize("has_record", [False, True])
+def test_an_old_primary_is_not_re_elected_when_a_successor_with_a_record_steps_down(has_record: bool) -> None:
+    core = listed_voter()
+    core.peers[node_id(1)].failed = False
+    announce(core, 2, 9)
+    if has_record:
+        assert is_stored(send_record(core, 2, record(2, 3, term=9)))
+    announce(core, 2, 9, of=3)
+    assert core.peers[node_id(1)].owned
+    assert bool(sent(ask(core, 1, 12, force=True), bus.Vote)) != has_record
+
+
+@pytest.mark.parametrize("source", ["restart", "list"])
+def test_a_fence_binds_an_earlier_winner_after_the_old_primary_has_stepped_down(source: str) -> None:
+    core = listed_voter()
+    if source == "restart":
+        assert sent(ask(core, 3, 10), bus.Vote)
+        core = make_core(saved=saved_text(core))
+    else:
+        adopt(core, replace(record(1, 2, 3, fence=10), shard_id=SHARD), version=VERSION + 1)
+    announce(core, 2, 9)
+    announce(core, 1, 2, of=2)
+    run(core, 2 * core.settings.node_timeout_ms)
+    assert not is_stored(send_record(core, 2, record(2, 1, term=9)))
+    announce(core, 3, 10)
+    assert is_stored(send_record(core, 3, record(3, 1, term=10)))
+
+
+@pytest.mark.parametrize("fence", [0, 9])
+def test_a_record_that_came_with_a_list_is_acked_only_without_a_fence(fence: int) -> None:
+    core = listed_voter()
+    adopt(core, record(1, 3, fence=fence), version=VERSION + 1)
+    assert is_stored(send_record(core, 1, record(1, 3))) == (not fence)
+
+
+def test_a_vote_is_not_repeated_under_the_next_list() -> None:
+    core = listed_voter()
+    assert sent(ask(core, 2, 9), bus.Vote)
+    adopt(core, version=VERSION + 1)
+    assert not sent(ask(core, 2, 9), bus.Vote)
+    assert sent(ask(core, 2, 10), bus.Vote)
+
+
+def ack_record(core: Core) -> None:
+    own = core.sync_records[core.me.node_id]
+    deliver(core, 4, bus.InSyncAck(node_id(4), 0, own.term, own.version, True, 0, (), VERSION))
+
+
+def test_a_re_elected_primary_has_no_in_sync_set_until_that_of_its_new_term_is_agreed() -> None:
+    core = primary()
+    adopt(core)
+    propose(core, R2)
+    ack_record(core)
+    assert core.agreed_in_sync == (R2,)
+    core._reelection.start_soon()
+    run(core, 1)
+    epoch = core.current_epoch
+    for number in (4, 5):
+        deliver(core, number, bus.Vote(node_id(number), epoch, epoch, voters_version=VERSION))
+    run(core, 1)
+    assert (core.me.config_epoch, core.agreed_in_sync) == (epoch, None)
+    ack_record(core)
+    assert core.agreed_in_sync == (R2,)
+
+
+@pytest.mark.parametrize("fence", [0, 9])
+def test_a_primary_counts_its_own_epoch_grant_only_without_a_fence_on_its_shard(fence: int) -> None:
+    core = primary()
+    adopt(core, replace(record(2, 3, term=0, fence=fence), shard_id=core.shard_id(core.me)))
+    core._epochs.collided_epoch = core.me.config_epoch
+    core.tick(core.now_ms)
+    epoch = core.current_epoch
+    deliver(core, 4, bus.EpochGrant(node_id(4), epoch, epoch, (), VERSION))
+    assert core.me.config_epoch == (1 if fence else epoch)
+
+
+@pytest.mark.parametrize("knows_reelection", [False, True])
+@pytest.mark.parametrize("has_synced", [False, True])
+def test_a_replica_that_has_synced_from_an_overtaken_winner_does_not_take_over(
+    has_synced: bool, knows_reelection: bool
+) -> None:
+    core = candidate(write_acks=1)
+    adopt(core)
+    announce(core, 4, 5)
+    core.execute(core.now_ms, ReplicationStatus(500, has_synced, core.now_ms))
+    if knows_reelection:
+        announce(core, 1, 6)
+    core.execute(core.now_ms, ReplicationStatus(500, False, core.now_ms))
+    core.execute(core.now_ms, FailoverCommand("FORCE"))
+    run(core, 1)
+    epoch, records = core.current_epoch, (bus.SyncRecord(node_id(1), 6, 1, 0, (core.me.node_id,), SHARD),)
+    for number in (2, 3):
+        deliver(core, number, bus.Vote(node_id(number), epoch, epoch, records, voters_version=VERSION))
+    run(core, 400)
+    assert core.me.is_replica == has_synced
