@@ -87,6 +87,7 @@ def fill(local: Local, kind: str, elements: list[bytes]) -> None:
 
 @pytest.mark.parametrize("position", [0, COUNT // 2 + 101])
 @pytest.mark.parametrize("kind", ["RPUSH", "SADD", "HSET", "ZADD", "XADD"])
+@pytest.mark.no_shadow("replaying this much data takes seconds")
 def test_one_huge_element_among_many_is_counted_once(kind: str, position: int) -> None:
     local = Local()
     database = local.server.databases[0]
@@ -97,6 +98,7 @@ def test_one_huge_element_among_many_is_counted_once(kind: str, position: int) -
     assert len(HUGE) < settled_bytes(database) < 2 * len(HUGE)
 
 
+@pytest.mark.no_shadow("replaying this much data takes seconds")
 def test_a_change_behind_a_running_scan_is_found() -> None:
     local = Local()
     database = local.server.databases[0]
