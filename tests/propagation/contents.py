@@ -62,7 +62,8 @@ def _stream(stream: Stream, now_ms: int) -> dict:
         "groups": {
             name: {
                 "last id": format_id(group.last_id),
-                "entries read": group.entries_read,
+                # A counter that has overflowed is propagated as unknown.
+                "entries read": -1 if group.entries_read is None else max(group.entries_read, -1),
                 "consumers": {each.name: each.pending.ids() for each in group.consumers.values()},
                 "released": list(group.released),
                 "pending": {
