@@ -15,7 +15,7 @@ INSTALL := STARLING_HOT_PATH=interpreted $(BIN)/python -m pip install --quiet --
 # Some images set this. Without a bytecode cache, six nodes take three times as long to start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: up down compiled wheels peers test test-all test-containers test-sanitizers parity failovers lint docs sim bench bench-workloads clean
+.PHONY: up down compiled wheels peers test test-all test-containers test-sanitizers parity failovers lint docs sim model bench bench-workloads clean
 
 up: $(RUNNABLE)
 	$(BIN)/starling up --detach
@@ -101,6 +101,10 @@ docs: $(STAMP)
 
 sim: $(STAMP)
 	$(BIN)/starling sim faults --seeds 2000 --workers $(WORKERS)
+
+# Checks the model of the failover rules, or only the configurations in MODELS. Needs spin and GCC, but no .venv.
+model:
+	$(PYTHON) -m tests.model $(MODELS)
 
 bench: $(STAMP)
 	$(BIN)/starling bench

@@ -1,0 +1,34 @@
+"""Checks the quick configurations of the failover model. `make model` checks all."""
+
+from __future__ import annotations
+
+import os
+import shutil
+
+import pytest
+
+from tests.model.configurations import QUICK
+from tests.model.spin import IncompleteSearchError, search
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(
+        not (shutil.which("spin") and shutil.which("gcc")) and os.environ.get("STARLING_REQUIRE_SPIN") != "1",
+        reason="spin or gcc is not installed here",
+    ),
+]
+
+
+@pytest.mark.parametrize("name", QUICK)
+def test_the_search_has_the_expected_outcome(name):
+    # These searches take less time than the optimizer would.
+    result = search(QUICK[name].constants(), optimize=False)
+    assert result.outcome == QUICK[name].outcome, "\n".join(result.trail)
+
+
+@pytest.mark.parametrize(
+    ("limit", "text"), [({"depth": 50}, "depth too small"), ({"memory_mb": 66}, "MEMLIM")]
+)
+def test_a_search_that_hits_a_limit_fails(limit, text):
+    with pytest.raises(IncompleteSearchError, match=text):
+        search(QUICK["stale-lists"].constants(), optimize=False, **limit)
