@@ -37,7 +37,7 @@ class SimProcess:
     class implements network.SocketOwner.
     """
 
-    def __init__(self, cluster: SimCluster, host: str, body: Callable[[SimProcess], None]) -> None:
+    def __init__(self, cluster: SimCluster, host: str, body: Callable[[SimProcess], object]) -> None:
         self.host = host
         self.links: list[SimLink] = []
         self.alive = True
@@ -57,7 +57,7 @@ class SimProcess:
         }
         simulation.at(simulation.now_us, host, "start", self.wake)
 
-    def _main(self, body: Callable[[SimProcess], None]) -> None:
+    def _main(self, body: Callable[[SimProcess], object]) -> None:
         try:
             body(self)
         except Killed:
