@@ -262,6 +262,7 @@ _LAYOUTS: dict[int, Layout] = {
             "coordinator_record": optional(RECORD),
             "open_votes": many(_OPEN_VOTE, _ITEMS_MAX),
             **_BY_VOTER,
+            "shard_record": optional(_SYNC_RECORD),
         },
     ),
     11: Layout(Update, {"claim": _CLAIM}),

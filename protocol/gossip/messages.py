@@ -519,13 +519,14 @@ class VoteRequest(Message):
 class Vote(Message):
     """A primary's failover vote for the receiver in `election_epoch`, like Redis's FAILOVER_AUTH_ACK.
 
-    Three fields serve cluster-write-acks:
+    Four fields serve cluster-write-acks:
 
     - `records` has the lists of in-sync replicas that the voter has stored for each shard. The winner thus
       learns every list that a majority has stored.
     - `doubted` lists the primaries that the voter has voted to replace. They may no longer be primaries, so a
       majority that counts this vote must not count theirs.
     - `open_votes` names the candidates behind the vote fences in `records`, as far as the voter knows them.
+    - `shard_record` is the one of `records` by which the voter has judged the candidate.
 
     In a self-managing cluster, the winner likewise inherits the voter's `coordinator_term` and
     `coordinator_record`.
@@ -539,6 +540,7 @@ class Vote(Message):
     coordinator_record: Record | None = None
     open_votes: tuple[OpenVote, ...] = ()
     voters_version: int = 0
+    shard_record: SyncRecord | None = None
 
 
 @value

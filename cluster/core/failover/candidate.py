@@ -394,15 +394,13 @@ class Candidate:
             self._state.send(voter, InSync(self._state.me.node_id, self._state.current_epoch, newest))
 
     def _newest_record(self, primary: Peer) -> SyncRecord | None:
-        return newest_about(primary, (each for vote in self._votes.values() for each in vote.records))
+        return newest_about(primary, self._votes.values())
 
     def _may_win(self, primary: Peer) -> bool:
         """Returns False if our data is old and no in-sync record covers it. Voters without a record
         grant any request, for example if the primary did not have cluster-write-acks.
         """
-        record, ours = self._newest_record(primary), self._newest_record(self._state.me)
-        if ours and ours.shard_id == self._state.shard_id(primary) and ours.term > primary.config_epoch:
-            record = ours  # Our primary was overtaken, so the record that the voters go by need not name it.
+        record = self._newest_record(primary)
         if record is None or not record.members:
             return self._manual.can_start or not is_too_old(self._state)
         return self._replaces_restarted() or not self._has_synced_from_rival(record)

@@ -429,9 +429,14 @@ class SyncRecords:
         )
 
 
-def newest_about(primary: Peer, records: Iterable[SyncRecord]) -> SyncRecord | None:
-    """Returns the newest of the records that `primary` has issued, or that name it as a replica."""
-    found = (each for each in records if each.version and primary.node_id in (each.primary_id, *each.members))
+def newest_about(primary: Peer, votes: Iterable[Vote]) -> SyncRecord | None:
+    """Returns the newest record that `primary` has issued, that names it, or that a voter has gone by."""
+    found = (
+        each
+        for vote in votes
+        for each in vote.records
+        if each.version and (each == vote.shard_record or primary.node_id in (each.primary_id, *each.members))
+    )
     return max(found, key=_recency, default=None)
 
 

@@ -131,7 +131,9 @@ class Voter:
             vote = replace(vote, coordinator_term=saved.term, coordinator_record=saved.record)
         version = state.voter_list.stated_version
         if version or source.supports(Capability.EXTENSIBLE):
-            vote = replace(vote, open_votes=open_votes(state), voters_version=version)
+            primary = self._primary_to_replace(source)
+            record = self._records.about(primary) if primary is not None else None
+            vote = replace(vote, open_votes=open_votes(state), voters_version=version, shard_record=record)
         state.answer(source, vote)
 
     def _primary_to_replace(self, source: Peer) -> Peer | None:

@@ -12,6 +12,7 @@ from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.voter_messages import VoterState
 from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, run, voter
 from tests.cluster.core.failover.test_in_sync import R2, primary, propose
@@ -146,6 +147,9 @@ def test_a_replica_that_has_synced_from_an_overtaken_winner_does_not_take_over(
     run(core, 1)
     epoch, records = core.current_epoch, (bus.SyncRecord(node_id(1), 6, 1, 0, (core.me.node_id,), SHARD),)
     for number in (2, 3):
-        deliver(core, number, bus.Vote(node_id(number), epoch, epoch, records, voters_version=VERSION))
+        vote = bus.Vote(
+            node_id(number), epoch, epoch, records, voters_version=VERSION, shard_record=records[0]
+        )
+        deliver(core, number, decode(encode(vote)))
     run(core, 400)
     assert core.me.is_replica == has_synced
