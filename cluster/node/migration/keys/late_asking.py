@@ -1,8 +1,9 @@
 """Keeps a client that stalls after ASK from writing a key on the wrong node (cluster-write-acks).
 
 ASKING does not say which migration has redirected the client. If the slot has since moved away and is being
-imported again, the source may have the key, and its copy would win over the acknowledged write. So a node
-that may have imported the slot before first asks the source whether it would still redirect the request.
+imported again, the source may have the key, and its copy would win over the acknowledged write. So the target
+first asks the source whether it would still redirect the request. Even a new node does, because the redirect
+may have meant an earlier node at its address.
 """
 
 from __future__ import annotations
@@ -45,14 +46,13 @@ class LateAsking:
         self._core = core
         self._engine = engine
         self._ask = ask
-        self._has_restarted = bool(core.members)
         self._queries: dict[Session, _Query] = {}
 
     def is_redirected(self, session: Session, keys: list[bytes]) -> bool | None:
         """Implements Migrator.is_redirected()."""
         slot = key_slot(keys[0])
         source, count = self._core.owners[slot], self._server.slot_state.import_counts[slot]
-        if source is None or source is self._core.me or (count <= 1 and not self._has_restarted):
+        if source is None or source is self._core.me:
             return True
         query = self._queries.get(session)
         if query is not None and (query.keys, query.import_count) == (keys, count):

@@ -47,6 +47,13 @@ def test_a_late_write_is_sent_back_to_the_node_that_has_its_key(restarts):
     assert run.call("MGET", KEY, OTHER) == [b"old", b"newer"]
 
 
+def test_a_first_import_is_checked_too_because_the_redirect_may_have_meant_another_node():
+    run = Migrating(1)
+    assert run.call("SET", KEY, "old") == b"OK"
+    run.open()
+    assert asking(run, ("SET", KEY, "late")).startswith(b"MOVED")
+
+
 def test_no_key_is_created_before_the_source_redirects_its_clients():
     run = moving_again()
     run.source.call("CLUSTER", "SETSLOT", "0", "STABLE")
