@@ -7,7 +7,7 @@ from collections.abc import Callable
 from starling.cluster.core.failover.sync_records import SyncRecords, open_votes
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import Fact
+from starling.protocol.gossip.messages import COUNTER_MAX, Fact
 from starling.protocol.gossip.voter_messages import Lease, VoterState
 
 
@@ -36,7 +36,7 @@ class VoterStates:
             # The owners come first, so that no slot seems to be without one.
             tuple(peer.claim_fact() for peer in sorted(peers, key=lambda peer: not peer.owned)),
             tuple(
-                Lease(each, ends_ms - state.now_ms)
+                Lease(each, min(ends_ms - state.now_ms, COUNTER_MAX))
                 for each, ends_ms in leases.items()
                 if ends_ms > state.now_ms
             ),

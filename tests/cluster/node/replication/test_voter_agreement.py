@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.messages import Vote
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT
@@ -186,6 +187,17 @@ def test_other_shards_keep_their_read_leases_during_a_change():
     assert not cluster.simulation.run_until(lambda: core.read_lease_ends_ms() < core.now_ms, 3000)
     ids = " ".join(sorted(map(id_of, cluster.hosts[1:4])))
     assert f"cluster_voter_ids:{ids}\r\n".encode() in cluster.hosts[5].call("CLUSTER", "INFO")
+
+
+def test_the_longest_node_timeout_fits_into_a_change():
+    cluster = cluster_of(**AOF)
+    cluster.changed["cluster-node-timeout"] = str(2**63 - 1)
+    cluster.restart(cluster.hosts[1])
+    cluster.run(3000)
+    cluster.replica.call("CLUSTER", "FAILOVER")
+    cluster.until(lambda: owns(cluster.replica), 5000)
+    state = cluster.hosts[1].node.core._agreement._states.own()
+    assert decode(encode(state)) == state
 
 
 def test_a_takeover_revives_a_cluster_that_has_lost_most_voters():
