@@ -217,6 +217,7 @@ class Dispatch(Components):
             case PlannedFailover():
                 self._manual.plan()
             case BumpEpoch():
+                self._agreement.note_override()
                 return self._epochs.bump()
             case SetConfigEpoch():
                 self._epochs.assign(command.epoch)
@@ -249,7 +250,7 @@ class Dispatch(Components):
             self._restart.keep_loaded_data()
         elif not (revives and me.owned):
             self._manual.start("TAKEOVER")
-            self._agreement.suspend("CLUSTER FAILOVER TAKEOVER (user request)")
+            self._agreement.note_override()
         if revives:
             self._voter_changes.drop_unreachable()
 
@@ -257,6 +258,7 @@ class Dispatch(Components):
         match command:
             case AddSlots():
                 self._slots.add(command.slots)
+                self._agreement.note_override()
             case DelSlots():
                 self._slots.delete(command.slots)
             case FlushSlots():

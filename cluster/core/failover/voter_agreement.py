@@ -58,6 +58,7 @@ class VoterAgreement:
         self._voters_changed = voters_changed
         self._round: _Round | None = None
         self._due_ms: int | None = None
+        self._is_overridden = False
         self._promised_to = self._replaced_id = ""
         self._highest_ballot = self._refusals = self._next_comparison_ms = 0
 
@@ -67,7 +68,7 @@ class VoterAgreement:
         """Returns whether an answer that states this version counts. If not, the newer list is exchanged."""
         state, saved = self._state, self._state.voter_list
         if not version and source.lacks(Capability.AGREED_VOTERS):
-            self.suspend(f"node {source.node_id} runs an older release")
+            self._suspend(f"node {source.node_id} runs an older release")
         elif version != saved.stated_version and state.now_ms >= self._next_comparison_ms:
             self._next_comparison_ms = state.now_ms + DELAY_MS
             self._compare(source)
@@ -80,7 +81,11 @@ class VoterAgreement:
                 peer, VoterProposal(state.me.node_id, state.current_epoch, state.voter_list.agreed.version)
             )
 
-    def suspend(self, reason: str) -> None:
+    def note_override(self) -> None:
+        """Records that the operator has given this node slots or a config epoch without a vote."""
+        self._is_overridden = True
+
+    def _suspend(self, reason: str) -> None:
         """Gives up the list without agreement. The slot owners vote until they have agreed on a new one."""
         if self._state.voter_list.stated_version:
             self._state.trace("warning", f"Giving up the list of voters: {reason}")
@@ -229,8 +234,8 @@ class VoterAgreement:
 
     def tick(self) -> None:
         state = self._state
-        if state.voter_list.agreed.ids and self._needs_forgotten_voter():
-            self.suspend("there is no majority without a node that was forgotten")
+        if state.voter_list.stated_version:
+            self._check_overrides()
         state.awaits_voter_list = False
         if not self._must_propose():
             self._round = self._due_ms = None
@@ -249,12 +254,15 @@ class VoterAgreement:
             self._promise(state.me, ballot)
         self._send(self._round)
 
-    def _needs_forgotten_voter(self) -> bool:
-        """Returns whether the operator has given up a voter by CLUSTER FORGET, and the others are too few."""
-        state = self._state
-        if state.voters.can_reach_majority() or not SlotOwners(state).can_reach_majority():
-            return False
-        return any(each not in state.peers and each not in state.removed for each in state.voters.ids)
+    def _check_overrides(self) -> None:
+        """Gives up a list that has no majority without voters that the operator has replaced or forgotten."""
+        state, voters = self._state, self._state.voters
+        if voters.can_reach_majority():
+            self._is_overridden &= voters.ids != state.primary_ids
+        elif SlotOwners(state).can_reach_majority():
+            lost = {*voters.failing_ids}.difference(state.primary_ids, state.removed)
+            if any(self._is_overridden or each not in state.peers for each in lost):
+                self._suspend("too many of them were replaced or forgotten by user request")
 
     def _send(self, round_: _Round) -> None:
         state = self._state

@@ -224,6 +224,28 @@ def test_forgetting_most_voters_revives_the_cluster():
     cluster.write()
 
 
+@pytest.mark.parametrize("wait_ms", [0, 3000])
+def test_taking_the_slots_of_most_voters_revives_the_cluster(wait_ms):
+    cluster = cluster_of()
+    for host in (*cluster.hosts[1:3], *cluster.hosts[4:]):
+        host.crash()
+    cluster.run(wait_ms)
+    cluster.primary.call("CLUSTER", "DELSLOTSRANGE", "5461", "16383")
+    cluster.primary.call("CLUSTER", "ADDSLOTSRANGE", "5461", "16383")
+    cluster.primary.call("CLUSTER", "BUMPEPOCH")
+    wait_for_voters(cluster, [cluster.primary])
+    assert_kept(cluster, [])
+    cluster.write()
+
+
+def test_a_takeover_keeps_a_list_that_has_its_majority():
+    cluster = cluster_of()
+    version = cluster.replica.node.core.voter_list.agreed.version
+    assert cluster.replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    wait_for_voters(cluster, cluster.hosts[1:4])
+    assert cluster.replica.node.core.voter_list.agreed.version == version + 1
+
+
 def test_there_is_no_list_while_a_member_runs_an_older_release():
     cluster = cluster_of()
     cluster.changed["cluster-write-acks"] = "0"  # Like an older release, it then proposes no list.
