@@ -253,6 +253,8 @@ class WriteAcks:
         self._server.awaits_in_sync_replicas = lacks and is_new
         self._refuse_writes(lacks)
         if self._waiting:
+            if not self.is_on:  # No ack is counted any more, so these replies would time out.
+                self.acknowledged = self.confirmed = self._replication.offset
             self.release()
 
     def _refuse_writes(self, lacks: bool) -> None:

@@ -315,3 +315,13 @@ def test_a_restarted_replica_takes_over_from_the_primary_with_the_greatest_epoch
     dead.start()
     shard.settle()
     assert shard.owner() is replica
+
+
+def test_turning_write_acks_off_answers_the_writes_that_wait():
+    shard = Shard(cluster_write_acks="1")
+    shard.replica.world.pause()
+    client = shard.client(shard.primary.host)
+    client.send("SET", IN_DOUBT, "new")
+    shard.run(10)
+    shard.primary.call("CONFIG", "SET", "cluster-write-acks", "0")
+    assert client.reply() == b"OK"
