@@ -81,7 +81,7 @@ class Applier:
         """Returns whether the command writes to the missing database, and if so reports that. Running it
         would overwrite the keys of the database that was selected before.
         """
-        spec = self._server.runner.lookup(argv)
+        spec = self._server.runner.lookup_propagated(argv)
         if spec is not None and spec.name == "select":
             self._missing_database = None
         elif spec is not None and (spec.writes or spec.group == "scripting"):
@@ -111,7 +111,7 @@ class Applier:
         server.host.log("warning", f"Failed to apply a command from the primary or the AOF: {error}")
         if server.loading or server.replication.primary is None:
             return
-        is_unknown = server.runner.lookup(argv) is None
+        is_unknown = server.runner.lookup_propagated(argv) is None
         # A writable replica differs from its primary on purpose. Redis before 7.0 can replicate a script
         # that failed on the primary as well.
         if is_unknown or (server.options.replica_read_only and argv[0].upper() != b"EVAL"):

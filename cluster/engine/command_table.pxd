@@ -31,9 +31,11 @@ cdef class CommandTable:
     cdef dict _entries, _containers
     cdef bytes _recent_name, _recent_child
     cdef CommandEntry _recent
+    cdef CommandTable _unrenamed
     cdef object _statistics, _adapt_library_command
 
     cpdef CommandEntry find(self, object argv)
+    cpdef CommandEntry find_propagated(self, object argv)
     @cython.locals(container=CommandEntry, entry=CommandEntry, name=bytes, child=bytes)
     cpdef CommandEntry hot_subcommand(self, list argv)
 

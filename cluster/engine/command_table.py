@@ -228,6 +228,7 @@ class CommandTable:
         """Maps each command's name, after `rename-command`, to its CommandSpec (arity, flags and key
         positions).
         """
+        self._unrenamed = CommandTable(statistics, (), adapt_library_command) if renamed else None
         self._entries: dict[bytes, CommandEntry] = {}
         self.hot: dict[bytes, CommandEntry] = {}
         """A lookup cache for the fast path, on which requests skip the pre-execution checks. A command is
@@ -290,6 +291,13 @@ class CommandTable:
             return entry
         entry = self.get(argv[0])
         return entry.find(argv) if entry is not None else None
+
+    def find_propagated(self, argv: Sequence[bytes]) -> CommandEntry | None:
+        """Like find(), for the replication stream and the AOF. The server writes commands such as DEL and
+        SELECT there under their original names, whatever `rename-command` says.
+        """
+        entry = self.find(argv)
+        return self._unrenamed.find(argv) if entry is None and self._unrenamed is not None else entry
 
 
 def is_custom(spec: CommandSpec) -> bool:

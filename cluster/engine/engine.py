@@ -424,6 +424,11 @@ class Engine:
         entry = self._table.find(argv)
         return entry.spec if entry is not None else None
 
+    def lookup_propagated(self, argv: Sequence[bytes]) -> CommandSpec | None:
+        """Like lookup(), for a command of the replication stream or the AOF."""
+        entry = self._table.find_propagated(argv)
+        return entry.spec if entry is not None else None
+
     def specs(self) -> dict[bytes, CommandSpec]:
         """Returns every command's CommandSpec (arity, flags and key positions), by its name after
         `rename-command`.

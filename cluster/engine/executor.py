@@ -163,7 +163,7 @@ class Executor:
         """Runs a command from the primary's replication stream, and returns its reply. Its writes are only
         queued for the AOF; the caller must call Propagation.flush(), and then wake blocked clients.
         """
-        entry = self._table.find(argv)
+        entry = self._table.find_propagated(argv)
         if entry is None or not entry.can_run(len(argv)):
             return ErrorReply(b"ERR no such command")
         earlier_ns = entry.stats.spent_ns
@@ -177,7 +177,7 @@ class Executor:
 
     def call_from_file(self, session: Session, argv: list[bytes]) -> Reply:
         """Runs a command from the AOF, without statistics or propagation."""
-        entry = self._table.find(argv)
+        entry = self._table.find_propagated(argv)
         if entry is None or not entry.can_run(len(argv)):
             return ErrorReply(b"ERR no such command")
         context: Context = session.context

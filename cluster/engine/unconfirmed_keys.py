@@ -57,7 +57,7 @@ class UnconfirmedKeys:
 
     def _add_keys(self, keys: set[bytes]) -> None:
         while (argv := self._reader.next()) is not None:
-            spec = self._server.runner.lookup(argv)
+            spec = self._server.runner.lookup_propagated(argv)
             found = spec.keys(argv) if spec is not None else []
             keys.update(found)
             if spec is None or (spec.writes and not found) or len(keys) > KEYS_MAX:

@@ -94,6 +94,9 @@ class Runner(Protocol):
     def lookup(self, argv: Sequence[bytes]) -> CommandSpec | None:
         """Returns the command or subcommand that a request names, or None if it is unknown."""
 
+    def lookup_propagated(self, argv: Sequence[bytes]) -> CommandSpec | None:
+        """Like lookup(), for a command of the replication stream or the AOF."""
+
     def specs(self) -> dict[bytes, CommandSpec]:
         """Returns every command's CommandSpec (arity, flags and key positions), by its name after
         `rename-command`.

@@ -356,7 +356,7 @@ class Directives:
     load_library = Lines(1, 1)
     """A Python file with custom commands and functions. See docs/extending.md."""
     rename_command = Lines(2, 2)
-    """Rename a command. An empty new name disables it."""
+    """Rename a command. An empty new name disables it. Replication and the AOF can still use the old name."""
 
     # Testing
     use_exit_on_panic = Boolean(default=False, hidden=True)

@@ -198,7 +198,7 @@ class AofLoader:
         return None if name == b"EXEC" else multi_offset
 
     def _check(self, file: AofFile, argv: list[bytes], start: int) -> None:
-        spec = self._engine.lookup(argv)
+        spec = self._engine.lookup_propagated(argv)
         shown = argv[0][:128].decode(errors="replace")
         if (spec is None or not spec.accepts_argc(len(argv))) and is_translated(argv):
             return
