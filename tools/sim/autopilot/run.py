@@ -189,7 +189,10 @@ class _Run:
         for machine in rng.sample(state.running(), min(_RESTARTED_NODES, len(state.running()))):
             state.note("ADMIN", f"rolling restart: SIGTERM {machine.name}")
             state.hits["rolling restart"] += 1
-            self._faults.terminate(machine, rng.choice((50, 600, REPLACE_AFTER_MS + 300)))
+            # The delay counts from the FAIL, which a fast failover brings at once if there is no handover.
+            is_fast = any(each.core.settings.fast_failover for each in state.running())
+            margin_ms = -300 if is_fast and not machine.core.settings.unsharded else 300
+            self._faults.terminate(machine, rng.choice((50, 600, REPLACE_AFTER_MS + margin_ms)))
             convergence.wait(partial(convergence.not_ready, machine, machine.world))
         convergence.wait(convergence.unsettled)
         for step in steps[count:]:
