@@ -133,10 +133,11 @@ class ProposeInSync:
     the only ones that may be elected (cluster-write-acks).
 
     If `members` is only this node's id, no replica is in sync. An empty tuple withdraws the guarantee, so
-    that any replica may be elected.
+    that any replica may be elected. `replication_id` is that of the data which this primary will serve.
     """
 
     members: tuple[str, ...]
+    replication_id: str = ""
 
 
 @value

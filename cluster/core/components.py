@@ -193,7 +193,7 @@ class Components(Queries):
         self.promises.note_duration(self.now_ms, loaded.promise_ms)
         self.voter_list = loaded.voter_list
         self.set_voters(loaded.voters)
-        self.last_in_sync = loaded.last_in_sync
+        self.last_in_sync, self.served_id = loaded.last_in_sync, loaded.served_id
         self.cluster_id, self.retired_id = loaded.cluster_id, loaded.retired_id
         self.founding_seeds, self.is_committed = loaded.founding_seeds, loaded.is_committed
         self.is_founding = bool(loaded.founding_seeds)

@@ -224,7 +224,7 @@ class Dispatch(Components):
             case SaveConfig():
                 self.save(durable=True)
             case ProposeInSync():
-                self._in_sync.propose(command.members)
+                self._in_sync.propose(command.members, command.replication_id)
             case ConnectionRefused():
                 self._crashes.refused(command.host, command.port)
             case HostnameResolved():

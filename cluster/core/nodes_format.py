@@ -182,6 +182,8 @@ def saved_text(state: State) -> str:
         lines[-1] += f" promiseMs {state.promises.longest_ms}"
     if state.last_in_sync:
         lines[-1] += f" inSyncKept {','.join(state.last_in_sync)}"
+    if state.served_id:
+        lines[-1] += f" servedId {state.served_id}"
     if handed_over := [each for each in state.own_migrations.values() if each.phase in HANDED_OVER]:
         lines[-1] += f" migrations {migration_records.to_text(handed_over)}"
     if state.departed:
@@ -223,6 +225,7 @@ class SavedView:
     last_in_sync: tuple[str, ...] = ()
     migrations: dict[str, SlotMigration] = field(default_factory=dict)
     departed: int = field(default=0, repr=False)
+    served_id: str = ""
     cluster_id: str = ""
     founding_seeds: tuple[str, ...] = ()
     is_committed: bool = False
@@ -330,6 +333,7 @@ class _Parser:
         except ValueError as error:
             raise self._fail(f"bad migrations: {error}") from error
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
+        view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""
         if "founding" in pairs:
             if not view.cluster_id:

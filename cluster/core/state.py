@@ -89,6 +89,7 @@ class State:
     - `granted_votes`: the failover votes behind the vote fences of those records.
     - `promises`: the read leases that this node must wait for.
     - `last_in_sync`: the last set of replicas with which this primary could acknowledge writes.
+    - `served_id`: this primary's replication id when it last proposed such a set.
     - `is_comparing_data`: this primary has restarted, and a replica may have newer data
       (failover/restart.py).
     - `primary_is_comparing`: this replica's primary is in that state and knows our replication position.
@@ -174,6 +175,7 @@ class State:
         self.voter_list = SavedVoterList()
         self.inherited_epoch, self.awaits_voter_list = 0, False
         self.data_source: tuple[str, int] | None = None
+        self.served_id = ""
         self.last_in_sync: tuple[str, ...] = ()
         self.is_comparing_data = self.primary_is_comparing = False
 

@@ -381,7 +381,7 @@ class WriteAcks:
             members.add(predecessor)
         chosen = tuple(sorted(members)) or (core.me.node_id,)
         if chosen != agreed:
-            core.execute(now_ms, ProposeInSync(chosen))
+            core.execute(now_ms, ProposeInSync(chosen, self._replication.id))
 
     def _absent_predecessor(self) -> str:
         """Returns the primary that this node has replaced, if it has all our data and has not connected."""

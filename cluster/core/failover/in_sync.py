@@ -56,13 +56,14 @@ class InSyncSets:
 
     # Agreement
 
-    def propose(self, members: tuple[str, ...]) -> None:
+    def propose(self, members: tuple[str, ...], replication_id: str) -> None:
         """Asks the slot-owning primaries to store `members` as the replicas that have every acknowledged
         write.
 
         Does nothing while an earlier proposal is still waiting for a majority.
         """
         if self._state.can_be_failed_over() and not self.is_proposing() and not self._state.is_comparing_data:
+            self._state.served_id = replication_id
             self._propose(members)
 
     def is_proposing(self) -> bool:

@@ -227,6 +227,8 @@ class Restart:
 
     def _is_newer(self, node_id: str, loaded: DataReport) -> bool:
         data = self._data(node_id)
+        if self._is_strict() and self._is_abandoned_branch(data.position, loaded.position):
+            return False
         if node_id in self._up_to_date_replicas():
             both_empty = data.content is loaded.content is Content.NOTHING
             return not both_empty and relation(loaded.position, data.position) is not Relation.INCLUDES
@@ -241,6 +243,16 @@ class Restart:
             # `is_live`.
             data = DataReport(data.position, data.content)
         return is_newer(data, loaded)
+
+    def _is_abandoned_branch(self, theirs: Position, ours: Position) -> bool:
+        """Returns whether a replica's data has branched off before the data that we served and have loaded.
+
+        It is that of a primary which we have replaced. It can look newer, but lacks values that clients have
+        read here.
+        """
+        our_ids, their_ids = dict(ours.lineage).keys(), dict(theirs.lineage).keys()
+        is_older_term = self._state.served_id in our_ids - their_ids and not our_ids.isdisjoint(their_ids)
+        return is_older_term and relation(theirs, ours) is not Relation.INCLUDES
 
     def _includes_in_sync_data(self, data: DataReport, loaded: DataReport) -> bool:
         """Returns whether `data` has every write that we and our in-sync replicas have.

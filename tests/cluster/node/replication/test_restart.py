@@ -283,3 +283,25 @@ def test_replica_does_not_sync_from_another_node_at_its_primarys_address(acks, s
         assert shard.primary.call("CLUSTER", "RESET", "SOFT") == b"OK"
     shard.until(lambda: not shard.replica.node.core.me.is_replica, 20_000)
     assert shard.replica.call("DBSIZE") == 1
+
+
+def test_a_restarted_primary_does_not_yield_to_the_branch_of_a_primary_that_it_has_replaced():
+    shard = Shard(replicas=2, cluster_write_acks="1", cluster_fast_failover="yes", **AOF)
+    shard.run(2000)
+    shard.write()
+    old = shard.primary
+    shard.isolate(old)
+    assert old.call("RPUSH", KEY, "read").startswith(b"NOREPLICAS")
+    shard.until(lambda: shard.owner() is not old, 30_000)
+    shard.run(100)
+    shard.owner().node.replication.feed_control([b"PING"])
+    shard.network.heal()
+    shard.isolate(*shard.replicas)
+    shard.until(lambda: shard.owner() is old and old.node.core.agreed_in_sync, 30_000)
+    shard.run(500)
+    shard.written.append(b"read")
+    assert old.call("LRANGE", KEY, "0", "-1") == shard.written
+    shard.restart(old)
+    shard.network.heal()
+    shard.run(4 * TIMEOUT_MS)
+    shard.assert_nothing_lost()
