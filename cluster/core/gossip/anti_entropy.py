@@ -58,6 +58,10 @@ network round trips.
 This minimum matters on slow networks, where reconciling takes that long too.
 """
 DIFFERENCES_MIN = 2
+STANDING_MS = 1000
+"""After this time, an unchanged difference is reconciled however many other members agree with us. A primary
+probes its replicas so often that their matching hashes can cancel every mismatch.
+"""
 MEMBERS_PER_PART = 8
 ANSWER_BYTES_MAX = 512 << 10
 
@@ -79,6 +83,7 @@ class AntiEntropy:
         self._differing_since_ms = 0
         self._pulled_ms = -PULL_PERIOD_MS
         self._away = False
+        self._standing, self._standing_since_ms = (0, 0), 0
 
     def compare(self, peer: Peer, view: int) -> None:
         """Compares a member's view hash with ours, and reconciles the views if they keep differing."""
@@ -94,8 +99,15 @@ class AntiEntropy:
         wait_ms = TRIPS_MIN * self._round_trip.timeout_ms(1)
         has_lasted = now_ms - self._differing_since_ms >= max(DIFFERENCE_MIN_MS, wait_ms)
         differs = self._away or (self._differences >= DIFFERENCES_MIN and has_lasted)
-        if differs and now_ms - self._pulled_ms >= max(PULL_PERIOD_MS, wait_ms):
+        if (self._is_standing(view) or differs) and now_ms - self._pulled_ms >= max(PULL_PERIOD_MS, wait_ms):
             self.pull(peer)
+
+    def _is_standing(self, view: int) -> bool:
+        """Watches one pair of differing hashes at a time, and returns whether this one has lasted."""
+        pair, age_ms = (self._state.view_hash, view), self._state.now_ms - self._standing_since_ms
+        if pair != self._standing and age_ms > 2 * STANDING_MS:
+            self._standing, self._standing_since_ms, age_ms = pair, self._state.now_ms, 0
+        return pair == self._standing and age_ms >= STANDING_MS
 
     def was_away(self) -> None:
         """Notes that this node was paused or has restarted and so has missed gossip. It will reconcile its
@@ -107,7 +119,7 @@ class AntiEntropy:
         """Starts to reconcile our view with a member's, by sending it our hashes."""
         self._pulled_ms = self._state.now_ms
         self._away = False
-        self._differences = 0
+        self._differences, self._standing_since_ms = 0, self._state.now_ms
         self._ask(peer, spread=False)
 
     def exchange(self, peer: Peer) -> None:

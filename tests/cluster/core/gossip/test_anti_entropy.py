@@ -244,3 +244,15 @@ def test_a_reply_has_at_least_one_part_and_starts_at_a_random_one(monkeypatch: p
         (part,) = answer.message.parts
         parts.add(part)
     assert len(parts) > 3
+
+
+def test_a_lasting_difference_is_reconciled_although_a_replica_keeps_agreeing() -> None:
+    core = make_core()
+    add_member(core, 1)
+    add_member(core, 2)
+    effects = []
+    for _ in range(6):
+        core.tick(core.now_ms + 250)
+        for number, view in ((1, 7), (2, core.view_hash)):
+            effects += deliver(core, number, bus.Probe(node_id(number), 0, 1, view, 0, 0))
+    assert sent(effects, bus.ViewRequest)
