@@ -109,7 +109,9 @@ class ReadLease:
             if self.ends_ms() < state.now_ms and state.voters.can_reach_majority():
                 period_ms = min(period_ms, RETRY_MS)  # Reads wait, and this round may bring no promise.
             self._next_voters_ms = state.now_ms + period_ms
-            self._prober.probe_all(voter for voter in state.voters.peers if not voter.failed)
+            for voter in state.voters.peers:
+                if not (voter.failed or voter is state.me):
+                    self._prober.probe(voter, keeps_retry=True)
         if settings.fast_failover and state.now_ms >= self._next_replicas_ms:
             self._next_replicas_ms = state.now_ms + max(1, replica_lease_ms(settings.node_timeout_ms) // 4)
             for replica in (state.peers[each] for each in state.replica_index.of(state.me.node_id)):

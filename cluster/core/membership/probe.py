@@ -225,10 +225,11 @@ class Prober:
         self._state.rng.shuffle(self._round)
         return self._state.member(self._round.pop()) if self._round else None
 
-    def probe(self, peer: Peer, *, indirect: bool = False) -> None:
+    def probe(self, peer: Peer, *, indirect: bool = False, keeps_retry: bool = False) -> None:
         """Sends a probe. If the member is PFAIL or FAIL the probe says so, which lets it refute that.
 
-        With `indirect`, a missing ack leads to indirect probes and then to a gossiped suspicion.
+        With `indirect`, a missing ack leads to indirect probes and then to a gossiped suspicion. Frequent
+        probes need `keeps_retry`, or they would forever put off the retry that falls back to TCP.
         """
         state = self._state
         is_pending = peer.ping_sent_ms != 0
@@ -240,8 +241,9 @@ class Prober:
         wait.sent_ms[message.number] = state.now_ms
         wait.tries += 1
         wait.indirect |= indirect
-        wait.due_ms = state.now_ms + self._retry_ms(wait.tries, indirect=wait.indirect)
-        heapq.heappush(self._due, (wait.due_ms, peer.node_id))
+        if is_first or wait.probed_by_link or not keeps_retry:
+            wait.due_ms = state.now_ms + self._retry_ms(wait.tries, indirect=wait.indirect)
+            heapq.heappush(self._due, (wait.due_ms, peer.node_id))
         if (is_first or not is_pending) and not peer.suspected:
             heapq.heappush(self._unanswered, (peer.ping_sent_ms, peer.node_id))
         state.send(peer, message)
