@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import AOF, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.test_liveness import lose_primary_while_another_shard_is_stopped
@@ -95,7 +96,10 @@ def test_a_restarted_replica_in_a_self_managing_cluster(starling):
     assert solve(starling, cluster, "no-successor", "has not synced") == takeover(replica)
 
 
-def test_a_voter_whose_candidate_is_gone_with_the_dead_primary(starling):
+@pytest.mark.parametrize("has_list", [False, True])
+def test_a_voter_whose_candidate_is_gone_with_the_dead_primary(starling, monkeypatch, has_list):
+    if not has_list:  # As beside an older release.
+        monkeypatch.setattr(VoterAgreement, "_must_propose", lambda _: False)
     shard = Shard(replicas=2, cluster_write_acks="1")
     shard.run(3000)
     candidate = shard.hosts[4]
@@ -105,7 +109,12 @@ def test_a_voter_whose_candidate_is_gone_with_the_dead_primary(starling):
     for host in (candidate, shard.primary, shard.replicas[1]):
         host.crash()
     shard.run(20_000)
-    assert solve(starling, shard, "no-successor", "may itself have been replaced") == takeover(shard.replica)
+    if has_list:
+        assert shard.owner() is shard.replica
+    else:
+        assert solve(starling, shard, "no-successor", "may itself have been replaced") == takeover(
+            shard.replica
+        )
 
 
 def test_a_shard_that_refuses_writes_and_a_replica_that_could_return_are_named(starling):
