@@ -165,11 +165,14 @@ class Requests:
         return [(command, body, *rest)]
 
     def _library(self, body: bytes, flag: bytes = b"") -> tuple[bytes, bytes]:
-        """Returns the name and the code of a library that has one function of the same name."""
+        """Returns a function's name and its library's code. The name depends on the body: if the load fails,
+        an older body must not get the new arguments, which could put a write under its redis.set_repl().
+        """
         name = self._value("library-name")
-        fields = b"function_name='%b', callback=function(KEYS, ARGV) %b end" % (name, body)
+        function = b"%b_%b" % (name, sha1(body).hexdigest()[:8].encode())
+        fields = b"function_name='%b', callback=function(KEYS, ARGV) %b end" % (function, body)
         flags = b"'%b'" % flag if flag else b""
-        return name, b"#!lua name=%b\nredis.register_function{%b, flags={%b}}" % (name, fields, flags)
+        return function, b"#!lua name=%b\nredis.register_function{%b, flags={%b}}" % (name, fields, flags)
 
     def _statement(self, args: list[bytes], only_reads: bool) -> bytes:
         """Returns a Lua statement, and adds the arguments that it needs to `args`."""
