@@ -8,6 +8,7 @@ from contextlib import closing, contextmanager, nullcontext
 import pytest
 
 from starling.tools.admin.form import cluster_info, view
+from starling.tools.bench import servers
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Appender
@@ -58,9 +59,22 @@ class MixedCluster(RunningCluster):
         with self._spaced_failover() if self.myself(port).is_primary else nullcontext():
             self.terminate(port)
         self.upgraded = self.upgraded | {port} if upgrade else self.upgraded - {port}
+        if not upgrade:
+            self._prepare_downgrade(self.node_dir(port).folder)
         self.restart(port)
         self.wait_until_ok()
         until("the new nodes to count the old ones", self._are_old_nodes_counted)
+
+    def _prepare_downgrade(self, folder):
+        """Moves the AOF away, and checks that the old release could load it.
+
+        A replica of 41037ec never joins the cluster bus if its full sync overtakes the load of its files.
+        """
+        (aside := folder / "aside").mkdir()
+        (folder / "appendonlydir").rename(aside / "appendonlydir")
+        old = servers.Program("old", self._old_command)
+        with servers.running(old, "--dir", str(aside), "--appendonly", "yes", core=None) as server:
+            assert server.client.call("DBSIZE") > 0
 
     def restart(self, port):
         self.local._command = NODE_COMMAND if port in self.upgraded else self._old_command
@@ -109,6 +123,9 @@ class MixedCluster(RunningCluster):
 
 class MixedSeededCluster(MixedCluster, SeededCluster):
     """A self-managing cluster that nodes of release e662a7c9 or later found."""
+
+    def _prepare_downgrade(self, folder):
+        """Those releases finish loading before they connect to their primary."""
 
     def _are_old_nodes_counted(self):
         """Those report the count too. It differs from 0 only while some node lacks a capability."""
