@@ -22,7 +22,6 @@ from starling.tools.bench.load import fill
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (
     CLUSTER,
-    REFERENCE,
     WAIT_TIMEOUT_S,
     Program,
     RunningServer,
@@ -30,7 +29,7 @@ from starling.tools.bench.servers import (
     running,
     wait_for_cluster,
 )
-from starling.tools.bench.workloads.peers import newest_peers
+from starling.tools.bench.workloads.peers import with_newest_redis
 from starling.tools.up.local import HOST
 
 SLOTS = 4096
@@ -47,8 +46,7 @@ def run_atomic_migration(plan: Plan) -> Rows:
     """Moves SLOTS slots with KEYS keys between two primaries: once without clients for the CPU time, and
     once under writes for the waits. Raises AdminError without Redis 8.4 or newer.
     """
-    redis, version = _reference()
-    programs = [redis if each.name == REFERENCE else each for each in plan.programs]
+    programs, version = with_newest_redis(plan.programs, (8, 4))
     names = (f"key:{number}".encode() for number in count())
     keys = list(islice((name for name in names if key_slot(name) < SLOTS), KEYS))
 
@@ -65,13 +63,6 @@ def run_atomic_migration(plan: Plan) -> Rows:
         ]
 
     yield from run_rounds(plan, programs, read)
-
-
-def _reference() -> tuple[Program, str]:
-    for program, version in newest_peers().items():
-        if program.name == "Redis" and tuple(map(int, version.split("."))) >= (8, 4):
-            return Program(REFERENCE, program.command), version
-    raise AdminError("skipped: Redis 8.4 or newer is not installed (run make peers)")
 
 
 @contextmanager

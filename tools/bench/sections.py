@@ -22,6 +22,7 @@ from starling.tools.bench.conditions import (
 from starling.tools.bench.failover import run_failover
 from starling.tools.bench.latency import run_latency
 from starling.tools.bench.memory import run_memory
+from starling.tools.bench.outages import run_outages
 from starling.tools.bench.relay import run_relay
 from starling.tools.bench.replica_cost import run_replica_cost
 from starling.tools.bench.results import Plan, Rows
@@ -71,4 +72,5 @@ SECTIONS = {
     "failover": Section("Failover", run_failover, 55),
     "start": Section("Startup", run_startup, 20),
     "relay": Section("The relay of standalone-port", run_relay, 300, is_optional=True),
+    "outages": Section("Outages, against Redis with Sentinel", run_outages, 2400, is_optional=True),
 }

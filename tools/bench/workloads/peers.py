@@ -6,10 +6,11 @@ import os
 import re
 import shutil
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.servers import Program
+from starling.tools.bench.servers import REFERENCE, Program
 
 PEERS = ("Redis", "Valkey")
 
@@ -30,6 +31,17 @@ def newest_peers() -> dict[Program, str]:
     if not peers:
         raise AdminError(f"neither redis-server nor valkey-server is in {folder} or on PATH (run make peers)")
     return peers
+
+
+def with_newest_redis(programs: Sequence[Program], oldest: tuple[int, int]) -> tuple[list[Program], str]:
+    """Returns the programs with the newest Redis as the reference, and its version. Raises AdminError if it
+    is older than `oldest`.
+    """
+    for peer, version in newest_peers().items():
+        if peer.name == "Redis" and tuple(map(int, version.split("."))) >= oldest:
+            redis = Program(REFERENCE, peer.command)
+            return [redis if each.name == REFERENCE else each for each in programs], version
+    raise AdminError(f"skipped: Redis {oldest[0]}.{oldest[1]} or newer is not installed (run make peers)")
 
 
 def _version(name: str, path: str) -> tuple[int, ...]:
