@@ -3,15 +3,36 @@
 from __future__ import annotations
 
 import errno
+import os
 import random
 import zlib
 from collections.abc import Callable, Iterable, Iterator
+from typing import Final, Literal
 
-from starling.tools.sim.clock import ScheduledEvent, Simulation
-from starling.tools.sim.nodes.injection import ErrorInjector
+from starling.cluster.node.runtime.errors import error_text
+from starling.tools.sim.clock import Simulation
+from starling.tools.sim.nodes.injection import ErrorInjector, injected
 
-_SYNC_US = 20_000
-Later = Callable[[int, str, Callable[[], None]], ScheduledEvent]
+DiskFault = Literal["full", "read-only", "fsync-errors", "slow", "hanging-fsync", "hanging"]
+
+_SYNCS = frozenset(
+    (
+        *("file.sync", "file.sync_soon", "files.sync_soon"),
+        *("files.write_atomically", "files.truncate", "files.rename"),
+    )
+)
+_ALLOCATES = frozenset(("file.write", "files.write_atomically", "files.replace"))
+_CHANGES = _SYNCS | _ALLOCATES | {"open_append", "files.remove"}
+_ERRORS: Final[dict[DiskFault, tuple[int, frozenset[str]]]] = {
+    "full": (errno.ENOSPC, _ALLOCATES),
+    "read-only": (errno.EROFS, _CHANGES),
+    "fsync-errors": (errno.EIO, _SYNCS),
+}
+_DELAYS: Final[dict[DiskFault, frozenset[str]]] = {
+    "slow": _SYNCS,
+    "hanging-fsync": _SYNCS,
+    "hanging": _CHANGES,
+}
 
 
 class SimDisk:
@@ -23,17 +44,43 @@ class SimDisk:
       disables this.
     - `errors` injects failures into the machine's system calls, including those that do not touch the disk.
     - `rewrite_ms` is the time that an AOF rewrite takes, as with a large data set.
+    - `fault` lasts until it is set to None. A "slow" disk takes `slow_ms` for each fsync, and a "hanging" one
+      completes no change. Such a call blocks the whole node, unless a thread or a child makes it.
     """
 
     def __init__(self) -> None:
         self.errors = ErrorInjector()
         self.rewrite_ms = 0
+        self.fault: DiskFault | None = None
+        self.slow_ms = 500
         self.contents: dict[str, bytes] = {}
         self.locks: set[str] = set()
         self.unsynced: dict[str, bytes | None] = {}
         self.replaced: set[str] = set()
         self.changes_left: int | None = None
         self.power_fails: Callable[[], None] = lambda: None
+        self.block: Callable[[str], None] = lambda _call: None
+
+    def delays(self, call: str, waited_ms: int = 0) -> bool:
+        """Returns whether a system call is still waiting for the disk after `waited_ms`."""
+        if self.fault is None or call not in _DELAYS.get(self.fault, ()):
+            return False
+        return self.fault != "slow" or waited_ms < self.slow_ms
+
+    def check(self, call: str) -> None:
+        """Blocks the node for as long as a system call takes, and raises its error if it fails."""
+        if self.delays(call):
+            self.block(call)
+        self.errors.check(call)
+        if error := self.fault_error(call):
+            raise error
+
+    def fault_error(self, call: str) -> Exception | None:
+        """Returns the error that `fault` causes in a system call."""
+        if self.fault is None:
+            return None
+        number, calls = _ERRORS.get(self.fault, (0, ()))
+        return injected(OSError(number, os.strerror(number))) if call in calls else None
 
     def count_change(self) -> None:
         """Decrements `changes_left`, the number of disk modifications allowed before a simulated power cut.
@@ -87,7 +134,7 @@ class SimFiles:
         self._simulation = simulation
         self._host = host
         self._disk = disk
-        self._check = disk.errors.check
+        self._check = disk.check
 
     def read(self, name: str) -> bytes | None:
         self._check("files.read")
@@ -113,8 +160,9 @@ class SimFiles:
         self._disk.count_change()
 
     def sync_soon(self, name: str) -> None:
-        self._check("files.sync_soon")
-        self._disk.synced(name)
+        self._disk.errors.check("files.sync_soon")
+        if not self._disk.delays("files.sync_soon") and not self._disk.fault_error("files.sync_soon"):
+            self._disk.synced(name)
 
     def enter(self, folder: str) -> str:
         """Simulates chdir. It changes nothing, because the simulated disk has only one directory."""
@@ -185,9 +233,11 @@ class SimAppendFile:
     `cluster.node.world.AppendFile`.
     """
 
-    def __init__(self, later: Later, disk: SimDisk, name: str) -> None:
-        disk.errors.check("open_append")
-        self._later = later
+    def __init__(
+        self, in_background: Callable[[str, Callable[[], None]], None], disk: SimDisk, name: str
+    ) -> None:
+        disk.check("open_append")
+        self._in_background = in_background
         self._disk = disk
         self._name = name
         if name not in disk.contents:
@@ -200,7 +250,7 @@ class SimAppendFile:
         return len(self._disk.contents.get(self._name, b""))
 
     def write(self, data: bytes | bytearray) -> None:
-        self._disk.errors.check("file.write")
+        self._disk.check("file.write")
         if self._name not in self._disk.contents:
             return  # An open file that has been removed still takes writes.
         self._disk.mark_unsynced(self._name, replaced=False)
@@ -208,7 +258,7 @@ class SimAppendFile:
         self._disk.count_change()
 
     def sync(self) -> None:
-        self._disk.errors.check("file.sync")
+        self._disk.check("file.sync")
         self._sync()
 
     def _sync(self) -> None:
@@ -220,7 +270,8 @@ class SimAppendFile:
         covered = self._disk.contents.get(self._name, b"")
 
         def end() -> None:
-            if failure := self._disk.errors.reason("file.sync_soon"):
+            error = self._disk.fault_error("file.sync_soon")
+            if failure := error_text(error) if error else self._disk.errors.reason("file.sync_soon"):
                 done(failure)
                 return
             now = self._disk.contents.get(self._name, b"")
@@ -230,7 +281,7 @@ class SimAppendFile:
                 self._disk.unsynced[self._name] = covered
             done("")
 
-        self._later(_SYNC_US, "fsync", end)
+        self._in_background("file.sync_soon", end)
 
     def close(self) -> None:
         """Does nothing, because a simulated file holds no descriptor."""

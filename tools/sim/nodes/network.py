@@ -51,7 +51,9 @@ Received = Callable[[bytes, str, int], None]
 class Network:
     """A simulated network: tracks the listening ports of all machines and the partitions between them.
 
-    `names` is the simulated DNS, which maps hostnames to IP addresses. Two kinds of faults outlast heal():
+    `names` is the simulated DNS, which maps hostnames to IP addresses in `lookup_ms`.
+
+    Two kinds of faults outlast heal():
 
     - `sides` separates the hosts that it maps to different names. Other hosts reach all of them.
     - `blocked` has pairs of a host and an address to which its TCP connections carry nothing, either way.
@@ -61,6 +63,7 @@ class Network:
         self.simulation = simulation
         self.conditions = Conditions()
         self.names: dict[str, str] = {}
+        self.lookup_ms = 0
         self.streams: dict[tuple[str, int], tuple[SocketOwner, Accept]] = {}
         self.datagrams: dict[tuple[str, int], tuple[SocketOwner, Received]] = {}
         self.sides: dict[str, str] = {}

@@ -9,6 +9,8 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import NoReturn
 
+from greenlet import getcurrent, greenlet
+
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.world import STOPPED, Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind
 from starling.cluster.server.event_loop import LoopStatistics
@@ -25,6 +27,7 @@ _CHUNK_BYTES = 1 << 16
 _FORK_CHUNK_US = 1000
 _SLOW_CHILD_US = 20_000
 _FAILED_CONNECT_US = 100
+_DISK_US = 20_000
 
 __all__ = ["NO_ALLOCATIONS", "ProcessEnded", "SimAppendFile", "SimChild", "SimDisk", "SimWorld"]
 
@@ -167,7 +170,8 @@ class SimChild:
         if not self._chunks:
             self._done(self._failure)
             return
-        if self._world.simulation.now_us < self._ready_us:
+        late_ms = (self._world.simulation.now_us - self._ready_us) // 1000
+        if late_ms < 0 or (self._writes_file and self._world.disk.delays("files.write_atomically", late_ms)):
             self._world.later(_SLOW_CHILD_US, "child", self._step)  # In steps, so that kill() ends it soon.
             return
         try:
@@ -213,8 +217,12 @@ class SimWorld:
         self.on_log: Callable[[str], None] = lambda _line: None
         self.exit_code: int | None = None
         self.lines: list[str] = []
-        self._disk = disk
+        self.disk = disk
         disk.power_fails = self._lose_power
+        disk.block = self._block
+        self._blockable: greenlet | None = None
+        """The callback in progress, if it began while the disk had a fault."""
+        self.is_blocked = False
         self._paused = False
         self._held: deque[Callable[[], None]] = deque()
 
@@ -242,17 +250,24 @@ class SimWorld:
     def resume(self) -> None:
         """Resumes the process like SIGCONT, and runs the queued callbacks in order."""
         self._paused = False
-        while self._held and not self._paused:
+        self._run_held()
+
+    def _run_held(self) -> None:
+        while self._held and not (self._paused or self.is_blocked):
             self.run(self._held.popleft())
 
     def run(self, action: Callable[[], None]) -> None:
         """Runs a timer or socket callback of the simulated process. The callback is queued while the process
-        is paused, and dropped if the process is dead.
+        is paused or waits for its disk, and dropped if the process is dead.
         """
         if not self.alive:
             return
-        if self._paused:
+        if self._paused or self.is_blocked:
             self._held.append(action)
+            return
+        if self.disk.fault is not None and not self._blockable:
+            self._blockable = greenlet(self.run)
+            self._blockable.switch(action)
             return
         try:
             action()
@@ -260,6 +275,41 @@ class SimWorld:
             pass
         except Exception as error:
             self.report_error("a callback", error)
+
+    def _block(self, call: str) -> None:
+        """Suspends the running callback in a system call, while the rest of the simulation continues."""
+        blocked, simulation = getcurrent(), self.simulation
+        if blocked is not self._blockable:
+            return
+
+        def wake() -> None:
+            blocked.parent = getcurrent()
+            blocked.switch()
+            self._run_held()
+
+        began_ms = self.now_ms()
+        self.is_blocked = True
+        while self.alive and (self._paused or self.disk.delays(call, self.now_ms() - began_ms)):
+            simulation.at(simulation.now_us + _DISK_US, self.host, "disk", wake)
+            blocked.parent.switch()
+        self.is_blocked = False
+        if not self.alive:
+            raise ProcessEnded
+
+    def _in_background(self, call: str, end: Callable[[], None], waited_us: int = 0) -> None:
+        """Calls `end` once the disk has completed another thread's system call."""
+        if waited_us and not self.disk.delays(call, waited_us // 1000):
+            end()
+        else:
+            self.later(_DISK_US, "fsync", partial(self._in_background, call, end, waited_us + _DISK_US))
+
+    def _write_in_child(self, name: str, data: bytes) -> None:
+        """Writes a file without blocking the node: the child has already waited for the disk."""
+        blockable, self._blockable = self._blockable, None
+        try:
+            self.files.write_atomically(name, data)
+        finally:
+            self._blockable = blockable
 
     def later(self, delay_us: int, what: str, action: Callable[[], None]) -> ScheduledEvent:
         """Schedules a callback of this process after `delay_us`."""
@@ -272,7 +322,7 @@ class SimWorld:
             return
         self.exit_code = exit_code
         self.network.drop_process(self)
-        self._disk.locks.clear()
+        self.disk.locks.clear()
         for link in list(self.links):
             link.owner_died()
 
@@ -367,7 +417,9 @@ class SimWorld:
 
     def resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
         host = None if self.errors.reason("resolve") else self.network.names.get(name)
-        self.call_at(self.now_ms(), lambda: done((host,) if host is not None else ()))
+        self.call_at(
+            self.now_ms() + self.network.lookup_ms, lambda: done((host,) if host is not None else ())
+        )
 
     def datagram(self, host: str, port: int, received: Callable[[bytes, str, int], None]) -> SimDatagrams:
         self.errors.check("datagram")
@@ -403,12 +455,12 @@ class SimWorld:
     ) -> SimChild:
         self.errors.check("fork_save")
         data = _produced(produce, progress)
-        write = partial(self.files.write_atomically, name)
-        delay_ms = self._disk.rewrite_ms if "aof" in name else 0
+        write = partial(self._write_in_child, name)
+        delay_ms = self.disk.rewrite_ms if "aof" in name else 0
         return SimChild(self, [data], write, done, writes_file=True, delay_ms=delay_ms)
 
     def open_append(self, name: str) -> SimAppendFile:
-        return SimAppendFile(self.later, self._disk, name)
+        return SimAppendFile(self._in_background, self.disk, name)
 
     def log(self, line: str) -> None:
         self.simulation.note(self.host, line)

@@ -125,3 +125,46 @@ def test_abort_stops_the_calling_code() -> None:
     pair.simulation.run_for(10)
     assert pair.worlds[0].exit_code == 1
     assert not reached
+
+
+@pytest.mark.parametrize(
+    ("fault", "message"), [("full", "No space"), ("read-only", "Read-only"), ("fsync-errors", "Input/output")]
+)
+def test_failing_disk_keeps_its_files_readable(fault, message) -> None:
+    world = Pair().worlds[0]
+    world.files.write_atomically("a", b"old")
+    world.disk.fault = fault
+    with pytest.raises(OSError, match=message):
+        world.files.write_atomically("a", b"new")
+    assert world.files.read("a") == b"old"
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_hanging_disk_blocks_the_process_in_the_call(is_killed) -> None:
+    pair = Pair()
+    world = pair.worlds[0]
+    world.disk.fault = "hanging"
+    world.later(0, "write", lambda: world.files.write_atomically("a", b"new"))
+    pair.client_link.write(b"one")
+    pair.simulation.run_for(5000)
+    assert (world.files.read("a"), pair.server.data) == (None, b"")
+    if is_killed:
+        world.kill()
+    world.disk.fault = None
+    pair.simulation.run_for(100)
+    assert (world.files.read("a"), pair.server.data) == ((None, b"") if is_killed else (b"new", b"one"))
+
+
+def test_slow_disk_and_resolver_delay_background_work_but_not_the_process() -> None:
+    pair = Pair()
+    world = pair.worlds[0]
+    done: list[object] = []
+    world.disk.fault, world.disk.slow_ms, pair.network.lookup_ms = "slow", 500, 550
+    world.open_append("a").sync_soon(done.append)
+    world.fork_save("b", lambda: [b"saved"], done.append)
+    world.resolve("unknown", done.append)
+    pair.client_link.write(b"one")
+    pair.simulation.run_for(490)
+    assert (done, pair.server.data) == ([], b"one")
+    pair.simulation.run_for(100)
+    assert done == ["", "", ()]
