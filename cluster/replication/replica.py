@@ -304,7 +304,9 @@ class PrimaryLink:
 
     def _on_pong(self, line: bytes) -> None:
         tolerated = (b"+", b"-NOAUTH", b"-NOPERM", b"-ERR operation not permitted")
-        if not line.startswith(tolerated):
+        # A cluster primary with a failed disk needs a replica to hand over to.
+        is_sick = self._options.cluster_enabled and line.startswith(b"-MISCONF")
+        if not (line.startswith(tolerated) or is_sick):
             raise PsyncError(f"Error reply to PING from master: '{line.decode('latin-1')}'")
         self._log("notice", "Master replied to PING, replication can continue...")
         self._phase = _REPLIES
