@@ -88,7 +88,7 @@ class FailoverCommand:
 
 @value
 class HandOver:
-    """Asks the first eligible one of these replicas to take over, because this primary is shutting down.
+    """Asks the best one of these replicas to take over, because this primary is shutting down.
 
     It is safe to repeat the command until the failover is done.
     """

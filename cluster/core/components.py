@@ -23,6 +23,7 @@ from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.replica_migration import SpareReplicas
 from starling.cluster.core.failover.restart import Restart
 from starling.cluster.core.failover.roles import Roles
+from starling.cluster.core.failover.step_down import StepDown
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.failover.voter import Voter
 from starling.cluster.core.failover.voter_agreement import VoterAgreement
@@ -133,7 +134,10 @@ class Components(Queries):
             self._manual_status,
             self._agreement,
         )
-        self._manual = ManualFailover(self, self._manual_status, self._candidate, self._epochs, self._in_sync)
+        self._manual = ManualFailover(
+            self, self._manual_status, self._candidate, self._epochs, self._in_sync, self._prober
+        )
+        self._step_down = StepDown(self, self._prober, self._candidate, self._manual, self._manual_status)
         self._restart = Restart(self, self._records, self._in_sync, self._manual)
         self._grants = EpochGrants(self, self._records, self._announcer, self._epochs, self._reelection)
         self._spare = SpareReplicas(self, self._roles)
@@ -170,6 +174,7 @@ class Components(Queries):
             self._crashes,
             self._manual,
             self._candidate,
+            self._step_down,
             self._read_lease,
             self._in_sync,
             self._reelection,

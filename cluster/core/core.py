@@ -74,7 +74,7 @@ class Core(Dispatch):
         me.hostname = settings.announce_hostname
         me.client_endpoint = settings.client_endpoint
         me.standalone_ports = settings.standalone_ports
-        me.no_failover = settings.replica_no_failover
+        me.no_failover, me.priority = settings.replica_no_failover, settings.replica_priority
         self._open(settings, rng, now_ms, me)
         self.emit(ClusterEvent("debug", f"Node {me.node_id} has started", "started", me.node_id))
         unsharded.warn_of_few_voters(self)
@@ -185,7 +185,7 @@ class Core(Dispatch):
             me.port, me.tls_port = settings.announce_port, settings.announce_tls_port
         me.bus_port = settings.announce_bus_port or me.bus_port
         me.hostname = settings.announce_hostname
-        me.no_failover = settings.replica_no_failover
+        me.no_failover, me.priority = settings.replica_no_failover, settings.replica_priority
         if (me.client_endpoint, me.standalone_ports) != (settings.client_endpoint, settings.standalone_ports):
             me.client_endpoint, me.standalone_ports = settings.client_endpoint, settings.standalone_ports
             # An incarnation above the saved bound makes every member repeat its capability query.
@@ -193,6 +193,7 @@ class Core(Dispatch):
         elif before != me.member_fact():
             self._announcer.member()
         self._roles.emit_role()
+        self._prober.announce_health(self.autopilot.coordinator_id)
         self.discovery.settings_changed()
         self._settle()
 

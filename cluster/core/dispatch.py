@@ -316,6 +316,9 @@ class Dispatch(Components):
             self.linked_to, self.data_source = primary.node_id, (primary.node_id, primary.config_epoch)
         self.primary_is_comparing = command.primary_is_comparing
         self.status_number += 1
+        self.me.link_down = self.settings.unsharded and self.me.is_replica and not command.link_up
+        self._step_down.status_reported(command)
+        self._prober.announce_health(self.autopilot.coordinator_id)
         self.diverged, self.has_keys = command.diverged, command.has_keys
         # A founding cluster has no data to lack, and is spared a rumor from each of its replicas.
         if (command.link_up or command.void or command.diverged) and not self.is_founding:

@@ -13,6 +13,7 @@ from starling.cluster.core.settings import (
     StandalonePorts,
 )
 from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.health import DEFAULT_PRIORITY, NodeHealth
 from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, FailFact, MemberFact
 
 
@@ -48,6 +49,7 @@ class Peer:
 
     Failover:
 
+    - `health`, `priority`, `link_down`: as in its last Probe or Ack. An older release has the defaults.
     - `voted_epoch`: the last epoch in which this node voted in an election about the member.
     - `granted_epoch`: the greatest config epoch that this node has approved for it
       (failover/epoch_grants.py).
@@ -90,6 +92,9 @@ class Peer:
     demoted_ms: int = 0
     wants_replicas: bool = False
     is_loading: bool = False
+    health: NodeHealth = NodeHealth.OK
+    priority: int = DEFAULT_PRIORITY
+    link_down: bool = False
     capabilities: Capability | None = None
     capabilities_valid_until: int = 0
     client_endpoint: ClientEndpoint = NO_CLIENT_ENDPOINT

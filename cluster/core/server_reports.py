@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import TypeAlias
 
+from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.position import DataReport
 from starling.protocol.values import value
@@ -22,6 +23,7 @@ class ReplicationStatus:
       with its replicas'.
     - `ping_period_ms`: repl-ping-replica-period. An idle primary is silent for that long.
     - `diverged`: this replica could not apply a command from its primary.
+    - `online_replicas`: the ids of the replicas that receive this node's stream.
     """
 
     offset: int
@@ -33,6 +35,8 @@ class ReplicationStatus:
     ping_period_ms: int = 10_000
     diverged: bool = False
     has_keys: bool = False
+    health: NodeHealth = NodeHealth.OK
+    online_replicas: tuple[str, ...] = ()
 
 
 @value

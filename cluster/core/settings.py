@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
+from starling.protocol.gossip.health import DEFAULT_PRIORITY
 
 ELECTION_MIN_MS = 2000
 FAST_TAKEOVER_MS = 2000
@@ -78,7 +79,9 @@ class Settings:
     allow_replica_migration: bool = True
     migration_barrier: int = 1
     replica_no_failover: bool = False
+    replica_priority: int = DEFAULT_PRIORITY
     fast_failover: bool = False
+    sick_failover: bool = False
     write_acks: int = 0
     require_full_coverage: bool = True
     allow_reads_when_down: bool = False

@@ -209,6 +209,7 @@ _VOTER_LIST = record(VoterList, {"term": VERSION, "version": VERSION, "ids": _NO
 _BY_VOTER = {"voters_version": VERSION}
 _LEASE = record(Lease, {"primary_id": OPTIONAL_ID, "remaining_ms": VERSION})
 _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
+_HEALTH = {"health": U8, "priority": U32, "link_down": FLAG}
 
 # The wire number of each message kind. Append only: a number keeps its meaning while LAYOUT_VERSION is
 # unchanged. The numbers 1, 2 and 16 belonged to retired messages and must not be reused.
@@ -225,8 +226,12 @@ _LAYOUTS: dict[int, Layout] = {
         added={"cluster_id": OPTIONAL_ID, "is_unsharded": FLAG},
     ),
     31: Layout(AddressHint, {"target_id": NODE_ID, "host": HOST}),
-    3: Layout(Probe, _PROBE),
-    4: Layout(Ack, {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS}, added={"promise_ms": U64, **_BY_VOTER}),
+    3: Layout(Probe, _PROBE, added=_HEALTH),
+    4: Layout(
+        Ack,
+        {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS},
+        added={"promise_ms": U64, **_BY_VOTER, **_HEALTH},
+    ),
     5: Layout(ProbeRequest, {"target_id": NODE_ID}),
     6: Layout(IndirectAck, {"target_id": NODE_ID}),
     7: Layout(Rumors, {"number": U32, "rumors": many(_RUMOR, RUMORS_MAX)}),

@@ -18,6 +18,7 @@ from dataclasses import field
 from enum import IntEnum
 from typing import TYPE_CHECKING, ClassVar, TypeAlias
 
+from starling.protocol.gossip.health import DEFAULT_PRIORITY
 from starling.protocol.values import value
 
 if TYPE_CHECKING:
@@ -401,6 +402,9 @@ class Probe(Message):
     `accused` is nonzero if the sender has marked the receiver PFAIL or FAIL. It holds the receiver's
     incarnation (a counter that only the receiver raises) at the time of marking. The receiver clears the mark
     by announcing a higher incarnation.
+
+    `health` is the sender's NodeHealth. In an unsharded cluster, `priority` is its replica-priority, and
+    `link_down` says that it is a replica without a working link to its primary.
     """
 
     kind: ClassVar[str] = "ping"
@@ -408,13 +412,16 @@ class Probe(Message):
     view: int
     offset: int
     accused: int
+    health: int = 0
+    priority: int = DEFAULT_PRIORITY
+    link_down: bool = False
 
 
 @value
 class Ack(Message):
     """The reply (pong) to a Probe (ping). It echoes `number`.
 
-    `view`, `offset` and `accused` are as in a Probe from the replying node. `stale` is True if the pinging
+    The other fields that a Probe has too describe the replying node. `stale` is True if the pinging
     node claims slots that belong, or may soon belong, to another node.
 
     With cluster-write-acks, `doubted` lists the primaries that the replying node has voted to replace. They
@@ -431,6 +438,9 @@ class Ack(Message):
     doubted: tuple[str, ...] = ()
     promise_ms: int = 0
     voters_version: int = 0
+    health: int = 0
+    priority: int = DEFAULT_PRIORITY
+    link_down: bool = False
 
 
 @value
@@ -833,7 +843,7 @@ class View(Message):
 
 @value
 class TakeOverRequest(Message):
-    """A primary that is shutting down asks its replica to start a manual failover."""
+    """A primary that is shutting down or sick asks its replica to start a manual failover."""
 
     kind: ClassVar[str] = "mfask"
 

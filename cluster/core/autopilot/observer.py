@@ -10,6 +10,7 @@ from starling.cluster.core.autopilot.snapshot import Failure, Liveness, Member, 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.autopilot_state import Shape, Step
+from starling.protocol.gossip.health import NodeHealth
 
 BACKOFF_MS = 1000
 """How long no step is planned for a node whose step has failed. It doubles with each further failure."""
@@ -99,7 +100,8 @@ class Observer:
             primary_id=(peer.primary_id or "") if peer.is_replica else "",
             slots=peer.owned.bit_count(),
             owned=peer.owned,
-            no_failover=peer.no_failover,
+            no_failover=peer.no_failover or peer.health is not NodeHealth.OK,
+            priority=peer.priority,
             is_seed=peer.node_id in state.seed_ids,
             liveness=Liveness.DOWN if peer.failed else Liveness.UNSURE,
             down_ms=state.now_ms - peer.failed_since_ms if peer.failed else 0,

@@ -169,6 +169,8 @@ class Participant:
                 self._release(step, is_approved=request is Request.RUN_APPROVED)
             case StepKind.FAILOVER:
                 self._require_replica_of(step.peer_id)
+                if state.me.health.is_sick:
+                    raise CommandRefused(f"the node is sick ({state.me.health.label})")
                 self._manual.start("")
             case StepKind.MOVE:
                 self._primary(step.peer_id)

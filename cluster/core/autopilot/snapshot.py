@@ -7,6 +7,7 @@ from dataclasses import field
 from enum import Enum, auto
 
 from starling.protocol.gossip.autopilot_state import ClusterConfig, Step
+from starling.protocol.gossip.health import DEFAULT_PRIORITY
 from starling.protocol.gossip.usage import NO_USAGE, Balancing, Usage
 from starling.protocol.values import value
 
@@ -34,6 +35,7 @@ class Member:
     - `slots`: the number of slots that it owns, and `owned` their bitmap.
     - `is_seed`: it has answered at an entry of the coordinator's cluster-seeds.
     - `down_ms`: how long it has been FAIL.
+    - `no_failover`: it must not be promoted, because of its directives or its health.
 
     From its reports:
     - `balance`: its cluster-balance.
@@ -52,6 +54,7 @@ class Member:
     slots: int = 0
     owned: int = field(default=0, repr=False)
     no_failover: bool = False
+    priority: int = DEFAULT_PRIORITY
     is_seed: bool = False
     liveness: Liveness = Liveness.UP
     down_ms: int = 0

@@ -1,7 +1,7 @@
 """The candidate's side of a failover election: a replica asks the voters (voter.py) to replace its primary.
 
 The basic rules are those of Redis. The replica waits for the FAIL to reach the voters, and longer if other
-replicas have a higher replication offset. It then takes a new epoch and requests votes. It derives the epoch
+replicas rank before it (ranking.py). It then takes a new epoch and requests votes. It derives the epoch
 from its primary's rank among the failed primaries, so that shards that fail together can elect in parallel.
 
 Two candidates that pick the same epoch split the votes. A voter that has voted for the other one refuses
@@ -17,8 +17,8 @@ primary with a smaller id that is being voted against. It also does not run agai
 few voters are reachable.
 
 Redis waits 500 ms plus a random 0-500 ms before requesting votes. With a node timeout below 2 s that would be
-much of the outage, so both delays are capped at a quarter of the node timeout. After a crash
-(crashes.py), the best replica does not wait at all.
+much of the outage, so both delays are capped at a quarter of the node timeout. With
+cluster-fast-failover, the best replica does not wait at all.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from starling.cluster.core.effects import ClusterEvent
+from starling.cluster.core.failover import ranking
 from starling.cluster.core.failover.crashes import Crashes
 from starling.cluster.core.failover.obstacles import LOG_TEXTS, Obstacle, data_obstacle, is_too_old
 from starling.cluster.core.failover.roles import Roles
@@ -51,7 +52,7 @@ from starling.protocol.gossip.messages import (
 
 DELAY_MAX_MS = 500
 RANK_DELAY_MS = 1000
-CRASH_RANK_DELAY_MS = 200
+FAST_RANK_DELAY_MS = 200
 REPEAT_MS = 100
 BACKOFF_MS = 200
 LISTING_WAIT_MS = 300
@@ -105,7 +106,7 @@ class Candidate:
         self._start_ms: int | None = None
         self._epoch: int | None = None
         self._rank = 0
-        self._is_after_crash = False
+        self._is_fast = False
         self._votes: dict[str, Vote] = {}
         self._primary_id = ""
         self._backoffs = 0
@@ -119,12 +120,14 @@ class Candidate:
         """Whether the voters' in-sync record for our primary is known to leave this replica out."""
         self._disputed_since_ms: int | None = None
         """Since when a majority has voted for us, but some of those voters may have been replaced."""
+        self.passed_over: tuple[frozenset[str], int] = frozenset(), 0
+        """The preferred replicas that this node has beaten in its last election, and when."""
 
     def abandon(self) -> None:
         self._give_up()
         self._start_ms = None
         self._backoffs = 0
-        self._is_after_crash = False
+        self._is_fast = False
         self._votes.clear()
 
     def _give_up(self) -> None:
@@ -230,12 +233,7 @@ class Candidate:
             self._give_up()
             return
         now_ms = self._state.now_ms
-        is_waiting = self._epoch is None and not (self._backoffs or self._is_after_crash)
-        if (
-            self._start_ms is None
-            or now_ms - self._start_ms >= 2 * self._state.settings.election_ms
-            or (is_waiting and self._crashes.is_down(primary))
-        ):
+        if self._start_ms is None or now_ms - self._start_ms >= 2 * self._state.settings.election_ms:
             self._schedule(primary)
         if not self._is_in_progress():
             self._give_up()
@@ -281,12 +279,15 @@ class Candidate:
     def _schedule(self, primary: Peer) -> None:
         state = self._state
         self.abandon()
-        self._is_after_crash = self._crashes.is_down(primary)
-        if self._manual.can_start or self._is_after_crash:
+        self._is_fast = state.settings.fast_failover
+        # The ranks need fresh offsets. A crash check has asked for them already.
+        if not (self._manual.can_start or self._crashes.is_down(primary)):
+            self._prober.probe_all(ranking.siblings(state))
+        if self._manual.can_start or self._is_fast:
             self._start_ms = state.now_ms
             return
         delay_ms = min(DELAY_MAX_MS, state.settings.node_timeout_ms // 4)
-        self._rank = self._our_rank(primary)
+        self._rank = ranking.rank(state)
         wait_ms = delay_ms + state.rng.randint(0, delay_ms) + self._rank * RANK_DELAY_MS
         self._start_ms = state.now_ms + wait_ms
         state.trace(
@@ -294,28 +295,12 @@ class Candidate:
             f"Start of election delayed for {wait_ms} milliseconds "
             f"(rank #{self._rank}, offset {state.offset}).",
         )
-        for sibling in self._siblings(primary):
-            self._prober.probe(sibling)
-
-    def _siblings(self, primary: Peer) -> list[Peer]:
-        state = self._state
-        ids = state.replica_index.of(primary.node_id)
-        return [state.peers[node_id] for node_id in ids if node_id != state.me.node_id]
-
-    def _our_rank(self, primary: Peer) -> int:
-        """Returns the number of other eligible replicas of our primary that have a higher replication
-        offset.
-        """
-        return sum(
-            not sibling.no_failover and not sibling.failed and sibling.replication_offset > self._state.offset
-            for sibling in self._siblings(primary)
-        )
 
     def _wait_for_start(self, primary: Peer) -> None:
         state = self._state
         assert self._start_ms is not None
-        is_ranked = not (self._manual.can_start or self._is_after_crash)
-        if is_ranked and (rank := self._our_rank(primary)) > self._rank:
+        is_ranked = not (self._manual.can_start or self._is_fast)
+        if is_ranked and (rank := ranking.rank(state)) > self._rank:
             self._start_ms += (rank - self._rank) * RANK_DELAY_MS
             self._rank = rank
             state.trace("warning", f"Replica rank updated to #{rank}.")
@@ -323,22 +308,11 @@ class Candidate:
             self._take_epoch(primary)
 
     def _due_ms(self) -> int:
-        """Returns when to request votes.
-
-        After a crash there is no random delay to break a tie, so the node id does. A replica that has not
-        answered our probe may be ahead of us, and is ranked first until it does.
-        """
-        state, primary = self._state, self._state.primary()
+        """Returns when to request votes."""
         assert self._start_ms is not None
-        if primary is None or not self._is_after_crash or self._backoffs or self._manual.can_start:
+        if not self._is_fast or self._backoffs or self._manual.can_start:
             return self._start_ms
-        ours = -state.offset, state.me.node_id
-        rank = sum(
-            bool(each.ping_sent_ms) or (-each.replication_offset, each.node_id) < ours
-            for each in self._siblings(primary)
-            if not (each.no_failover or each.failing or each.is_loading)
-        )
-        return self._start_ms + rank * CRASH_RANK_DELAY_MS
+        return self._start_ms + ranking.strict_rank(self._state) * FAST_RANK_DELAY_MS
 
     def _take_epoch(self, primary: Peer, *, skip: int = 0) -> None:
         state = self._state
@@ -560,6 +534,9 @@ class Candidate:
     def take_over(self, primary: Peer, config_epoch: int, *, succeeds_replica_lease: bool = False) -> None:
         """Promotes this replica and claims all of the primary's slots at `config_epoch`."""
         slots = primary.owned
+        is_automatic = self._manual.is_chosen or (self._start_ms is not None and not self._manual.can_start)
+        beaten = ranking.preferred_siblings(self._state) if is_automatic else frozenset()
+        self.passed_over = beaten, self._state.now_ms
         self._records.promoted(succeeds_replica_lease=succeeds_replica_lease)
         self._state.current_epoch = max(self._state.current_epoch, config_epoch)
         self._state.trace("warning", f"configEpoch set to {config_epoch} after successful failover")

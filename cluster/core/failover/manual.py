@@ -5,7 +5,7 @@ Once the replica has reached that offset no write can be lost, and it runs an el
 not FAIL. FORCE skips the primary, which may be dead. TAKEOVER skips the voters too and takes a config epoch
 without agreement. If the failover is not done within TIMEOUT_MS, both nodes resume their roles.
 
-A primary that is shutting down asks its best replica to start the default failover. The primary only sends
+A primary that is shutting down or sick asks its best replica to start the default failover. It only sends
 the request, so a lost, duplicated or late request affects only when the replica takes over, and never loses
 data.
 
@@ -20,6 +20,8 @@ from starling.cluster.core.effects import PauseWrites
 from starling.cluster.core.failover.candidate import Candidate, ManualFailoverStatus
 from starling.cluster.core.failover.epochs import Epochs
 from starling.cluster.core.failover.in_sync import InSyncSets
+from starling.cluster.core.failover.ranking import preference
+from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import PausedOffset, PauseRequest, TakeOverRequest
@@ -28,6 +30,9 @@ TIMEOUT_MS = 5000
 PAUSE_FACTOR = 2
 REPEAT_MS = 100
 CATCH_UP_MS = 10
+SILENT_MS = 300
+AVOID_MS = 120_000
+"""How long other replicas are preferred to one whose failover has timed out."""
 
 
 class ManualFailover:
@@ -40,12 +45,14 @@ class ManualFailover:
         candidate: Candidate,
         epochs: Epochs,
         in_sync: InSyncSets,
+        prober: Prober,
     ) -> None:
         self._state = state
         self._status = status
         self._candidate = candidate
         self._epochs = epochs
         self._in_sync = in_sync
+        self._prober = prober
         self._next_ms = 0
         self._planned = (0, 0)
         """The primary's config epoch at the last planned failover, and when that failover times out."""
@@ -54,6 +61,7 @@ class ManualFailover:
         # The primary's side
         self._replica_id: str | None = None
         self._paused_status = 0
+        self._timed_out = "", 0
 
     def replace_restarted_primary(self) -> None:
         """Starts a forced failover because our primary has restarted with older data and asked us to take
@@ -94,15 +102,27 @@ class ManualFailover:
         self._status.can_start = forced
 
     def hand_over(self, command: HandOver) -> None:
-        """Asks the first eligible replica in `command.replica_ids` to take over from this primary, which is
-        shutting down. Raises CommandRefused if none is eligible.
-        """
+        """Asks a replica to take over from this primary, which is shutting down. Raises CommandRefused."""
         state = self._state
         replicas = [state.peers[node_id] for node_id in command.replica_ids if node_id in state.peers]
-        successor = next(filter(self._is_eligible, replicas), None)
-        if state.me.is_replica or successor is None:
+        if state.me.is_replica or self.ask_best(replicas) is None:
             raise CommandRefused("ERR No replica can take over")
-        state.send(successor, TakeOverRequest(state.me.node_id, state.current_epoch))
+
+    def ask_best(self, replicas: list[Peer]) -> Peer | None:
+        """Asks the best eligible replica to take over, the first among equals, and returns it."""
+        state = self._state
+        successor = min(filter(self._is_eligible, replicas), key=self._sort_key, default=None)
+        if successor is not None:
+            state.send(successor, TakeOverRequest(state.me.node_id, state.current_epoch))
+            self._prober.probe(successor, keeps_retry=True)
+        return successor
+
+    def _sort_key(self, replica: Peer) -> tuple[bool, bool, tuple[bool, int]]:
+        """A preferred replica that hangs or cannot catch up must not use up every attempt."""
+        now_ms = self._state.now_ms
+        is_silent = 0 < replica.ping_sent_ms < now_ms - SILENT_MS
+        node_id, at_ms = self._timed_out
+        return is_silent, replica.node_id == node_id and now_ms < at_ms + AVOID_MS, preference(replica)
 
     def plan(self) -> None:
         """Starts a failover to the best replica, on any node of an unsharded cluster. Raises
@@ -118,26 +138,25 @@ class ManualFailover:
         replicas = [
             each
             for each in map(state.peers.__getitem__, sorted(state.replica_index.of(primary.node_id)))
-            if not (each.failing or each.no_failover or each.is_loading)
+            if not (each.failing or each.no_failover or each.is_loading or each.health.is_sick)
             and (primary is not state.me or self._is_eligible(each))
         ]
         if not replicas:
             raise CommandRefused("NOGOODSLAVE No suitable replica to promote")
         self._planned = primary.config_epoch, state.now_ms + TIMEOUT_MS
-        best = max(replicas, key=lambda each: each.replication_offset)
+        best = min(replicas, key=lambda each: (self._sort_key(each), -each.replication_offset))
         request = TakeOverRequest(state.me.node_id, state.current_epoch)
         state.send(best if primary is state.me else primary, request, reliable=True)
 
     def _is_eligible(self, replica: Peer) -> bool:
-        """Returns whether `replica` is a reachable replica of ours that allows failover. With
+        """Returns whether `replica` is a reachable, healthy replica of ours that allows failover. With
         cluster-write-acks it must also be listed as having every acknowledged write.
         """
         is_our_replica = replica.primary_id == self._state.me.node_id
         in_sync = self._in_sync.agreed if self._state.settings.write_acks else None
         is_trusted = in_sync is None or replica.node_id in in_sync
-        return (
-            is_our_replica and is_trusted and not (replica.failed or replica.suspected or replica.no_failover)
-        )
+        is_fit = not (replica.failing or replica.no_failover or replica.health.is_sick)
+        return is_our_replica and is_trusted and is_fit
 
     def receive_take_over_request(self, source: Peer, message: TakeOverRequest) -> None:
         me = self._state.me
@@ -150,6 +169,8 @@ class ManualFailover:
             return
         if source is not self._state.primary() or self._status.is_pending or self._state.diverged:
             return
+        if me.health.is_sick or me.no_failover:
+            return  # The primary has yet to learn of that.
         self._begin()
         self._state.trace("warning", "Manual failover primary request accepted.")
 
@@ -175,6 +196,7 @@ class ManualFailover:
             return
         if state.now_ms >= self._status.ends_ms:
             state.trace("warning", "Manual failover timed out.")
+            self._timed_out = self._replica_id or "", state.now_ms
             self.abandon()
             self._candidate.abandon()
             return

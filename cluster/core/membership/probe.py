@@ -37,6 +37,8 @@ from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.membership.tcp_fallback import TcpFallback
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.health import DEFAULT_PRIORITY, NodeHealth
 from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectAck, Probe, ProbeRequest
 from starling.protocol.values import value
 
@@ -63,6 +65,8 @@ A node that suspects a partition first probes only a sample. With 10% of the mem
 one sample in forty exceeds this fraction needlessly. With the majority unreachable, only one sample in
 thousands stays below it.
 """
+_NO_HEALTH = 0, DEFAULT_PRIORITY, False
+"""The defaults of the health fields, which are not encoded. Release 41037ec would reject them."""
 
 
 @dataclass(slots=True)
@@ -124,6 +128,7 @@ class Prober:
         self._sample: list[str] = []
         self._sample_due_ms = 0
         self._indirect_requests: dict[str, dict[str, int]] = {}
+        self._announced: tuple[object, ...] | None = None
         self.next_number = FIRST_PROBE_NUMBER
 
     def deadline_ms(self) -> int | None:
@@ -269,8 +274,29 @@ class Prober:
         number = self.next_number
         self.next_number = number + 1 if number < 0xFFFFFFFF else FIRST_PROBE_NUMBER
         return Probe(
-            state.me.node_id, state.current_epoch, number, state.view_hash, state.offset, accusation(peer)
+            state.me.node_id,
+            state.current_epoch,
+            number,
+            state.view_hash,
+            state.offset,
+            accusation(peer),
+            *(self._own_health() if peer.supports(Capability.EXTENSIBLE) else _NO_HEALTH),
         )
+
+    def _own_health(self) -> tuple[int, int, bool]:
+        me = self._state.me
+        return me.health, me.priority, me.link_down
+
+    def announce_health(self, coordinator_id: str) -> None:
+        """Probes the members that choose this shard's primary, if our health or priority is news to them."""
+        state, me = self._state, self._state.me
+        is_default = not me.health and me.priority == DEFAULT_PRIORITY
+        news = None if is_default else (me.health, me.priority, me.primary_id, coordinator_id)
+        if news != self._announced:
+            self._announced = news
+            primary_id = me.primary_id or me.node_id
+            ids = sorted({primary_id, coordinator_id, *state.replica_index.of(primary_id)})
+            self.probe_all(filter(None, map(state.member, ids)))
 
     def probe_all(self, peers: Iterable[Peer]) -> None:
         for peer in peers:
@@ -353,7 +379,7 @@ class Prober:
     def receive_probe(
         self, source: Peer, message: Probe, *, stale: bool, doubted: tuple[str, ...], promise_ms: int
     ) -> None:
-        source.replication_offset = message.offset
+        _note_status(source, message)
         state = self._state
         answer = Ack(
             state.me.node_id,
@@ -366,11 +392,12 @@ class Prober:
             doubted,
             promise_ms,
             state.voter_list.stated_version if message.number >= FIRST_PROBE_NUMBER else 0,
+            *(self._own_health() if message.number >= FIRST_PROBE_NUMBER else _NO_HEALTH),
         )
         state.answer(source, answer)
 
     def receive_ack(self, source: Peer, message: Ack) -> None:
-        source.replication_offset = message.offset
+        _note_status(source, message)
         source.pong_received_ms = self._state.now_ms
         wait = self._waiting.get(source.node_id)
         sent_ms = wait.sent_ms.get(message.number) if wait is not None else None
@@ -435,6 +462,13 @@ class Prober:
         peer = self._state.member(message.target_id)
         if peer is not None and peer is not source and peer.node_id in self._waiting:
             self._is_alive(peer)
+
+
+def _note_status(source: Peer, message: Probe | Ack) -> None:
+    source.replication_offset = message.offset
+    source.priority, source.link_down = message.priority, message.link_down
+    if source.health != message.health:
+        source.health = NodeHealth(message.health)
 
 
 def accusation(peer: Peer) -> int:

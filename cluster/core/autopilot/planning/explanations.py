@@ -44,7 +44,10 @@ def obstacles(survey: Survey) -> Iterator[str]:
         yield f"needs {_counted(survey.nodes_needed, 'more node')}"
     for shard in survey.kept:
         if survey.is_leaving(shard.primary) and not shard.successors and shard.active:
-            yield f"cannot drain {shard.primary.address}: its replicas have cluster-replica-no-failover"
+            yield (
+                f"cannot drain {shard.primary.address}: its replicas have cluster-replica-no-failover "
+                "or replica-priority 0, or are sick"
+            )
     for shard in survey.final:
         yield from (f"waiting for {each.address} to finish its full sync" for each in shard.syncing)
 

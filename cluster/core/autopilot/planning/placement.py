@@ -28,7 +28,7 @@ def release(replica: Member, shard: Shard, reason: str) -> Step:
 def promotions(survey: Survey, shard: Shard, candidates: Sequence[Member], reason: str) -> Iterator[Step]:
     """A failover to each of the `candidates` that is in sync, the best first."""
     for replica in sorted(
-        candidates, key=lambda each: (survey.primaries_in_zone[each.zone], seniority(each))
+        candidates, key=lambda each: (each.priority, survey.primaries_in_zone[each.zone], seniority(each))
     ):
         if replica in shard.in_sync:
             yield Step(StepKind.FAILOVER, replica.node_id, shard.primary.node_id, reason)

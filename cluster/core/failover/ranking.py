@@ -1,0 +1,51 @@
+"""The order in which the replicas of a shard are preferred as its next primary.
+
+In an election, the newest data comes first, because any other winner would discard writes. Health and
+replica-priority decide among equal copies. A hand-over waits for its replica to catch up, so there they come
+first. A winner that was elected only for its data therefore hands over afterwards (step_down.py).
+"""
+
+from __future__ import annotations
+
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import State
+
+
+def preference(peer: Peer) -> tuple[bool, int]:
+    """Returns a sort key for replicas with the same data. The smallest is the best."""
+    return peer.health.is_sick, peer.priority
+
+
+def siblings(state: State) -> list[Peer]:
+    """Returns the other replicas of this replica's primary."""
+    ids = state.replica_index.of(state.me.primary_id or "")
+    return [state.peers[node_id] for node_id in ids if node_id != state.me.node_id]
+
+
+def rank(state: State) -> int:
+    """Returns how many replicas should stand for election before this one. A random delay breaks ties."""
+    ours = -state.offset, preference(state.me)
+    return sum(
+        (-each.replication_offset, preference(each)) < ours
+        for each in siblings(state)
+        if not (each.no_failover or each.failed)
+    )
+
+
+def strict_rank(state: State) -> int:
+    """Returns the rank for an election without a random delay, in which the node id breaks ties.
+
+    A replica that has not answered our probe may be ahead of us, and is ranked first until it does.
+    """
+    ours = -state.offset, preference(state.me), state.me.node_id
+    return sum(
+        bool(each.ping_sent_ms) or (-each.replication_offset, preference(each), each.node_id) < ours
+        for each in siblings(state)
+        if not (each.no_failover or each.failing or each.is_loading)
+    )
+
+
+def preferred_siblings(state: State) -> frozenset[str]:
+    """Returns the ids of the live replicas that would be preferred to this one if they had its data."""
+    ours = preference(state.me)
+    return frozenset(each.node_id for each in siblings(state) if not each.failing and preference(each) < ours)
