@@ -88,6 +88,7 @@ class Engine:
         self.open_primary, self.close_primary = sessions.open_primary, sessions.close_primary
         self.run, self.is_nested = executor.call_from_exec, executor.is_nested
         self.close_client, self.unblock = executor.close_client, self._unblocker.unblock
+        self.hold_script, self.abandon_script = self._script_calls.hold, self._script_calls.abandon
         self.run_script, self.when_idle = self._script_calls.run, self._script_calls.when_idle
         self.is_mid_request, self.after_request = executor.is_mid_request, executor.after_request
         self.tick = self._cron.tick

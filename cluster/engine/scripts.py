@@ -49,6 +49,7 @@ _REDIRECTS = {
 _NOT_LOCAL = b"ERR Script attempted to access a non local key in a cluster node"
 _CONNECTED = ("monitor", "sync", "psync", "replconf", "shutdown", "reset", "client|tracking")
 _LOAD_NS_MAX = 500_000_000
+_ABANDONED = b"ERR Script aborted and its writes discarded, because this primary has been replaced"
 UNKNOWN = b"ERR Unknown Redis command called from script"
 
 
@@ -93,6 +94,9 @@ class ScriptCalls:
         """The client whose request is running in time slices."""
         self._request: tuple[CommandEntry, list[bytes]] | None = None
         self._start, self._finish = self._start_sliced, self._finish_sliced  # bound once, not per request
+        self._drop_data: Callable[[], None] | None = None
+        """Set while an abandoned request runs to its end."""
+        self.hold = self._slicer.hold
         self._running = RunningScript()
         self._bridge: Bridge | None = None
         self._load_began_ns = 0
@@ -130,11 +134,22 @@ class ScriptCalls:
     def _finish_sliced(self, reply: Reply) -> None:
         session, self._sliced_session = self._sliced_session, None
         assert session is not None
+        if self._drop_data is not None:
+            drop_data, self._drop_data = self._drop_data, None
+            self._propagation.depth, self._propagation.pending = 0, []
+            drop_data()
+            reply = ErrorReply(_ABANDONED)
         session.finish(reply)
         calls, self._when_idle = self._when_idle, []
         for call in calls:
             call()
         self._retry_postponed()
+
+    def abandon(self, drop_data: Callable[[], None]) -> None:
+        """Kills the suspended script, and propagates no write of its request, which may be a transaction.
+        `drop_data` is called before any client can see those writes.
+        """
+        self._drop_data = drop_data
 
     def when_idle(self, call: Callable[[], object]) -> None:
         """Calls `call` now or, if a long script has yielded to the event loop, once that script has finished.
@@ -329,6 +344,8 @@ class ScriptCalls:
             if server.near_limit and entry.is_denyoom:
                 server.memory.wrote(argv)
         if entry.writes:
+            if running.killed is not None:  # The script has caught the error, and will be stopped midway.
+                return running.killed
             running.has_written = True
         return self._check_slot(entry, argv, running)
 
@@ -423,10 +440,15 @@ class ScriptCalls:
         if running is None:
             is_late = self._server.clock.stopwatch_ns() - self._load_began_ns > _LOAD_NS_MAX
             return b"ERR FUNCTION LOAD timeout" if is_late else None
-        if self._sliced_session is not None and self._slicer.slice_expired():
+        may_yield = self._sliced_session is not None and self._drop_data is None
+        if may_yield and self._slicer.slice_expired():
             state = self._executor.suspend()
             self._slicer.yield_to_loop()
             self._executor.resume(state)
+            if self._drop_data is not None:
+                self._propagation.depth += 1  # A nested call neither propagates nor wakes blocked clients.
+        if self._drop_data is not None:
+            running.killed = _ABANDONED
         return running.killed
 
     def clock_s(self) -> float:

@@ -28,7 +28,9 @@ from starling.cluster.node.core.driver import CoreDriver
 from starling.cluster.node.core.host import NodeCoreHost
 from starling.cluster.node.core.nodes_conf import load_core
 from starling.cluster.node.engine_host import NodeEngineHost, ProcessInfo
+from starling.cluster.node.lifecycle.health import HealthCheck
 from starling.cluster.node.lifecycle.shutdown import Shutdown
+from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.migration.keys.setslot_replies import OpenSlots
@@ -123,7 +125,10 @@ class ServerNode:
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
         self.config_changes = ConfigChanges(self)
         self.cron = Cron(world, self.server, self._cron_steps)
+        self.stuck_scripts = StuckScripts(self.log, self.server, self.engine)
+        self.health = HealthCheck(self)
         self._build_cluster_parts()
+        self._build_bus()
         self._build_standalone_port()
         self._attach_engine_host(process)
         self._is_starting = self.is_stopped = False
@@ -186,15 +191,20 @@ class ServerNode:
             self.open_slots,
             self.migrations,
             self.autopilot,
+            self.stuck_scripts,
             control=self,
         )
+
+    def _build_bus(self) -> None:
+        world, log, core = self.world, self.log, self.core
         self.bus: Bus | None = None
         self.driver: CoreDriver | None = None
         if core is not None:
             self.bus = Bus(world, log, self.core_host.receive)
             self.driver = CoreDriver(world, core, self.bus, self.core_host, self.options.cluster_config_file)
             self.driver.wait_for_data()
-            self.core_host.driver = self.driver
+            driver = self.core_host.driver = self.driver
+            self.health.config_error, self.health.on_changed = lambda: driver.save_error, driver.tick
 
     def _build_standalone_port(self) -> None:
         # Even without the port, a primary serves the clients that other nodes relay.
@@ -455,6 +465,8 @@ class ServerNode:
             yield "AOF rewrite", self.aof_rewriter.tick
             yield "RDB save", self.rdb.tick
         yield "AOF fsync", self.aof.tick
+        yield "stuck scripts", self.stuck_scripts.tick
+        yield "health", self.health.tick
         if self.errors.count != self._errors_seen:
             # A flush of the replication stream is scheduled only when its buffer was empty. If that flush
             # raised an exception, no other would follow, so flush here after any error.

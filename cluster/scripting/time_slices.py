@@ -33,6 +33,7 @@ class TimeSlicer:
         self._switch: Callable[[Any], Any] | None = None
         self._results: list[Any] = []
         self._ends_ns = 0
+        self._is_held = self._missed_slice = False
         self._done: Callable[[Any], None]
 
     def run(self, job: Callable[[], Any], done: Callable[[Any], None]) -> Any:
@@ -51,7 +52,17 @@ class TimeSlicer:
             return YIELDED
         return self._results.pop()
 
+    def hold(self, is_held: bool) -> None:
+        """Gives the job no further time slices, or lets it continue."""
+        self._is_held = is_held
+        if self._missed_slice and not is_held:
+            self._missed_slice = False
+            self._soon(self._resume)
+
     def _resume(self) -> None:
+        if self._is_held:
+            self._missed_slice = True
+            return
         assert self._switch is not None
         self._ends_ns = self._stopwatch_ns() + SLICE_NS
         if self._switch(None) is YIELDED:

@@ -40,6 +40,7 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.frequency import configure_lfu_counting
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import LazyFreeQueue
+from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.records import PLAIN_BYTES
 from starling.protocol.resp.types import ErrorReply, Reply
@@ -170,6 +171,7 @@ class Server:
         "exports_slots",
         "fast_path_allowed",
         "faults",
+        "health",
         "host",
         "in_transfer",
         "is_oom",
@@ -193,6 +195,7 @@ class Server:
         "scripting",
         "sentinel",
         "sessions",
+        "sickness",
         "slot_maps",
         "slot_state",
         "slot_stats",
@@ -257,15 +260,19 @@ class Server:
             self.buffer_bytes,
         )
         self.perform_evictions: Callable[[], bool]
-        self.near_limit = self.is_oom = self.save_failed = False
-        self.lacks_in_sync_replicas = self.awaits_in_sync_replicas = self.refuses_writes = False
-        self.fast_path_allowed = self.read_fast_path_allowed = True
+        self._init_conditions()
         self.slow_threshold_usec = 0
         self._loading = False
         # True while a replica serves old data while it loads a full sync (repl-diskless-load swapdb).
         self.async_loading = False
         self._pauses: dict[str, tuple[bool, int]] = {}
         self._pauses_expiry = False
+
+    def _init_conditions(self) -> None:
+        self.near_limit = self.is_oom = self.save_failed = False
+        self.health, self.sickness = NodeHealth.OK, ""
+        self.lacks_in_sync_replicas = self.awaits_in_sync_replicas = self.refuses_writes = False
+        self.fast_path_allowed = self.read_fast_path_allowed = True
 
     def _build_client_state(self) -> None:
         """Creates the tables of what clients watch, wait for, subscribe to and may do."""

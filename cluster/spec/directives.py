@@ -53,7 +53,9 @@ STARLING_ONLY = frozenset(
         "cluster-external-tls-port",
         "cluster-fast-failover",
         "cluster-gossip-fanout",
+        "cluster-script-timeout-ms",
         "cluster-secret",
+        "cluster-sick-failover",
         "cluster-slot-migration-max-bandwidth",
         "cluster-secret-file",
         "cluster-unsharded",
@@ -456,7 +458,8 @@ class Directives:
     repl_backlog_ttl = Integer(3600, 0, LONG_MAX)
     """Seconds without replicas after which the backlog is freed. 0 means never."""
     replica_priority = Integer(100, alias="slave-priority")
-    """The replica's priority, reported in INFO for Sentinel."""
+    """In an unsharded cluster and under Sentinel, a replica with a lower number is promoted first, and one
+    with 0 never."""
     propagation_error_behavior = Choice("ignore", "ignore panic panic-on-replicas")
     replica_ignore_disk_write_errors = Boolean(default=False)
     replica_announced = Boolean(default=True)
@@ -555,6 +558,12 @@ class Directives:
     cluster_fast_failover = Boolean(default=False)
     """Replace a primary as soon as it refuses connections, instead of after `cluster-node-timeout`. Set it on
     all nodes. The default is yes where `cluster-seeds` is set."""
+    cluster_sick_failover = Boolean(default=False)
+    """Make a primary hand over to a healthy replica if its disk fails or a script is stuck. The default is
+    yes where `cluster-seeds` is set."""
+    cluster_script_timeout_ms = Integer(0)
+    """How long a script may run before it counts as stuck. With `cluster-sick-failover`, it is then killed
+    or, if it has written, its primary is replaced. 0 means `cluster-node-timeout`."""
     cluster_allow_reads_when_down = Boolean(default=False)
     """Serve reads while the cluster is down."""
     cluster_write_acks = Integer(0, 0, 1000)

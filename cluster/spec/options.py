@@ -64,6 +64,7 @@ SECRET_FILES: dict[str, Option[Any]] = {
 _DEFAULTS = {option.attribute: option.default for option in DIRECTIVES.values()}
 _DERIVED_DEFAULTS: dict[str, Callable[[Directives], Any]] = {
     "cluster-fast-failover": lambda options: bool(options.cluster_seeds),
+    "cluster-sick-failover": lambda options: bool(options.cluster_seeds),
     "cluster-replicas": lambda options: 2 if options.cluster_unsharded else _DEFAULTS["cluster_replicas"],
 }
 """The directives whose default depends on others."""

@@ -34,7 +34,16 @@ _CLIENT_LIMITS = frozenset(
     )
 )
 _CORE_DIRECTIVES = frozenset(
-    ("port", "tls-port", "tls-cluster", "tls-replication", "appendonly", "appendfsync", "availability-zone")
+    (
+        "port",
+        "tls-port",
+        "tls-cluster",
+        "tls-replication",
+        "appendonly",
+        "appendfsync",
+        "availability-zone",
+        "replica-priority",
+    )
 )
 
 

@@ -18,7 +18,10 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     settings.fast_failover = options.cluster_fast_failover
     settings.write_acks = options.cluster_write_acks
     settings.migration_barrier = options.cluster_migration_barrier
-    settings.replica_no_failover = options.cluster_replica_no_failover
+    settings.sick_failover = options.cluster_sick_failover
+    if options.cluster_unsharded:  # Redis Cluster ignores the priority.
+        settings.replica_priority = options.replica_priority
+    settings.replica_no_failover = options.cluster_replica_no_failover or not settings.replica_priority
     settings.require_full_coverage = options.cluster_require_full_coverage
     settings.allow_reads_when_down = options.cluster_allow_reads_when_down
     settings.allow_pubsub_when_down = options.cluster_allow_pubsubshard_when_down

@@ -43,7 +43,15 @@ from starling.cluster.core.server_reports import (
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, is_shortage, run_guarded
 from starling.cluster.node.world import Timer, World
-from starling.protocol.gossip.messages import Ack, IndirectAck, Message, Probe, ProbeRequest
+from starling.protocol.gossip.messages import (
+    Ack,
+    IndirectAck,
+    Message,
+    PausedOffset,
+    Probe,
+    ProbeRequest,
+    TakeOverRequest,
+)
 
 SYNC_DELAY_MS = 1000
 """The delay before nodes.conf is fsynced after a change that need not be durable at once. Resharding changes
@@ -67,6 +75,8 @@ _MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck)
 """The types of bus messages that are answered even while a slow command blocks the event loop: failure
 detection probes and their acks. All others, such as votes, wait until the command ends.
 """
+_MESSAGES_WHILE_UNSAVED = (Probe, TakeOverRequest, PausedOffset)
+"""What a sick primary needs to hand over. These messages promise nothing that nodes.conf must remember."""
 _EFFECTS_WHILE_BUSY = (Send, Persist, Trace, ClusterEvent)
 """The actions of the gossip state machine that may run in the middle of a slow command: sending, saving
 nodes.conf and logging. They touch neither the data nor the clients.
@@ -133,7 +143,9 @@ class CoreDriver:
         back until it succeeds.
         """
         self._held: deque[Send] = deque(maxlen=HELD_MESSAGES_MAX)
-        self._will_retry_save = False
+        self.save_error = ""
+        """Why nodes.conf cannot be written, or ""."""
+        self._will_retry_save = self._has_saved = False
         self._is_busy = self._has_deferred = self._is_loading = False
         self._deferred_messages: list[tuple[Address, Message]] = []
         self._deferred_effects: list[Effect] = []
@@ -312,7 +324,9 @@ class CoreDriver:
             self._wake_at(self._world.now_ms() + RETRY_MS)
 
     def _send(self, effect: Send) -> None:
-        if self._unsaved is None:
+        if self._unsaved is None or (
+            self._core.settings.sick_failover and isinstance(effect.message, _MESSAGES_WHILE_UNSAVED)
+        ):
             self._bus.send(effect.to, effect.message, reliable=effect.reliable, receiver=effect.receiver)
         else:
             self._held.append(effect)
@@ -323,7 +337,8 @@ class CoreDriver:
         A vote that was sent but not saved could be cast again in the same epoch after a crash, and two
         replicas could win. A node that cannot write the file must therefore stop voting. After a disk error
         it exits and is failed over like any dead node. A shortage of descriptors or memory is temporary, so
-        in that case it only stops sending until a retry succeeds.
+        in that case it only stops sending until a retry succeeds. With cluster-sick-failover it does so
+        after a disk error too, so that it can hand over, report the cause and recover.
         """
         if self._unsaved is not None and self._unsaved.durable:
             effect = replace(effect, durable=True)
@@ -332,6 +347,7 @@ class CoreDriver:
         except Exception as error:
             self._persist_failed(effect, error)
             return
+        self._has_saved, self.save_error = True, ""
         if not effect.durable:
             self._sync_later()
         if self._unsaved is not None:
@@ -342,8 +358,10 @@ class CoreDriver:
 
     def _persist_failed(self, effect: Persist, error: Exception) -> None:
         is_first, self._unsaved = self._unsaved is None, effect
-        text = f"Could not write {self._config_file}: {error_text(error)}"
-        if not is_shortage(error):
+        self.save_error = error_text(error)
+        text = f"Could not write {self._config_file}: {self.save_error}"
+        may_recover = self._has_saved and isinstance(error, OSError) and self._core.settings.sick_failover
+        if not (may_recover or is_shortage(error)):
             self._host.log("warning", text)
             self._host.fatal("Fatal: can't update cluster config file.")
             if not isinstance(error, RESOURCE_ERRORS):

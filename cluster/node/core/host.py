@@ -15,6 +15,7 @@ from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.cluster.node.bus.packet_filter import is_dropped
 from starling.cluster.node.core.driver import CoreDriver
+from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.migration.keys.setslot_replies import OpenSlots
 from starling.cluster.node.migration.keys.stray_keys import StrayKeys
@@ -56,6 +57,7 @@ class NodeCoreHost:
         open_slots: OpenSlots | None,
         migrations: Migrations | None,
         autopilot: AutopilotHost | None,
+        stuck_scripts: StuckScripts,
         control: NodeControl,
     ) -> None:
         self._world = world
@@ -68,6 +70,7 @@ class NodeCoreHost:
         self._open_slots = open_slots
         self._migrations = migrations
         self._autopilot = autopilot
+        self._stuck_scripts = stuck_scripts
         self._control = control
         self._stray_keys = StrayKeys(world, log, server, engine)
         self.driver: CoreDriver | None = None
@@ -82,7 +85,11 @@ class NodeCoreHost:
         dropped = self._server.faults.dropped_packets
         if dropped >= 0 and is_dropped(message, dropped):
             return
-        if type(message) is PauseRequest and self._server.scripting.is_suspended:
+        if (
+            type(message) is PauseRequest
+            and self._server.scripting.is_suspended
+            and not self._stuck_scripts.may_abandon
+        ):
             # The offset at which the replica takes over must include the script's writes.
             self._engine.when_idle(lambda: self.receive(source, message))
             return
@@ -108,6 +115,8 @@ class NodeCoreHost:
             void=replication.data_discarded,
             primary_is_comparing=replication.link.is_comparing,
             has_keys=bool(self._server.stored_count()),
+            health=self._server.health,
+            online_replicas=tuple(each.node_id for each in replication.replicas if each.is_online),
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:
@@ -192,6 +201,7 @@ class NodeCoreHost:
             self._world.call_at(self._world.now_ms(), server.maintenance.flush)
 
     def pause_writes(self, until_ms: int) -> None:
+        self._stuck_scripts.failover_paused(bool(until_ms))
         self._control.pause_writes(until_ms)
 
     def log(self, level: str, text: str) -> None:

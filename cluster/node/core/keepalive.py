@@ -16,6 +16,7 @@ from types import FrameType
 
 from starling.cluster.node.bus.links import IncomingLink, OutgoingLink
 from starling.cluster.node.core.driver import CoreDriver
+from starling.cluster.node.lifecycle.stuck_scripts import script_timeout_ms
 from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.runtime.log import Log
@@ -98,7 +99,10 @@ class KeepAlive:
             self._server.clock.now_ms = now_ms
 
     def _is_within_limit(self, busy_ms: int) -> bool:
-        limit_ms = max(LIMIT_MIN_MS, LIMIT_NODE_TIMEOUTS * self._server.options.cluster_node_timeout)
+        options, scripting = self._server.options, self._server.scripting
+        limit_ms = max(LIMIT_MIN_MS, LIMIT_NODE_TIMEOUTS * options.cluster_node_timeout)
+        if options.cluster_sick_failover and scripting.running is not None:
+            limit_ms = min(limit_ms, script_timeout_ms(options))  # A Python function may never yield.
         had_given_up, self._has_given_up = self._has_given_up, busy_ms > limit_ms
         if self._has_given_up and not had_given_up:
             self._log(

@@ -182,9 +182,9 @@ class Shutdown:
 
     def _save_data(self) -> str | None:
         node = self._node
-        # A partly loaded dataset must not overwrite the complete file.
+        # A partly loaded or dropped dataset must not overwrite the complete file.
         wants_save = self._save or (self._save is None and node.options.save)
-        if not wants_save or node.server.loading:
+        if not wants_save or node.server.loading or node.replication.data_discarded:
             return None
         node.log("notice", "Saving the final RDB snapshot before exiting.")
         node.service.saving()

@@ -94,6 +94,10 @@ class NodeInfo:
             }
             if self.driver is not None:
                 lags["cluster_config_save_status"] = "ok" if self.driver.is_config_saved else "err"
+            if self.core is not None:
+                lags["cluster_node_health"] = self.core.me.health.label
+            if sickness := self.clients.server.sickness:
+                lags["cluster_node_sickness"] = " ".join(sickness.split())
             if self.core is not None and (obstacle := self.core.failover_obstacle):
                 lags["cluster_failover_blocked"] = obstacle.value
             return (self.bus.stats.info_fields() if self.bus is not None else {}) | lags

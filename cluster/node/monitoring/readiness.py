@@ -16,6 +16,8 @@ def why_not_ready(server: Server) -> str:
     core, replication = server.core, server.replication
     if server.loading:
         return "it is loading its data"
+    if core is not None and server.sickness:
+        return f"it is sick: {server.sickness}"
     if core is not None and (reason := core.discovery.reason):
         return f"it has not joined a cluster: {reason}"
     if core is not None and not (core.members or core.me.owned):

@@ -454,6 +454,11 @@ class AofWriter:
         return not self._write_error and not self._sync_error
 
     @property
+    def sync_pending_ms(self) -> int:
+        """How long the background fsync has been running, or 0."""
+        return self._world.now_ms() - self._synced_ms if self._syncing and self.state != OFF else 0
+
+    @property
     def syncs_pending(self) -> int:
         """The number of background fsyncs in progress."""
         return int(self._syncing)

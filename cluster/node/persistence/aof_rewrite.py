@@ -52,6 +52,12 @@ class AofRewriter:
         self.failures = 0
         """The number of consecutive rewrites that failed after their child was forked."""
         self._failed_attempts = 0
+        self._last_error = ""
+
+    @property
+    def first_base_error(self) -> str:
+        """Why the AOF has no base file, without which it saves nothing, or ""."""
+        return self._last_error if self._aof.state == WAITING and not self.last_ok else ""
 
     @property
     def is_running(self) -> bool:
@@ -191,7 +197,7 @@ class AofRewriter:
             self._rdb.children.close(progress, AOF)
             self._aof.resume_old_file()
             self._log("warning", f"Can't rewrite append only file in background: {error_text(error)}")
-            self._failed()
+            self._failed(error_text(error))
             # Without its first base the AOF holds nothing, so that rewrite has to be retried.
             self.is_scheduled = self._aof.state == WAITING
             return error_text(error)
@@ -219,7 +225,7 @@ class AofRewriter:
             self._log("warning", f"Background AOF rewrite {outcome}")
             if failure != STOPPED:
                 self.failures += 1
-                self._failed()
+                self._failed(failure)
             self.is_scheduled = self._aof.state == WAITING
             return
         self._log("notice", "Background AOF rewrite finished successfully")
@@ -250,13 +256,13 @@ class AofRewriter:
         self._limited_until_ms = 0
         self._folder.delete_history()
 
-    def _failed(self) -> None:
+    def _failed(self, error: str) -> None:
         """Records a failed rewrite. From the third failure on, retries back off exponentially.
 
         Every attempt creates another incremental file, even if the fork fails. Without the backoff, those
         files would pile up.
         """
-        self.last_ok = False
+        self.last_ok, self._last_error = False, error
         self._failed_attempts += 1
         if self._failed_attempts < FAILURES_BEFORE_LIMIT:
             return
@@ -280,6 +286,8 @@ class AofRewriter:
             return
         if self._world.now_ms() < self._limited_until_ms:
             return
+        if self._aof.state == ON and self._server.replication.data_discarded:
+            return  # The files are this node's only copy until a full sync ends.
         if self.is_scheduled:
             self.start()
             return

@@ -20,6 +20,12 @@ class ChildProgress:
         self.keys_done = 0
         self.cow_bytes = self.cow_peak_bytes = 0
         self._reported_ms: int | None = None
+        self._began_ms = world.now_ms()
+
+    @property
+    def silent_ms(self) -> int:
+        """How long the child has reported nothing, or 0 if it sleeps on purpose."""
+        return 0 if self._delay_us else self._world.now_ms() - (self._reported_ms or self._began_ms)
 
     def count(self, keys: int) -> None:
         """Counts written keys and applies rdb-key-save-delay. Runs in the child."""
@@ -57,6 +63,11 @@ class ChildTracker:
     @property
     def is_running(self) -> bool:
         return bool(self._open)
+
+    @property
+    def silent_ms(self) -> int:
+        """How long no running child has reported progress."""
+        return min((each.silent_ms for each in self._open), default=0)
 
     def open(self, keys_total: int, delay_us: int = 0) -> ChildProgress:
         """Starts tracking a child process that is about to be forked, and returns its progress object.

@@ -63,6 +63,7 @@ class RdbPersistence:
         self._failed_ms = 0
         self.last_save_ms = world.unix_ms()
         self.last_ok = True
+        self.last_error = ""
         self.last_duration_s = -1
         self.saves = 0
         self.started_snapshots = self.saved_snapshot = self.failed_snapshot = 0
@@ -253,7 +254,8 @@ class RdbPersistence:
         """Performs any save that FLUSHALL left pending. A replica calls it after each batch of commands."""
         if self._flush_is_due:
             self._flush_is_due = False
-            self.write()
+            if not self._server.replication.data_discarded:
+                self.write()
 
     def request_bgsave(self, *, may_wait: bool, is_nested: bool) -> str:
         """Implements BGSAVE and returns the reply text; an error starts with "ERR". `may_wait` is the
@@ -297,7 +299,7 @@ class RdbPersistence:
             )
         except RESOURCE_ERRORS as error:
             self.children.close(progress, RDB)
-            self._failed(number)
+            self._failed(number, error_text(error))
             self._log("warning", f"Can't save in background: fork: {error_text(error)}")
             return error_text(error)
         self._child, self._child_since_ms, self._child_dirty = child, self._world.now_ms(), self._server.dirty
@@ -311,13 +313,14 @@ class RdbPersistence:
             outcome = failure if failure.startswith(BY_SIGNAL) else f"error: {failure}"
             self._log("warning", f"Background saving {outcome}")
             if failure != STOPPED:
-                self._failed(number)
+                self._failed(number, failure)
         else:
             self._saved(self._child_dirty, number)
             self._log("notice", "Background saving terminated with success")
         self.on_ended()
 
-    def _failed(self, number: int) -> None:
+    def _failed(self, number: int, error: str) -> None:
+        self.last_error = error
         self.failed_snapshot, self._failed_ms = number, self._world.now_ms()
         self._record_status(ok=False)
 
@@ -355,9 +358,10 @@ class RdbPersistence:
         """
         while self._idle_calls and not self.is_busy:
             self._idle_calls.pop(0)()
-        if not self._may_fork():
+        if not self._may_fork() or self._server.replication.data_discarded:
             return
-        if self.is_scheduled:
+        # Only a save shows that a sick node has recovered, and no save point may ever be reached.
+        if self.is_scheduled or (self._server.save_failed and self._options.cluster_sick_failover):
             self.save_in_background()
             return
         if not self._server.dirty:

@@ -1,0 +1,65 @@
+"""Decides whether this node is sick. Elections, hand-overs, readiness and the tools all go by the result."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol
+
+from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
+from starling.cluster.node.persistence.aof import AofWriter
+from starling.cluster.node.persistence.aof_rewrite import AofRewriter
+from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.runtime.log import Log
+from starling.cluster.server.server import Server
+from starling.protocol.gossip.health import NodeHealth
+
+FSYNC_STALL_MIN_MS = 5000
+"""A working disk can take seconds for an fsync, however short the node timeout is."""
+CHILD_STALL_MIN_MS = 60_000
+"""A child reports no progress during its final fsync, which may have to write gigabytes."""
+
+
+class HealthHost(Protocol):
+    """The parts of ServerNode that can make it sick."""
+
+    log: Log
+    server: Server
+    rdb: RdbPersistence
+    aof: AofWriter
+    aof_rewriter: AofRewriter
+    stuck_scripts: StuckScripts
+
+
+class HealthCheck:
+    """Keeps `Server.health` and `Server.sickness` up to date."""
+
+    def __init__(self, node: HealthHost) -> None:
+        self._node = node
+        self.config_error: Callable[[], str] = lambda: ""
+        """Returns why nodes.conf cannot be written, or ""."""
+        self.on_changed: Callable[[], None] = lambda: None
+
+    def tick(self) -> None:
+        server, before = self._node.server, self._node.server.health
+        server.health, server.sickness = self._diagnose()
+        if server.health is not before:
+            text = f"sick: {server.sickness}" if server.sickness else "healthy again"
+            self._node.log("warning", f"This node is {text}.")
+            self.on_changed()
+
+    def _diagnose(self) -> tuple[NodeHealth, str]:
+        node, server = self._node, self._node.server
+        timeout_ms = server.options.cluster_node_timeout
+        if node.stuck_scripts.is_stuck:
+            return NodeHealth.SCRIPT_STUCK, "a script has run for longer than cluster-script-timeout-ms"
+        if error := server.aof_buffer.error or node.aof_rewriter.first_base_error:
+            return NodeHealth.AOF_FAILED, f"the AOF cannot be written ({error})"
+        if server.save_failed:
+            return NodeHealth.SAVE_FAILED, f"the last BGSAVE failed ({node.rdb.last_error})"
+        if error := self.config_error():
+            return NodeHealth.CONFIG_UNSAVED, f"the cluster config file cannot be written ({error})"
+        if node.aof.sync_pending_ms > max(FSYNC_STALL_MIN_MS, timeout_ms):
+            return NodeHealth.DISK_STALLED, "an fsync of the AOF does not return"
+        if node.rdb.is_busy and node.rdb.children.silent_ms > max(CHILD_STALL_MIN_MS, timeout_ms):
+            return NodeHealth.DISK_STALLED, "a BGSAVE or AOF rewrite makes no progress"
+        return NodeHealth.OK, ""
