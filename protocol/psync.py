@@ -5,6 +5,9 @@ or replies `+CONTINUE [<id>]` and resumes the stream. The snapshot is a `$<lengt
 bytes. If the primary does not know the length in advance, it is a `$EOF:<40-byte marker>` line followed by
 the bytes and the marker. Neither form ends with CRLF.
 
+A replica with the RDB channel capability may get `+RDBCHANNELSYNC <client id>` instead. It then requests the
+snapshot on a second connection that names this id, and the first connection carries only the stream.
+
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
 """
 
@@ -19,6 +22,8 @@ LINE_BYTES_MAX = 64 * 1024
 BULK_BYTES_MAX = 4 * 1024**3
 FIELD_EXPIRY_CAPABILITY = b"field-ends"
 """A Starling-only REPLCONF capability: the replica can load hashes with field TTLs. Redis ignores it."""
+RDB_CHANNEL_CAPABILITY = b"rdb-channel-repl"
+RDB_CHANNEL_SYNC = b"+RDBCHANNELSYNC "
 COMPARING_DATA = b"NOMASTERLINK Can't SYNC: I have restarted, and a replica may have newer data"
 """The error reply to PSYNC from a restarted primary that is still checking if a replica has newer data."""
 

@@ -37,7 +37,8 @@ class Replica:
       -1.
     - `next_offset` is the next stream offset to send to it, or None until its snapshot has started. It
       stays None for a client that wants only the snapshot.
-    - `unsent_bytes()` returns the size of its connection's output buffer.
+    - `unsent_bytes()` returns the size of its connections' output buffers.
+    - `main_session_id` is set if this is only the RDB channel of the replica with that client ID.
     """
 
     session_id: int
@@ -50,6 +51,8 @@ class Replica:
     ack_ms: int = 0
     supports_eof: bool = False
     supports_psync2: bool = False
+    supports_rdb_channel: bool = False
+    main_session_id: int | None = None
     rdb_version: int | None = None
     probe: str = NO_PROBE
     rdb_only: bool = False

@@ -23,6 +23,8 @@ from starling.protocol.psync import (
     COMPARING_DATA,
     FIELD_EXPIRY_CAPABILITY,
     LINE_BYTES_MAX,
+    RDB_CHANNEL_CAPABILITY,
+    RDB_CHANNEL_SYNC,
     CommandStream,
     Continue,
     FullResync,
@@ -58,6 +60,13 @@ class Log:
 
     level: str
     text: str
+
+
+@value
+class OpenRdbChannel:
+    """The caller must open a second connection to the primary and call connected() again. That connection
+    replaces the first until loaded(), and the caller buffers the stream from the first meanwhile.
+    """
 
 
 @value
@@ -127,6 +136,7 @@ Effect: TypeAlias = (
     | AckDue
     | Write
     | Log
+    | OpenRdbChannel
     | SnapshotBegins
     | SnapshotChunk
     | SnapshotEnds
@@ -138,6 +148,7 @@ Effect: TypeAlias = (
 _PING, _REPLIES, _ANSWER, _HEADER = "ping", "replies", "answer", "header"
 _PAYLOAD, _LOADING, _STREAM, _CLOSED = "payload", "loading", "stream", "closed"
 _SEND_PRIMARY_ID, _MYID, _MYID_VALUE = "REPLCONF cluster-primary-id", "CLUSTER MYID", "its value"
+_JOIN = "REPLCONF rdb-channel"
 _VALKEY_VERSION = b"9.0.0"
 _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)
 
@@ -168,6 +179,8 @@ class PrimaryLink:
         self._awake_ms = self._stalled_at_ms = self._drained_ms = now_ms
         self._ack_requested = False
         self._knows_node_ids = True
+        self._main_client_id = b""
+        """The primary's ID for our first connection, if it has asked for an RDB channel."""
         self._link = replication.link
         self._link.state = states.CONNECTING
         self._link.last_io_ms = now_ms
@@ -223,7 +236,7 @@ class PrimaryLink:
         self._log("notice", "MASTER <-> REPLICA sync: Finished with success")
         self._go_online()
         self._acknowledge(now_ms)
-        rest = bytes(self._lines)
+        rest = b"" if self._main_client_id else bytes(self._lines)
         self._lines.clear()
         self.received(now_ms, rest)
 
@@ -231,6 +244,11 @@ class PrimaryLink:
         """Ends the link because the snapshot could not be stored or loaded."""
         if self._phase != _CLOSED:
             self._fail(text)
+
+    def rdb_channel_closed(self, reason: str) -> None:
+        """Ends the link, unless the whole snapshot has arrived."""
+        if self._phase != _LOADING:
+            self.full_sync_failed(f"{LINK_FAILED} for the RDB channel: {reason or 'connection closed'}")
 
     def closed(self, now_ms: int, reason: str) -> None:
         """Records that the connection was lost or could not be established."""
@@ -335,7 +353,13 @@ class PrimaryLink:
             self._request(
                 _SEND_PRIMARY_ID, b"REPLCONF", b"cluster-primary-id", primary_id, b"cluster-data", data
             )
-        capabilities = (b"eof", b"psync2", FIELD_EXPIRY_CAPABILITY)
+        if self._main_client_id:
+            join = b"REPLCONF capa eof rdb-only 1 rdb-channel 1 main-ch-client-id".split()
+            self._request(_JOIN, *join, self._main_client_id)
+            return
+        capabilities = [b"eof", b"psync2", FIELD_EXPIRY_CAPABILITY]
+        if options.repl_rdb_channel and not self._link.avoids_rdb_channel:
+            capabilities.append(RDB_CHANNEL_CAPABILITY)
         args = (arg for each in capabilities for arg in (b"capa", each))
         # Valkey sends field TTLs only to a replica that names a version which has them. Other servers apply
         # the capabilities and then reject the last option.
@@ -361,11 +385,14 @@ class PrimaryLink:
             text = line.decode("latin-1")
             if request == "AUTH":
                 raise PsyncError(f"Unable to AUTH to MASTER: {text}")
+            if request == _JOIN:
+                raise PsyncError(f"MASTER refused the RDB channel: {text}")
             self._log("notice", f"(Non critical) Master does not understand {request}: {text}")
         if not self._pending_requests:
             self._phase, self._link.error = _ANSWER, ""
             replication_id, offset = self._replication.id, self._replication.offset + 1
-            is_forced, self._link.wants_full_sync = self._link.wants_full_sync, False
+            is_forced = self._link.wants_full_sync or bool(self._main_client_id)
+            self._link.wants_full_sync = False
             if is_forced or self._replication.divergence.wants_full_sync(self._link.last_io_ms):
                 replication_id, offset = "?", -1
             else:
@@ -393,12 +420,23 @@ class PrimaryLink:
         self._link.is_comparing = line[1:] == COMPARING_DATA
         is_failover = self._replication.failover_state == states.FAILING_OVER
         if is_failover:
-            self._effects.append(FailoverAnswered(line.startswith((b"+CONTINUE", b"+FULLRESYNC"))))
+            self._effects.append(
+                FailoverAnswered(line.startswith((b"+CONTINUE", b"+FULLRESYNC", RDB_CHANNEL_SYNC)))
+            )
+        if self._main_client_id and not line.startswith((b"+FULLRESYNC", b"-")):
+            raise PsyncError(f"Unexpected reply to PSYNC on the RDB channel: {line.decode('latin-1')}")
+        if line.startswith(RDB_CHANNEL_SYNC) and line.removeprefix(RDB_CHANNEL_SYNC).isdigit():
+            self._log("notice", "PSYNC is not possible, initialize RDB channel.")
+            self._main_client_id, self._phase = line.removeprefix(RDB_CHANNEL_SYNC), ""
+            self._link.avoids_rdb_channel = True  # until that channel gets its answer
+            self._effects.append(OpenRdbChannel())
+            return
         answer = parse_psync_reply(line)
         if isinstance(answer, TryLater):
             raise PsyncError(
                 f"Master is currently unable to PSYNC but should be in the future: {answer.text}"
             )
+        self._link.avoids_rdb_channel = False
         if isinstance(answer, Continue):
             self._log("notice", "Successful partial resynchronization with master.")
             self._replication.partial_sync_accepted(answer.primary_offset)

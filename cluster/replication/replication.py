@@ -51,6 +51,7 @@ LINK_ERROR_CHARS_MAX = 300
 RETRY_MS = 1000
 UNSUPPORTED_RETRY_MS = 5000
 RETRY_MS_MAX = 300_000
+SYNC_BUFFER_BYTES_MIN = 64 << 20
 
 
 @dataclass(slots=True)
@@ -67,6 +68,8 @@ class LinkStatus:
     - `error` is why the last connection failed. It is cleared once the primary accepts a handshake.
     - `wants_full_sync` makes the next PSYNC ask for a full sync. It applies once, so that the replica resumes
       with its old data if that sync fails.
+    - `avoids_rdb_channel` makes the next attempt use one connection, because a second one did not get
+      through, as happens at `maxclients` or behind a load balancer.
     """
 
     state: str = NONE
@@ -81,6 +84,7 @@ class LinkStatus:
     error: str = ""
     retry_delay_ms: int = 0
     wants_full_sync: bool = False
+    avoids_rdb_channel: bool = False
 
     def back_off(self, error: str, *, is_unsupported: bool) -> None:
         """Doubles the wait before the next full sync, because each attempt costs the primary a fork."""
@@ -136,6 +140,8 @@ class Replication:
         self.formats = Formats(options)
         self.primary: tuple[str, int] | None = None
         self.link = LinkStatus()
+        self.sync_buffer_bytes = self.sync_buffer_peak_bytes = 0
+        """The size of the stream that arrived during a full sync and is not applied yet, and its peak."""
         self.backlog: Backlog | None = None
         self.attachments = Replicas()
         self.replicas = self.attachments.attached
@@ -195,6 +201,12 @@ class Replication:
     def syncing(self) -> bool:
         """Whether this node is receiving a full sync."""
         return self.link.state == SYNC
+
+    @property
+    def sync_buffer_limit_bytes(self) -> int:
+        """The effective `replica-full-sync-buffer-limit`."""
+        hard_limit = self._options.client_output_buffer_limit["slave"][0]
+        return self._options.replica_full_sync_buffer_limit or max(hard_limit, SYNC_BUFFER_BYTES_MIN)
 
     def position(self) -> Position:
         """Returns the replication ID, offset and earlier IDs by which nodes compare their data."""
@@ -616,6 +628,8 @@ class Replication:
             "master_sync_in_progress": int(self.syncing),
             "slave_read_repl_offset": self.offset,
             "slave_repl_offset": self.offset,
+            "replica_full_sync_buffer_size": self.sync_buffer_bytes,
+            "replica_full_sync_buffer_peak": self.sync_buffer_peak_bytes,
         }
         if self.syncing:
             total, read = link.sync_total_bytes, link.sync_read_bytes

@@ -485,11 +485,16 @@ class Server:
 
     def waiting_bytes(self) -> int:
         """Returns the bytes buffered for replicas and the AOF, which do not count toward `maxmemory`."""
-        return self.replication.surplus_bytes() + len(self.aof_buffer.pending)
+        replication = self.replication
+        return replication.surplus_bytes() + replication.sync_buffer_bytes + len(self.aof_buffer.pending)
 
     def buffer_bytes(self) -> int:
         """Returns the bytes buffered for clients, replicas and the AOF, and those of the cached scripts."""
-        total = self.replication.stream_bytes() + len(self.aof_buffer.pending)
+        total = (
+            self.replication.stream_bytes()
+            + self.replication.sync_buffer_bytes
+            + len(self.aof_buffer.pending)
+        )
         for session in self.sessions.values():
             if session.kind is not Kind.REPLICA:
                 total += sum(session.buffers()) + session.queued_bytes

@@ -448,6 +448,12 @@ class Directives:
     )
     """Whether a replica loads a full sync straight from the socket. `flushdb` and `flush-before-load` act as
     `disabled`, which also holds only one dataset in memory."""
+    repl_rdb_channel = Boolean(default=True, hidden=True)
+    """Send a full sync's snapshot on a second connection, so that the replica buffers the writes meanwhile.
+    Both sides need it."""
+    replica_full_sync_buffer_limit = Memory(0)
+    """How many bytes of writes a replica buffers during a full sync; the primary buffers the rest. 0 means
+    the hard `client-output-buffer-limit` for replicas, but at least 64 MB."""
     repl_ping_replica_period = Integer(10, 1, alias="repl-ping-slave-period")
     """Seconds between a primary's PINGs to its replicas."""
     repl_timeout = Integer(60, 1)

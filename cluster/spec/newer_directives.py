@@ -45,8 +45,6 @@ class NewerDirectives:
     key_memory_histograms = Boolean(default=False)
     lazyexpire_nested_arbitrary_keys = Boolean(default=True, hidden=True)
     lookahead = Integer(16, 1)
-    repl_rdb_channel = Boolean(default=True, hidden=True)
-    replica_full_sync_buffer_limit = Memory(0)
     vset_force_single_threaded_execution = Boolean(default=False)
 
     # Valkey

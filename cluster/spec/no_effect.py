@@ -50,8 +50,8 @@ _REASONS: Final = {
     "cluster-config-save-behavior",
     "The batch sizes for accepting connections and reading requests are fixed.": ""
     "max-new-connections-per-cycle max-new-tls-connections-per-cycle prefetch-batch-max-size lookahead",
-    "A full sync uses one connection, and the primary buffers the writes meanwhile.": "repl-rdb-channel "
-    "dual-channel-replication-enabled replica-full-sync-buffer-limit",
+    "Starling has `repl-rdb-channel` instead. A full sync with Valkey uses one connection.": ""
+    "dual-channel-replication-enabled",
     "A corrupt AOF always stops the start. Repair it with `starling check-aof --fix`.": ""
     "aof-load-corrupt-tail-max-size",
     "An RDB version that Starling does not know is always refused.": "rdb-version-check",

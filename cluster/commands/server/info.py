@@ -185,6 +185,7 @@ def _memory(ctx: Context, usage: Usage | None = None) -> Fields:
         "mem_not_counted_for_evict": ctx.server.waiting_bytes(),
         "mem_replication_backlog": overheads.backlog,
         "mem_total_replication_buffers": overheads.backlog + overheads.replicas,
+        "mem_replica_full_sync_buffer": ctx.server.replication.sync_buffer_bytes,
         "mem_clients_slaves": overheads.replicas,
         "mem_clients_normal": overheads.clients,
         "mem_cluster_links": overheads.cluster_links,

@@ -20,8 +20,10 @@ from starling.cluster.node.migration.atomic.handshake import unsaved_report
 from starling.cluster.node.persistence.loading import LoadError
 from starling.cluster.node.replication import sync_receiver
 from starling.cluster.node.replication.host import ReplicaHost
+from starling.cluster.node.replication.rdb_channel import RdbChannel, StreamBuffer
 from starling.cluster.node.replication.sync_receiver import SyncReceiver
-from starling.cluster.node.world import Link
+from starling.cluster.node.runtime.errors import run_guarded
+from starling.cluster.node.world import Endpoint, Link
 from starling.cluster.replication.replica import (
     AckDue,
     Apply,
@@ -30,6 +32,7 @@ from starling.cluster.replication.replica import (
     FailoverAnswered,
     Hangup,
     Log,
+    OpenRdbChannel,
     PrimaryLink,
     SnapshotBegins,
     SnapshotChunk,
@@ -71,7 +74,10 @@ class PrimaryConnection:
         self._host = host
         self._connect_again = connect_again
         self._drop_replicas = drop_replicas
+        self._primary = primary
         self._link: Link | None = None
+        self._rdb_channel: RdbChannel | None = None
+        self._buffer: StreamBuffer | None = None
         self._receiver: SyncReceiver | None = None
         self._ended: str | None = None
         self._newline_ms = self._reported_request = 0
@@ -84,8 +90,19 @@ class PrimaryConnection:
         host.log("notice", f"{begins} to MASTER {primary[0]}:{primary[1]}")
         host.log("notice", "MASTER <-> REPLICA sync started")
         self._machine = PrimaryLink(host.replication, host.options, host.world.unix_ms())
+        self._connect(self)
+
+    def _connect(self, endpoint: Endpoint) -> None:
+        host = self._host
         timeout_ms = min(host.options.repl_timeout * 1000, CONNECT_TIMEOUT_MS_MAX)
-        host.world.connect(*primary, self, timeout_ms=timeout_ms, by_tls=host.options.tls_replication)
+        host.world.connect(
+            *self._primary, endpoint, timeout_ms=timeout_ms, by_tls=host.options.tls_replication
+        )
+
+    @property
+    def _active_link(self) -> Link | None:
+        """The connection that the state machine reads and writes."""
+        return self._link if self._rdb_channel is None else self._rdb_channel.link
 
     def stop(self) -> None:
         """Closes the connection without reconnecting, because the node has a new primary or was promoted."""
@@ -127,6 +144,9 @@ class PrimaryConnection:
         if self._stopped:
             link.abort()
             return
+        self._start_handshake()
+
+    def _start_handshake(self) -> None:
         self._machine.connected(self._host.world.unix_ms())
         self._run_effects()
 
@@ -134,7 +154,10 @@ class PrimaryConnection:
         self._host.clients.traffic.count_primary_read(len(data))
         if self._over or self._stopped:
             return
-        self._host.engine.when_idle(lambda: self._take(data))
+        if self._buffer is not None:
+            self._buffer.append(data)
+        else:
+            self._host.engine.when_idle(lambda: self._take(data))
 
     def _take(self, data: bytes) -> None:
         if self._over or self._stopped:
@@ -148,10 +171,12 @@ class PrimaryConnection:
 
     def closed(self, reason: str) -> None:
         """Schedules a reconnect after the connection to the primary has closed or failed. If a received
-        snapshot is still being loaded from disk, the reconnect waits for that.
+        snapshot is still being loaded from disk, the reconnect waits for that and for the buffered stream,
+        which the primary's backlog may no longer have.
         """
         self._link = None
-        if self._receiver is not None and self._receiver.is_loading and not self._stopped:
+        is_draining = self._buffer is not None and self._rdb_channel is None
+        if is_draining or (self._receiver is not None and self._receiver.is_loading):
             self._ended = reason
         elif not self._over:
             self._end(reason, at_once=self._host.replication.link_up)
@@ -232,8 +257,10 @@ class PrimaryConnection:
                 self._host.before_reply()
                 self._machine.acknowledge(self._host.world.unix_ms())
             case Write(data):
-                if self._link is not None:
-                    self._link.write(data)
+                if self._active_link is not None:
+                    self._active_link.write(data)
+            case OpenRdbChannel():
+                self._open_rdb_channel()
             case Log(level, text):
                 self._host.log(level, text)
             case SnapshotBegins(length):
@@ -242,8 +269,8 @@ class PrimaryConnection:
                 self._take_chunk(data)
             case SnapshotEnds():
                 if self._receiver is not None:
-                    if self._link is not None:
-                        self._link.pause_reading()
+                    if self._active_link is not None:
+                        self._active_link.pause_reading()
                     self._receiver.end()
             case DropReplicas():
                 self._drop_replicas()
@@ -288,12 +315,29 @@ class PrimaryConnection:
 
     # Full sync
 
-    def _begin_full_sync(self, length: int | None, *, is_our_history: bool) -> None:
+    def _open_rdb_channel(self) -> None:
         assert self._link is not None
-        host = self._host
+        self._buffer = StreamBuffer(self._host, self._link)
+        self._rdb_channel = RdbChannel(
+            self._host, self._start_handshake, self._take, self._rdb_channel_closed
+        )
+        self._connect(self._rdb_channel)
+
+    def _rdb_channel_closed(self, reason: str) -> None:
+        self._machine.rdb_channel_closed(reason)
+        self._run_effects()
+
+    def _close_rdb_channel(self) -> None:
+        channel, self._rdb_channel = self._rdb_channel, None
+        if channel is not None:
+            channel.close()
+
+    def _begin_full_sync(self, length: int | None, *, is_our_history: bool) -> None:
+        host, link = self._host, self._active_link
+        assert link is not None
         try:
             self._receiver = sync_receiver.begin(
-                host, self._link, self._full_sync_done, length=length, is_our_history=is_our_history
+                host, link, self._full_sync_done, length=length, is_our_history=is_our_history
             )
         except OSError as error:
             self._machine.full_sync_failed(
@@ -329,6 +373,9 @@ class PrimaryConnection:
         )
 
     def _abandon(self) -> None:
+        self._close_rdb_channel()
+        if self._buffer is not None:
+            self._buffer, self._host.replication.sync_buffer_bytes = None, 0
         receiver, self._receiver = self._receiver, None
         if receiver is not None:
             receiver.abandon()
@@ -338,8 +385,11 @@ class PrimaryConnection:
         applying the primary's stream. If `failure` is set, the sync is abandoned instead.
         """
         host, self._receiver = self._host, None
-        if self._link is not None:
-            self._link.resume_reading()
+        if self._active_link is not None:
+            self._active_link.resume_reading()
+        self._close_rdb_channel()
+        if self._buffer is not None:
+            self._drain_soon(self._buffer)
         if failure is not None:
             self._load_failed(failure)
         else:
@@ -352,6 +402,29 @@ class PrimaryConnection:
             host.rdb.full_sync_done()
             host.data_replaced()
         self._run_effects()
-        if self._ended is not None and not self._over:
-            self._end(self._ended)
+        self._end_if_closed()
         host.after_requests()
+
+    def _end_if_closed(self) -> None:
+        if self._ended is not None and self._buffer is None and not self._over:
+            self._end(self._ended)
+
+    def _drain_soon(self, buffer: StreamBuffer) -> None:
+        """Applies a part of the buffered stream in each loop iteration, so that the node stays responsive."""
+        world, before_bytes = self._host.world, buffer.size_bytes
+
+        def drain() -> None:
+            # Each step applies more than has arrived since the last, so the buffer always empties.
+            while self._buffer is buffer and buffer.size_bytes >= max(before_bytes, 1):
+                self._take(buffer.take_block())
+            if self._buffer is buffer and buffer.size_bytes:
+                self._drain_soon(buffer)
+            else:
+                self._buffer = None
+                self._end_if_closed()
+
+        def step() -> None:
+            if not self._host.replication.link_up or not run_guarded(world, "the buffered stream", drain):
+                self._hang_up()
+
+        world.call_at(world.now_ms(), lambda: self._host.engine.when_idle(step))

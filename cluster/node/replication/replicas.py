@@ -6,6 +6,7 @@ This module handles REPLCONF, PSYNC and the replication stream. Full syncs are s
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.replication.admission import describe_data, older_data, wrong_primary
@@ -19,7 +20,6 @@ from starling.cluster.replication.primary import (
     PROBE_WANTED,
     RDB_PARTS,
     SEND_BULK,
-    WAIT_BGSAVE,
     Replica,
 )
 from starling.cluster.replication.replication import NO_FAILOVER
@@ -29,7 +29,12 @@ from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
 from starling.protocol import data_check
 from starling.protocol.position import parse_report
-from starling.protocol.psync import FIELD_EXPIRY_CAPABILITY, Continue
+from starling.protocol.psync import (
+    FIELD_EXPIRY_CAPABILITY,
+    RDB_CHANNEL_CAPABILITY,
+    RDB_CHANNEL_SYNC,
+    Continue,
+)
 from starling.protocol.rdb import versions
 from starling.protocol.resp.inline import split_args
 from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Reply
@@ -153,12 +158,15 @@ class ReplicaLinks:
         core = self._host.server.core
         if replica.node_id and core is not None and not core.members:
             self._drop(channel, f"Disconnecting replica {replica.address}: this node has left its cluster.")
-        elif replica.state == WAIT_BGSAVE and keeps_alive:
-            channel.connection.write(b"\n")
+        elif channel.awaits_rdb_channel:
+            if now_ms - channel.progress_ms > timeout_ms:
+                self._drop(channel, f"Disconnecting timedout replica (no RDB channel): {replica.address}")
+        elif keeps_alive and self._sync_sender.is_preparing(channel):
+            channel.rdb_connection.write(b"\n")
         elif replica.state == ONLINE and now_ms - replica.ack_ms > timeout_ms and not replica.old_protocol:
             self._drop(channel, f"Disconnecting timedout replica (streaming sync): {replica.address}")
         elif replica.state == SEND_BULK:
-            unsent = channel.connection.unsent_bytes()
+            unsent = channel.rdb_connection.unsent_bytes()
             if not unsent or unsent != channel.unsent_bytes:
                 channel.unsent_bytes, channel.progress_ms = unsent, now_ms
             elif now_ms - channel.progress_ms > timeout_ms:
@@ -207,15 +215,17 @@ class ReplicaLinks:
         if not backlog.covers(replica.next_offset):
             self._drop(channel, f"Disconnecting replica {replica.address}: the backlog lacks its offset.")
             return False
-        if replica.state == ONLINE and self._can_apply(channel, replica.next_offset):
+        takes_stream = replica.state == ONLINE or channel.has_rdb_channel
+        if takes_stream and self._can_apply(channel, replica.next_offset):
             while connection.unsent_bytes() < UNSENT_BYTES_PAUSE:
                 piece = backlog.read_block(replica.next_offset)
                 if not piece:
                     return False
                 replica.next_offset += len(piece)
+                channel.stream_bytes += len(piece)
                 connection.write(piece)
         connection.check_output()
-        return replica.state == ONLINE
+        return takes_stream
 
     def _can_apply(self, channel: ReplicaChannel, offset: int) -> bool:
         """Whether to send a replica the stream from `offset` now. Disconnects it if it would lose field TTLs.
@@ -235,11 +245,12 @@ class ReplicaLinks:
             self._drop(channel, f"Disconnecting replica {replica.address}: {why}.")
         return False
 
-    def _pending_stream_bytes(self, replica: Replica) -> int:
+    def _pending_stream_bytes(self, channel: ReplicaChannel) -> int:
         """Returns a replica's unsent stream bytes (its output buffer in Redis), without any snapshot."""
+        replica = channel.replica
         if self._replication.backlog is None or replica.next_offset is None:
             return 0
-        unsent = replica.unsent_bytes() if replica.state == ONLINE else 0
+        unsent = min(channel.connection.unsent_bytes(), channel.stream_bytes)
         return self._replication.backlog.next_offset - replica.next_offset + unsent
 
     # Connections from replicas
@@ -255,6 +266,8 @@ class ReplicaLinks:
             return self._configure(channel, argv)
         if session.kind is Kind.REPLICA:
             return NO_REPLY
+        if channel.replica.main_session_id is not None:
+            return self._attach_rdb_channel(channel)
         replication = self._replication
         if kind == "PSYNC" and len(argv) > 3 and argv[3].lower() == b"failover":
             refusal = self._take_role(session, argv[1])
@@ -289,10 +302,40 @@ class ReplicaLinks:
             self._flush_soon()
         else:
             channel.replica.diverged_at = answer.diverged_at
-            channel.progress_ms = self._host.world.unix_ms()
-            if self._host.options.repl_diskless_sync and self._host.options.repl_diskless_sync_delay:
-                self._host.log("notice", "Delay next BGSAVE for diskless SYNC")
+            self._queue_full_sync(channel)
+        return NO_REPLY
+
+    def _queue_full_sync(self, channel: ReplicaChannel) -> None:
+        replica, options = channel.replica, self._host.options
+        channel.progress_ms = self._host.world.unix_ms()
+        if options.repl_diskless_sync and options.repl_diskless_sync_delay:
+            self._host.log("notice", "Delay next BGSAVE for diskless SYNC")
+        if (
+            options.repl_rdb_channel
+            and replica.supports_rdb_channel
+            and not (replica.rdb_only or replica.old_protocol)
+        ):
+            channel.awaits_rdb_channel = True
+            channel.connection.write(b"%b%d\r\n" % (RDB_CHANNEL_SYNC, replica.session_id))
+        else:
             self._sync_sender.begin_soon()
+
+    def _main_channel(self, second: Replica) -> ReplicaChannel | None:
+        """Returns the replica that waits for this RDB channel. A client ID alone does not identify it,
+        because the first connection may have reached another server at the same address.
+        """
+        main = self._channels.get(second.main_session_id or 0)
+        if main is None or not main.awaits_rdb_channel:
+            return None
+        return main if (main.replica.port, main.replica.node_id) == (second.port, second.node_id) else None
+
+    def _attach_rdb_channel(self, second: ReplicaChannel) -> Reply:
+        main, session = self._main_channel(second.replica), second.connection.session
+        if main is None:
+            return ErrorReply(f"ERR Unrecognized RDB client id: {second.replica.main_session_id}".encode())
+        session.kind = Kind.REPLICA
+        session.refresh()
+        self._sync_sender.add_rdb_channel(main, second.connection)
         return NO_REPLY
 
     def _sync_refusal(self, replica: Replica, history: str, offset: int) -> bytes:
@@ -331,12 +374,17 @@ class ReplicaLinks:
             replica = Replica(session.id, host, unsent_bytes=connection.unsent_bytes)
             channel = self._channels[session.id] = ReplicaChannel(replica, connection)
             connection.on_closed = lambda: self._detach(session.id)
-            connection.pending_stream_bytes = lambda: self._pending_stream_bytes(replica)
+            connection.pending_stream_bytes = partial(self._pending_stream_bytes, channel)
         return channel
 
     def _detach(self, session_id: int) -> None:
         channel = self._channels.pop(session_id, None)
-        if channel is None or channel.replica not in self._replication.replicas:
+        if channel is None:
+            return
+        main = self._channels.get(channel.replica.main_session_id or 0)
+        if main is not None and main.rdb_connection is channel.connection:
+            self._sync_sender.rdb_channel_closed(main)
+        if channel.replica not in self._replication.replicas:
             return
         self._replication.detach(channel.replica, self._host.world.unix_ms())
         self._host.log("warning", f"Connection with replica {channel.replica.address} lost.")
@@ -376,14 +424,16 @@ class ReplicaLinks:
 
     def _set_option(self, replica: Replica, option: bytes, value: bytes) -> bytes:
         """Applies one REPLCONF option. Returns an error, or b"" on success."""
-        if option in (b"listening-port", b"rdb-only"):
+        if option in (b"listening-port", b"main-ch-client-id", b"rdb-only", b"rdb-channel"):
             number = _integer(value)
-            if number is None or (option == b"rdb-only" and number not in (0, 1)):
+            if number is None or (option.startswith(b"rdb-") and number not in (0, 1)):
                 return b"value is not an integer or out of range"
             if option == b"rdb-only":
                 replica.rdb_only = bool(number)
-            else:
+            elif option == b"listening-port":
                 replica.port = number
+            elif option == b"main-ch-client-id":
+                replica.main_session_id = number
         elif option == b"cluster-node-id":
             replica.node_id = value.decode("latin-1")
         elif option == b"cluster-primary-id":
@@ -407,7 +457,7 @@ class ReplicaLinks:
     def _acknowledged(self, channel: ReplicaChannel, value: bytes, synced: int | None) -> Reply:
         """`synced` is the FACK offset: None without an AOF, and -1 while the replica awaits its AOF."""
         offset = _integer(value)
-        if offset is None or channel.connection.session.kind is not Kind.REPLICA:
+        if offset is None or channel.replica not in self._replication.replicas:
             return NO_REPLY
         if channel.replica.state == SEND_BULK and self._sync_sender.has_finished_sending(channel):
             self._go_online(channel)
@@ -433,10 +483,11 @@ def _add_capability(replica: Replica, name: bytes) -> None:
     """Applies REPLCONF capa."""
     replica.supports_eof |= name == b"eof"
     replica.supports_psync2 |= name == b"psync2"
+    replica.supports_rdb_channel |= name == RDB_CHANNEL_CAPABILITY
     if name == FIELD_EXPIRY_CAPABILITY:
         replica.rdb_version = versions.STARLING
-    elif name == b"rdb-channel-repl" and replica.rdb_version is None:
-        # We offer no separate channel, but the request shows that this is Redis 8.0 or later.
+    elif name == RDB_CHANNEL_CAPABILITY and replica.rdb_version is None:
+        # Starling has identified itself by now, so this is Redis 8.0 or later.
         replica.rdb_version, replica.probe = versions.REDIS_7_4, PROBE_WANTED
 
 

@@ -1,9 +1,9 @@
 """The primary's side of a full sync: produces an RDB snapshot and sends it to replicas.
 
-A forked child takes the snapshot at the replication offset that `+FULLRESYNC` announces. Later writes stay in
-the backlog and are sent after the snapshot. All replicas that are waiting at the time of the fork and want
-the same RDB contents and version share it. `repl-diskless-sync-delay` postpones the fork so that more
-replicas can join; a late replica only costs another fork.
+A forked child takes the snapshot at the replication offset that `+FULLRESYNC` announces. A replica with an
+RDB channel gets later writes at once. For any other they stay in the backlog until the snapshot is sent. All
+replicas that are waiting at the time of the fork and want the same RDB contents and version share it.
+`repl-diskless-sync-delay` postpones the fork so that more can join; a late replica only costs another fork.
 
 With `repl-diskless-sync`, the child's output goes straight to the replicas, at the pace of the slowest.
 Without it, or if a replica does not support the EOF marker, the child writes the RDB file, which is then sent
@@ -63,16 +63,21 @@ class ReplicaChannel:
     """A replica and its client connection. `is_being_sent` is True while the RDB file is being sent to it
     from disk. `progress_ms` is the Unix time at which its full sync last made progress. `is_dropped` is True
     if this node has closed the connection.
-    """
 
-    __slots__ = ("connection", "is_being_sent", "is_dropped", "progress_ms", "replica", "unsent_bytes")
+    `rdb_connection` carries the snapshot. It is `connection`, unless the replica has opened an RDB channel.
+    `stream_bytes` counts the bytes of the stream that were written to `connection`.
+    """
 
     def __init__(self, replica: Replica, connection: ClientConnection) -> None:
         self.replica = replica
-        self.connection = connection
-        self.is_being_sent = self.is_dropped = False
-        self.unsent_bytes = 0
+        self.connection = self.rdb_connection = connection
+        self.is_being_sent = self.is_dropped = self.awaits_rdb_channel = False
+        self.unsent_bytes = self.stream_bytes = 0
         self.progress_ms = 0
+
+    @property
+    def has_rdb_channel(self) -> bool:
+        return self.rdb_connection is not self.connection
 
 
 class SyncJob:
@@ -86,7 +91,7 @@ class SyncJob:
         self.version = channels[0].replica.snapshot_version
         self.marker = marker
         self.child: Child | None = None
-        self.is_paused = False
+        self.is_paused = self.writes_file = False
 
 
 class SyncSender:
@@ -145,9 +150,30 @@ class SyncSender:
         """Whether no snapshot is being sent to this replica."""
         return not channel.is_being_sent and (self._job is None or channel not in self._job.channels)
 
+    def is_preparing(self, channel: ReplicaChannel) -> bool:
+        """Whether this replica waits for the first byte of its snapshot, and so needs keepalives."""
+        job = self._job
+        is_saving = job is not None and job.writes_file and channel in job.channels
+        return is_saving or channel.replica.state == WAIT_BGSAVE
+
+    def add_rdb_channel(self, channel: ReplicaChannel, connection: ClientConnection) -> None:
+        """Makes `connection` carry the snapshot for a replica that was asked to open an RDB channel."""
+        channel.rdb_connection, channel.awaits_rdb_channel = connection, False
+        main = channel.connection
+        channel.replica.unsent_bytes = lambda: main.unsent_bytes() + connection.unsent_bytes()
+        self.begin_soon()
+
+    def rdb_channel_closed(self, channel: ReplicaChannel) -> None:
+        """Disconnects a replica that cannot have its whole snapshot. In doubt, the replica decides."""
+        channel.is_being_sent = False
+        if self.is_preparing(channel) or not self.has_finished_sending(channel):
+            channel.connection.abort()
+
     def remove(self, channel: ReplicaChannel) -> None:
         """Removes a disconnected replica, and kills the child if it was the last recipient."""
         channel.is_being_sent = False
+        if channel.has_rdb_channel:
+            channel.rdb_connection.abort()
         job = self._job
         if job is not None and channel in job.channels:
             job.channels.remove(channel)
@@ -164,7 +190,9 @@ class SyncSender:
         waiting = [
             each
             for each in self._channels.values()
-            if each.replica.state == WAIT_BGSAVE and each.replica in self._host.replication.replicas
+            if each.replica.state == WAIT_BGSAVE
+            and not each.awaits_rdb_channel
+            and each.replica in self._host.replication.replicas
         ]
         self._waits_for_more = False
         if not waiting or self._job is not None:
@@ -239,8 +267,8 @@ class SyncSender:
                 f"Replica {replica.address} cannot be synced: it has not announced support for hash field "
                 "expiry (HEXPIRE), which this dataset uses. If it is Redis 7.4 or later, set rdb-format.",
             )
-            each.connection.write(b"-NOMASTERLINK Can't SYNC: there are hashes whose fields expire\r\n")
-            each.connection.close()
+            each.rdb_connection.write(b"-NOMASTERLINK Can't SYNC: there are hashes whose fields expire\r\n")
+            each.rdb_connection.close()
         return compatible
 
     def _send_fullresync(self, job: SyncJob) -> None:
@@ -253,7 +281,7 @@ class SyncSender:
             channel.progress_ms = self._host.world.unix_ms()
             if not channel.replica.old_protocol:
                 answer = FullResync(replication.id, replication.offset, channel.replica.diverged_at)
-                channel.connection.write(answer.line())
+                channel.rdb_connection.write(answer.line())
 
     def _failed(self, job: SyncJob, failure: str) -> None:
         self._job = None
@@ -288,14 +316,14 @@ class SyncSender:
         host.log("notice", f"Background RDB transfer started by pid {job.child.pid}")
         self._send_fullresync(job)
         for channel in job.channels:
-            channel.connection.write(b"$EOF:%b\r\n" % job.marker)
+            channel.rdb_connection.write(b"$EOF:%b\r\n" % job.marker)
 
     def _chunk(self, data: bytes) -> None:
         job = self._job
         if job is None:
             return
         for channel in list(job.channels):
-            channel.connection.write(data)
+            channel.rdb_connection.write(data)
         self._throttle(job)
 
     def _throttle(self, job: SyncJob) -> None:
@@ -321,7 +349,7 @@ class SyncSender:
         self._job = None
         self._host.log("notice", "Background RDB transfer terminated with success")
         for channel in list(job.channels):
-            channel.connection.write(job.marker)
+            channel.rdb_connection.write(job.marker)
             self._host.log(
                 "notice",
                 f"Streamed RDB transfer with replica {channel.replica.address} succeeded (socket). "
@@ -339,7 +367,7 @@ class SyncSender:
             )
             host.rdb.when_idle(self.begin_soon)
             return
-        self._job = job
+        self._job, job.writes_file = job, True
         host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: disk")
         failure = host.rdb.save_in_background(lambda failure: self._saved(job, failure), job.version)
@@ -357,7 +385,7 @@ class SyncSender:
         for channel in list(job.channels):
             try:
                 size = files.size_bytes(name) or 0
-                channel.connection.write(b"$%d\r\n" % size)
+                channel.rdb_connection.write(b"$%d\r\n" % size)
                 channel.is_being_sent = True
                 self._send(channel, files.read_parts(name, PART_BYTES))
             except RESOURCE_ERRORS as error:
@@ -379,11 +407,11 @@ class SyncSender:
                 if not channel.replica.rdb_only:
                     self._done(channel)
                 return
-            channel.connection.write(part)
+            channel.rdb_connection.write(part)
         if channel.is_being_sent:
             world = self._host.world
             world.call_at(world.now_ms() + POLL_MS, lambda: self._send(channel, parts))
 
 
 def _is_behind(channel: ReplicaChannel) -> bool:
-    return channel.connection.unsent_bytes() > UNSENT_BYTES_PAUSE
+    return channel.rdb_connection.unsent_bytes() > UNSENT_BYTES_PAUSE
