@@ -197,6 +197,13 @@ class Core(Dispatch):
         self.discovery.settings_changed()
         self._settle()
 
+    def replace_relay_key(self, now_ms: int, key: bytes) -> None:
+        """Sets a new relay key, and makes the members ask for it."""
+        self._begin(now_ms)
+        self.settings.relay_key = key
+        self._announcer.member(above=self.saved_incarnation)
+        self._settle()
+
     # Before and after each input
 
     def _begin(self, now_ms: int) -> None:

@@ -171,6 +171,31 @@ def test_tls_clients_need_a_certificate_on_every_node(start, tmp_path, certifica
         client.config_set("tls-cluster", "no")
 
 
+def test_a_relay_needs_a_certificate_of_the_primarys_new_ca(start, tmp_path, certificates):
+    new, both = certificates.untrusted, tmp_path / "both.crt"
+    both.write_bytes(certificates.ca_file.read_bytes() + certificates.untrusted_ca_file.read_bytes())
+    options = certificates.options() | {"tls-cluster": "yes", "tls-replication": "yes"}
+    options |= {"tls-ca-cert-file": str(both), "tls-auth-clients": "no", "cluster-node-timeout": "60000"}
+    arguments = [arg for name, value in options.items() for arg in (f"--{name}", value)]
+    nodes = Nodes(start, tmp_path, *arguments, prefix="tls-", ssl=True, ssl_ca_certs=both)
+    established = {client: client.client_id() for client in map(nodes.client, nodes.admin)}
+
+    def present(port, files):
+        nodes.admin[port].config_set("tls-cert-file", str(files.certificate), "tls-key-file", str(files.key))
+
+    for port in nodes.admin.keys() - {nodes.relay}:
+        present(port, new)
+        assert all(nodes.client(each).ping() for each in nodes.admin)
+    nodes.admin[nodes.primary].config_set("tls-ca-cert-file", str(certificates.untrusted_ca_file))
+    nodes.admin[nodes.relay].config_set("standalone-wait-ms", 300)
+    with pytest.raises(redis.RedisError, match="No primary is available"):
+        nodes.client(nodes.relay).ping()
+    nodes.admin[nodes.relay].config_set("standalone-wait-ms", 50_000)
+    present(nodes.relay, new)
+    assert all(nodes.client(each).ping() for each in nodes.admin)
+    assert {client: client.client_id() for client in established} == established
+
+
 def test_passwords_acls_client_kill_and_maxclients_apply_through_a_relay(start, tmp_path):
     nodes = Nodes(start, tmp_path, "--requirepass", "p", "--masterauth", "p", password="p")
     admin = nodes.client(nodes.relay)

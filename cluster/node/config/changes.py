@@ -16,6 +16,7 @@ from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.runtime.service import Service
+from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.world import TlsError, World
 from starling.cluster.spec.options import ServerOptions
 
@@ -63,6 +64,7 @@ class ConfigHost(Protocol):
     aof_rewriter: AofRewriter
     clients: Clients
     ports: ClientPorts
+    standalone: StandalonePort | None
 
 
 class ConfigChanges:
@@ -90,6 +92,11 @@ class ConfigChanges:
     def _reauthenticate_bus(self) -> None:
         if self._host.options.tls_cluster and self._host.bus is not None:
             self._host.bus.reauthenticate()
+            self._reauthenticate_relays()
+
+    def _reauthenticate_relays(self) -> None:
+        if self._host.standalone is not None:
+            self._host.standalone.reauthenticate()
 
     def _use_tls(self) -> bool:
         """Applies the tls-* directives to new connections. Logs the reason and returns False on failure."""
@@ -148,6 +155,7 @@ class ConfigChanges:
             host.ports.move(name)
         if name in ("cluster-secret", "tls-cluster") and host.bus is not None:
             host.bus.set_secrets(host.options.cluster_secret, by_tls=host.options.tls_cluster)
+            self._reauthenticate_relays()
         if name == "cluster-link-sendbuf-limit" and host.bus is not None:
             host.bus.sendbuf_limit = host.options.cluster_link_sendbuf_limit
         if name.startswith("tls-"):

@@ -1,7 +1,7 @@
 """Opens a tunnel on the primary's cluster bus port, which uses TLS with `tls-cluster`.
 
 The primary believes the client addresses in a tunnel, so the relay must prove that it is a member. Each node
-draws a relay key at startup and sends it only to members, over the bus. The relay sends RELAY_LINK, the
+draws a relay key and sends it only to members, over the bus. The relay sends RELAY_LINK, the
 primary answers with a nonce, and the relay returns the nonce's HMAC under the primary's key. A recorded
 handshake is therefore useless, and no other node that has taken over the address accepts it.
 """

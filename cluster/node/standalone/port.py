@@ -6,6 +6,7 @@ disagree about the primary therefore cannot form a loop: their clients just wait
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -14,7 +15,7 @@ from starling.cluster.node.clients.addresses import PROTECTED_MODE_ERROR, is_loc
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.client import StandaloneClient
-from starling.cluster.node.standalone.handshake import PrimaryEnd, RelayEnd, Route
+from starling.cluster.node.standalone.handshake import KEY_BYTES, PrimaryEnd, RelayEnd, Route
 from starling.cluster.node.standalone.tunnel import PING
 from starling.cluster.node.world import Endpoint, Timer
 from starling.cluster.spec.client_origin import ClientOrigin
@@ -27,6 +28,7 @@ must not run much later.
 _HANDSHAKES_MAX: Final = 64
 _SILENCE_MIN_MS: Final = 5000
 _PUT_OFF: Final = "it is in a failover or has no in-sync replica yet"
+_DISTRUSTED: Final = "it no longer trusts this node"
 _STANDALONE: Final = ClientOrigin(is_standalone=True)
 
 
@@ -48,6 +50,9 @@ class StandalonePort:
         """Those of them that are not waiting for a primary's answer either."""
         self._relayed: dict[StandaloneClient, None] = {}
         self._outgoing: RelayEnd | None = None
+        self._draining: list[RelayEnd] = []
+        """Earlier tunnels to the same primary, which stay open until their clients have left."""
+        self._member_ids = core.member_ids
         self._incoming: list[PrimaryEnd] = []
         self._timer: Timer | None = None
         self._next_attempt_ms = 0
@@ -105,12 +110,37 @@ class StandalonePort:
                 origin = connection.session.origin
                 if origin.is_standalone and not origin.by_replica_port:
                     connection.abort()
-        self._drop_outdated_tunnel()
+        self._drop_outdated_tunnels()
 
-    def _drop_outdated_tunnel(self) -> None:
-        if self._outgoing is not None and self._outgoing.route != self._route():
-            self._outgoing.abort()
+    def _drop_outdated_tunnels(self) -> None:
+        route = self._route()
+        if self._outgoing is not None and self._outgoing.route != route:
+            self._drain_outgoing()
+        for end in self._draining:
+            is_to_primary = route and (route.host, route.bus_port) == (end.route.host, end.route.bus_port)
+            if not (is_to_primary and end.tunnel and end.tunnel.streams):
+                end.abort()
+        self._draining = [end for end in self._draining if not end.is_closed]
+
+    def _drain_outgoing(self) -> None:
+        if self._outgoing is not None:
+            self._draining.append(self._outgoing)
             self._outgoing, self._failure = None, ""
+
+    def reauthenticate(self) -> None:
+        """Stops using the open tunnels for new clients, because the other end may no longer be trusted.
+        Established clients stay connected, as direct ones do.
+
+        Only members that the bus still accepts can fetch the new key. A replica replaces its key too,
+        because it may become the primary.
+        """
+        self._core.replace_relay_key(self.world.now_ms(), self.world.secret(KEY_BYTES))
+        self._drain_outgoing()
+
+    def _revoke_removed_members(self) -> None:
+        before, self._member_ids = self._member_ids, self._core.member_ids
+        if before is not self._member_ids and set(before).difference(self._member_ids):
+            self.reauthenticate()
 
     def tick(self) -> None:
         """Finds tunnels whose other end has vanished. Called once a second.
@@ -118,9 +148,11 @@ class StandalonePort:
         A relay does not expect answers, because the primary may be running a slow command. Its pings make
         the kernel notice a lost connection.
         """
+        self._revoke_removed_members()
         self.primary_changed()
-        if self._outgoing is not None and self._outgoing.tunnel is not None:
-            self._outgoing.tunnel.signal(0, PING)
+        for outgoing in (self._outgoing, *self._draining):
+            if outgoing is not None and outgoing.tunnel is not None:
+                outgoing.tunnel.signal(0, PING)
         self._incoming = [end for end in self._incoming if not end.is_closed]
         for end in self._incoming:
             if end.tunnel is not None:
@@ -158,11 +190,13 @@ class StandalonePort:
         pending = [end for end in self._incoming if end.tunnel is None]
         if len(pending) >= _HANDSHAKES_MAX:
             pending[0].abort()
-        self._incoming.append(PrimaryEnd(self.world, self._core.settings.relay_key, self._accept_stream))
+        key = self._core.settings.relay_key
+        self._incoming.append(PrimaryEnd(self.world, key, partial(self._accept_stream, key)))
         return self._incoming[-1]
 
-    def _accept_stream(self, by_tls: bool) -> Endpoint | None:
-        if not self._admits():
+    def _accept_stream(self, proven_key: bytes, by_tls: bool) -> Endpoint | None:
+        self._revoke_removed_members()
+        if proven_key != self._core.settings.relay_key or not self._admits():
             return None
         return ClientConnection(self._clients, _STANDALONE._replace(by_tls=by_tls, is_relayed=True))
 
@@ -198,7 +232,7 @@ class StandalonePort:
     def returned(self, client: StandaloneClient) -> None:
         """Called when the primary has put this client off, or the tunnel has closed before its answer."""
         self._unoffered[client] = None
-        self._failure = self._failure or _PUT_OFF
+        self._failure = self._failure or f"{_DISTRUSTED}, or {_PUT_OFF}"
 
     def left(self, client: StandaloneClient) -> None:
         """Called when a client has disconnected or was refused."""
@@ -228,9 +262,9 @@ class StandalonePort:
 
     def _connect(self) -> RelayEnd | None:
         """Returns the connection to the primary, and opens it if necessary."""
-        self._drop_outdated_tunnel()
+        self._drop_outdated_tunnels()
         if self._outgoing is not None and self._outgoing.is_closed:
-            self._failure = self._outgoing.reason or "it does not act as the primary"
+            self._failure = self._outgoing.reason or f"{_DISTRUSTED}, or it does not act as the primary"
             self._outgoing = None
         if self._outgoing is None and self.world.now_ms() >= self._next_attempt_ms:
             route = self._route()
