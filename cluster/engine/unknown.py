@@ -16,11 +16,7 @@ HTTP_COMMANDS = frozenset((b"post", b"host:"))
 def unknown_command(server: Server, session: Session, argv: Sequence[bytes]) -> ErrorReply:
     """Returns the "unknown command" error. Also closes the connection if the request looks like HTTP."""
     if argv[0].lower() in HTTP_COMMANDS:
-        server.host.log(
-            "warning",
-            f"Possible SECURITY ATTACK detected: {session.address} is sending HTTP, which suggests a "
-            "cross-protocol scripting attack from a web page. Connection aborted.",
-        )
+        _warn_of_http(server, session)
         session.close_after_reply = True
     shown = b""
     for arg in argv[1:]:
@@ -29,6 +25,18 @@ def unknown_command(server: Server, session: Session, argv: Sequence[bytes]) -> 
         shown += b"'%b' " % c_string(arg, QUOTED_BYTES_MAX - len(shown))
     name = c_string(argv[0], QUOTED_BYTES_MAX)
     return ErrorReply(b"ERR unknown command '%b', with args beginning with: %b" % (name, shown))
+
+
+def _warn_of_http(server: Server, session: Session) -> None:
+    """Logs at most once a minute, because the request needs no password."""
+    minute = server.clock.now_ms // 60_000
+    if minute != server.statistics.http_warning_minute:
+        server.statistics.http_warning_minute = minute
+        server.host.log(
+            "warning",
+            f"Possible SECURITY ATTACK detected: {session.address} is sending HTTP, which suggests a "
+            "cross-protocol scripting attack from a web page. Connection aborted.",
+        )
 
 
 def unknown_subcommand(argv: Sequence[bytes]) -> ErrorReply:

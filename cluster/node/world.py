@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, Literal, NoReturn, Protocol
+from typing import Any, Final, Literal, NoReturn, Protocol
 
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState, Usage
@@ -29,7 +29,7 @@ TlsPeerKind = Literal["clients", "members"]
 clients, `tls-auth-clients` decides.
 """
 
-PortKind = Literal["clients", "bus", "metrics"]
+PortKind = Literal["clients", "sentinel", "bus", "metrics"]
 """The purpose of a listening port. When descriptors run short, clients are rejected first."""
 
 
@@ -222,6 +222,10 @@ class World(Protocol):
     keepalive_s: int
     source_host: str
     on_error: Callable[[str, Exception], None]
+    expendable: list[dict[Any, None]]
+    """Ordered sets of unauthenticated connections, oldest first. If a new connection finds no descriptor, the
+    first of the largest set is removed, and its abort() is called.
+    """
     on_rejected: Callable[[PortKind], bytes]
     """Called when a connection is rejected for lack of descriptors.
 

@@ -55,6 +55,7 @@ class Statistics:
     """Denials by the reason that ACL LOG gives. As in Redis 7.4, CONFIG RESETSTAT keeps them."""
     connections: int = 0
     validated_payloads: int = 0
+    http_warning_minute: int = -1
     expired_fields: int = 0
     expired_stale_share: float = 0.0
     expiry_time_caps: int = 0

@@ -4,7 +4,7 @@ from starling.protocol.resp.fast_reader cimport joined, read_arguments, read_len
 
 
 cdef class Limits:
-    cdef public long long bulk_bytes, query_buffer_bytes
+    cdef public long long bulk_bytes, query_buffer_bytes, unauthenticated_arguments
 
 
 @cython.final

@@ -33,20 +33,23 @@ class Limits:
     socket read.
     """
 
-    __slots__ = ("bulk_bytes", "query_buffer_bytes")
+    __slots__ = ("bulk_bytes", "query_buffer_bytes", "unauthenticated_arguments")
 
     def __init__(
-        self, bulk_bytes: int = 512 * 1024 * 1024, query_buffer_bytes: int = 1024 * 1024 * 1024
+        self,
+        bulk_bytes: int = 512 * 1024 * 1024,
+        query_buffer_bytes: int = 1024 * 1024 * 1024,
+        unauthenticated_arguments: int = 10,
     ) -> None:
         self.bulk_bytes = bulk_bytes
         self.query_buffer_bytes = query_buffer_bytes
+        self.unauthenticated_arguments = unauthenticated_arguments
 
 
 INLINE_BYTES_MAX: Final = 64 * 1024
 """The most bytes buffered while waiting for the end of an inline request or of a `*` or `$` header."""
 
 MULTIBULK_MAX: Final = 2**31 - 1
-UNAUTHENTICATED_MULTIBULK: Final = 10
 UNAUTHENTICATED_BULK_BYTES: Final = 16384
 
 
@@ -247,7 +250,7 @@ class RequestReader:
         count = parse_integer(line[1:])
         if count is None or count > MULTIBULK_MAX:
             raise ProtocolError("Protocol error: invalid multibulk length")
-        if count > UNAUTHENTICATED_MULTIBULK and not self.authenticated:
+        if count > self.limits.unauthenticated_arguments and not self.authenticated:
             raise ProtocolError("Protocol error: unauthenticated multibulk length")
         self._advance(self._position + len(line) + 2)
         self._missing = max(count, 0)

@@ -196,6 +196,14 @@ def test_a_relay_needs_a_certificate_of_the_primarys_new_ca(start, tmp_path, cer
     assert {client: client.client_id() for client in established} == established
 
 
+def request_without_reading(sock, other_client):
+    """Asks for 40 MB of errors, in batches that are each within the limit for unauthenticated clients."""
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    for _ in range(2700):
+        sock.sendall(b"HELLO 3\r\n" * 70)
+        other_client.ping()
+
+
 def test_passwords_acls_client_kill_and_maxclients_apply_through_a_relay(start, tmp_path):
     nodes = Nodes(start, tmp_path, "--requirepass", "p", "--masterauth", "p", password="p")
     admin = nodes.client(nodes.relay)
@@ -206,6 +214,10 @@ def test_passwords_acls_client_kill_and_maxclients_apply_through_a_relay(start, 
         address = f"{HOST}:{sock.getsockname()[1]}"
         assert admin.client_kill_filter(addr=address, laddr=f"{HOST}:{nodes.relay}", user="app") == 1
         assert file.read() == b""
+    for count, port in enumerate((nodes.primary, nodes.relay), 1):
+        with dial(port) as sock, pytest.raises(ConnectionError):
+            request_without_reading(sock, admin)
+        assert admin.info()["client_output_buffer_limit_disconnections"] == count
     admin.config_set("maxclients", 1)
     with dial(nodes.relay) as sock:
         assert read_all(sock) == b"-ERR max number of clients reached\r\n"

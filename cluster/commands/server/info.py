@@ -26,7 +26,7 @@ from starling.protocol.resp.types import Reply, Verbatim
 Fields = dict[str, object]
 
 _KIND, _WAITING = attrgetter("kind"), attrgetter("waiting")
-_WATCHED = attrgetter("watched")
+_WATCHED, _IS_SENTINEL = attrgetter("watched"), attrgetter("origin.is_sentinel")
 _EXPIRED, _HITS, _MISSES = attrgetter("expired"), attrgetter("hits"), attrgetter("misses")
 _LOCAL_EXPIRIES = attrgetter("expiry.local")
 
@@ -93,7 +93,7 @@ def _clients(ctx: Context) -> Fields:
     sessions, watches, waiters = ctx.server.sessions.values(), ctx.server.watches, ctx.server.waiters
     kinds = list(map(_KIND, sessions))
     return {
-        "connected_clients": len(sessions) - kinds.count(Kind.REPLICA),
+        "connected_clients": len(sessions) - kinds.count(Kind.REPLICA) - sum(map(_IS_SENTINEL, sessions)),
         "cluster_connections": len(ctx.server.host.bus_links()),
         "maxclients": ctx.server.options.maxclients,
         "client_recent_max_input_buffer": 0,

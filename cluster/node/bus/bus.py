@@ -29,6 +29,7 @@ from starling.cluster.node.world import DatagramPort, Endpoint, Link, Listener, 
 from starling.cluster.server.host import BusLink
 from starling.protocol.gossip.codec import (
     DATAGRAM_BYTES_MAX,
+    FRAME_BYTES_MAX,
     MAGIC,
     MalformedFrame,
     decode,
@@ -66,6 +67,10 @@ HANDSHAKING_LINKS_MAX = 256
 """The limit on incoming links that have not completed the handshake. Beyond it the oldest is closed, because
 a real member completes the handshake quickly.
 """
+
+HANDSHAKING_BYTES_MAX = 2 * FRAME_BYTES_MAX
+"""While those links together hold more input than this, each is limited to HANDSHAKE_ALLOWANCE_BYTES."""
+HANDSHAKE_ALLOWANCE_BYTES = 1 << 16
 
 NOTICES_MAX = 10
 """The most "unknown key" notices sent per second. Such a notice answers a UDP datagram encrypted with a key
@@ -116,6 +121,7 @@ class Bus:
         # These dicts are ordered sets: closing links in varying order would make simulations irreproducible.
         self._incoming: dict[IncomingLink, None] = {}
         self._handshaking: dict[IncomingLink, None] = {}
+        world.expendable.append(self._handshaking)
         self._mismatched: set[tuple[str, int]] = set()
         self._mismatched_since_ms = world.now_ms()
         self._notices = 0
@@ -309,6 +315,11 @@ class Bus:
             del self._handshaking[oldest]
             oldest.abort()
         return link
+
+    def limit_handshake(self, link: IncomingLink) -> None:
+        sizes = (each.received_bytes for each in self._handshaking if not each.refused)
+        if link.received_bytes > HANDSHAKE_ALLOWANCE_BYTES and sum(sizes) > HANDSHAKING_BYTES_MAX:
+            link.abort()
 
     def handshake_done(self, link: IncomingLink) -> None:
         del self._handshaking[link]

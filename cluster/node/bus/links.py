@@ -1,8 +1,8 @@
 """The TCP connections (links) of the cluster bus. Each carries messages one way; see
 protocol/gossip/envelope.py for the wire format.
 
-Anyone can connect. The peer counts as unauthenticated until its handshake message has arrived and, if
-`cluster-secret` is set, its first encrypted message has been decrypted.
+Anyone can connect. The peer counts as unauthenticated until its first message has arrived and, if
+`cluster-secret` is set, has been decrypted.
 """
 
 from __future__ import annotations
@@ -98,6 +98,9 @@ class LinkHost(Protocol):
 
     def secret_mismatch(self, source: Address) -> None:
         """Reports that a peer uses a different secret, or that only one of the two nodes has a secret."""
+
+    def limit_handshake(self, link: IncomingLink) -> None:
+        """Closes a link that has sent part of its first message, if such links hold too much memory."""
 
     def handshake_done(self, link: IncomingLink) -> None:
         """Reports that an incoming link has completed its handshake."""
@@ -230,6 +233,7 @@ class IncomingLink:
         self.refused = False
         self.source: Address | None = None
         self.sender = ""
+        self.received_bytes = 0
         self._host = host
         self._link: Link | None = None
         self._peer = Address("", 0)
@@ -257,6 +261,7 @@ class IncomingLink:
             return
         self.used_ms = self._host.now_ms()
         self._host.stats.bytes_received += len(data)
+        self.received_bytes += len(data)
         try:
             if self._frames is None and self._accepted is None:
                 self._hello += data
@@ -266,6 +271,8 @@ class IncomingLink:
             self._host.malformed(self.source or Address(*self._link.peer_address), error)
             self.abort()
             return
+        if self.source is None:
+            self._host.limit_handshake(self)
         for source, message in messages:
             if not self.refused:
                 self.sender = message.sender
@@ -318,7 +325,6 @@ class IncomingLink:
             self._refuse(link)
         elif keyring is None:
             self._frames = StreamDecoder()
-            self._finish_handshake()
             return hello[PREFACE_BYTES:]
         elif len(hello) >= HELLO_BYTES:
             self._accepted = keyring.accept(hello[:HELLO_BYTES])
@@ -343,7 +349,10 @@ class IncomingLink:
 
     def _messages(self, data: bytes) -> list[tuple[Address, Message]]:
         if self._accepted is None:
-            return [(self._peer, message) for message in self._frames.feed(data)] if self._frames else []
+            messages = self._frames.feed(data) if self._frames else []
+            if messages and self.source is None:
+                self._finish_handshake()
+            return [(self._peer, message) for message in messages]
         records = self._accepted.records.feed(data)
         if records and self.source is None and self._host.keyring is not None:
             self._host.keyring.install(self._peer[:2], self._accepted.keys)

@@ -37,7 +37,7 @@ cdef class ClientConnection:
     cdef HeldReplies _held
     cdef bytearray _out, _awaiting_stream
     cdef object _origin, _link_write, _link_unsent_bytes
-    cdef bint _was_connected, _waiting, _resumed
+    cdef bint _is_limited, _was_connected, _waiting, _resumed
     cdef long long _bytes_unread, _began_offset, _slice_ends_ns, _unsent_before_bytes, _replied_bytes
     cdef object __weakref__
 
@@ -45,11 +45,12 @@ cdef class ClientConnection:
     cpdef connected(self, object link)
     @cython.locals(server=Server)
     cdef bytes _refusal(self, object link)
+    cdef _update_limits(self)
     cpdef close(self)
     cpdef received(self, bytes data)
     @cython.locals(began_ns=cython.longlong, context=Context, out=bytearray)
     cpdef _process(self)
-    @cython.locals(reply_bytes_max=cython.longlong, is_unauthenticated=cython.bint, start=Py_ssize_t)
+    @cython.locals(reply_bytes_max=cython.longlong, is_limited=cython.bint, start=Py_ssize_t)
     cdef _serve_all(self, bytearray out)
     cdef bytearray _adopt(self, ReplyBuilder reply, bytearray out)
     @cython.locals(size=Py_ssize_t)

@@ -9,15 +9,23 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
+from typing import Protocol, cast
 
 from starling.cluster.engine.held_replies import HeldReplies
+from starling.cluster.engine.sentinel_checks import SUBSCRIPTIONS_MAX
 from starling.cluster.node.clients.addresses import (
     PROTECTED_MODE_ERROR,
     RELAYED_PROTECTED_MODE_ERROR,
     format_address,
     is_local,
 )
-from starling.cluster.node.clients.output_limit import OutputLimit, counted_reply_bytes, counts_in_full
+from starling.cluster.node.clients.output_limit import (
+    SENTINEL_BYTES_MAX,
+    UNCOUNTED_BYTES,
+    OutputLimit,
+    counted_reply_bytes,
+    counts_in_full,
+)
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.clients.setslot_batch import SetslotBatch
 from starling.cluster.node.world import Link
@@ -28,7 +36,7 @@ from starling.cluster.session.session import Kind
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.protocol.resp.builder import ReplyBuilder
 from starling.protocol.resp.primitives import new_buffer, trimmed
-from starling.protocol.resp.reader import ProtocolError, QueryBufferExceeded, RequestReader
+from starling.protocol.resp.reader import Limits, ProtocolError, QueryBufferExceeded, RequestReader
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
 
@@ -46,8 +54,15 @@ RECHECK_NS = 1_000_000
 """The minimum interval between two checks, made before executing requests, that this node did not lose its
 slots while it was suspended or busy.
 """
+_SENTINEL_LIMITS = Limits(SENTINEL_BYTES_MAX, SENTINEL_BYTES_MAX, 2 * SUBSCRIPTIONS_MAX)
 _REPLICA = Kind.REPLICA
 """Cached because looking up an enum member costs as much as looking up a key."""
+
+
+class RelayedLink(Protocol):
+    """What the link of a relayed client has beyond `Link`. standalone/tunnel.py documents it."""
+
+    def report_login(self, *, is_logged_in: bool) -> None: ...
 
 
 def _no_link(*_args: object) -> int:
@@ -67,6 +82,7 @@ class ClientConnection:
         "_clock",
         "_engine",
         "_held",
+        "_is_limited",
         "_link",
         "_link_unsent_bytes",
         "_link_write",
@@ -100,7 +116,9 @@ class ClientConnection:
         self._link: Link | None = None
         self._link_write: Callable[[bytes | bytearray], object] = _no_link
         self._link_unsent_bytes: Callable[[], int] = _no_link
-        self._reader = RequestReader(clients.limits)
+        self._reader = RequestReader(_SENTINEL_LIMITS if origin.is_sentinel else clients.limits)
+        self._is_limited = False
+        """Whether the client is one of the registry's UnauthenticatedClients."""
         self._out: bytearray | None = None
         self._waiting = False
         self._resumed = False
@@ -148,21 +166,32 @@ class ClientConnection:
         self.session.buffers = self.buffers
         context: Context = self.session.context
         context.encodes_replies = True
-        self._reader.authenticated = self.session.authenticated
         self._reader.on_pipeline = context.prefetch_keys
         self._clients.connections[self.session.id] = self
+        self._update_limits()
         if self._clients.memory.limit_bytes:
             self._clients.memory.track(self)
 
     def _refusal(self, link: Link) -> bytes:
         server = self._clients.server
-        if len(self._clients.connections) >= server.options.maxclients:
-            return self._clients.too_many_error(self._origin)
-        if not server.is_protected():
-            return b""
-        if self._origin.is_relayed:
-            return RELAYED_PROTECTED_MODE_ERROR
-        return b"" if is_local(link.peer_address) else PROTECTED_MODE_ERROR
+        if server.is_protected():
+            if self._origin.is_relayed:
+                return RELAYED_PROTECTED_MODE_ERROR
+            if not is_local(link.peer_address):
+                return PROTECTED_MODE_ERROR
+        return b"" if self._clients.admit(self._origin) else self._clients.too_many_error(self._origin)
+
+    def _update_limits(self) -> None:
+        """Applies the limits for unauthenticated clients, or lifts them after a login."""
+        self._reader.authenticated = self.session.authenticated
+        was_limited = self._is_limited
+        self._is_limited = self._origin.is_sentinel or not self.session.authenticated
+        if self._is_limited != was_limited and self._origin.is_relayed:
+            cast("RelayedLink", self._link).report_login(is_logged_in=was_limited)
+        if self._is_limited:
+            self._clients.limit_unauthenticated(self)
+        elif was_limited:
+            self._clients.unauthenticated.forget(self)
 
     def received(self, data: bytes) -> None:
         if self._link is None:
@@ -179,7 +208,7 @@ class ClientConnection:
             return
         if self._waiting:
             self._bytes_unread += len(data)
-            if self._bytes_unread > UNSERVED_BYTES_PAUSE:
+            if self._bytes_unread > UNSERVED_BYTES_PAUSE or self._is_limited:
                 self._link.pause_reading()
         elif not self._clients.memory.limit_bytes or self._clients.memory.update_usage(self):
             self._process()
@@ -207,6 +236,8 @@ class ClientConnection:
         self._link_write = self._link_unsent_bytes = _no_link
         self._clients.connections.pop(self.session.id, None)
         self._acks.forget(self)
+        if self._is_limited:
+            self._clients.unauthenticated.forget(self)
         if self._clients.memory.limit_bytes:
             self._clients.memory.forget(self)
         self._engine.close(self.session)
@@ -253,6 +284,18 @@ class ClientConnection:
         """Closes the connection immediately."""
         if self._link is not None:
             self._link.abort()
+
+    def evict(self) -> None:
+        """Disconnects the client in favor of another. One that has sent nothing gets the maxclients error."""
+        if self._link is not None and not self.last_read_ms:
+            self._link.write(self._clients.too_many_error(self._origin))
+            self._link.close()
+        else:
+            self.abort()
+
+    def _log(self, level: str, text: str) -> None:
+        log = self._clients.log_throttled if self._is_limited else self._clients.host.log
+        log(level, text)
 
     # Raw output, also used for the replication stream
 
@@ -324,7 +367,7 @@ class ClientConnection:
         ):
             self._clients.closed_for_output += 1
             description = describe(self.session.context, self.session).decode(errors="replace").rstrip()
-            self._clients.host.log(
+            self._log(
                 "warning",
                 f"Client {description} scheduled to be closed ASAP for overcoming of output buffer limits.",
             )
@@ -367,6 +410,9 @@ class ClientConnection:
             context: Context = self.session.context
             context.argv = []
         self.write(out)
+        # A client that waits is not measured, because its input may be a pipeline behind a valid AUTH.
+        if (self._is_limited or not self.session.authenticated) and not self._waiting:
+            self._update_limits()
         if self.session.close_after_reply:
             self.close()
 
@@ -402,7 +448,7 @@ class ClientConnection:
         engine = self._engine
         reader = self._reader
         reply_bytes_max = self._clients.reply_bytes_max
-        is_unauthenticated = not reader.authenticated
+        is_limited = self._is_limited
         while (argv := reader.next()) is not None:
             reply = engine.serve(session, argv)
             if reply is LATER:
@@ -417,13 +463,18 @@ class ClientConnection:
                 self._encode(reply, out)
                 if len(out) >= reply_bytes_max and not self._check_reply(out, start):
                     return
-            if is_unauthenticated:
-                reader.authenticated = session.authenticated
+            if is_limited and not self._check_limited(out):
+                return
             if session.close_after_reply:
                 return
             if engine.executor.ended_ns > self._slice_ends_ns:
                 self._yield()
                 return
+
+    def _check_limited(self, out: bytearray) -> bool:
+        """Like _check_reply(), after a request of a client that may still be unauthenticated."""
+        self._reader.authenticated = self.session.authenticated
+        return len(out) <= UNCOUNTED_BYTES or self._check_reply(out, len(out))
 
     def _check_reply(self, out: bytearray, start: int) -> bool:
         """Enforces the output limits after a reply has been encoded into `out` from index `start`. Returns
@@ -457,7 +508,7 @@ class ClientConnection:
         replicas have acknowledged a write (cluster-write-acks).
         """
         session, reader = self.session, self._reader
-        is_unauthenticated = not reader.authenticated
+        is_limited = self._is_limited
         while self._held.size_bytes < HELD_BYTES_PAUSE and (argv := reader.next()) is not None:
             self._began_offset = session.write_offset
             reply = self._engine.serve(session, argv)
@@ -468,8 +519,8 @@ class ClientConnection:
                 self._resumed = False
             elif reply is not NO_REPLY and not self._reply(reply, argv, out):
                 return
-            if is_unauthenticated:
-                reader.authenticated = session.authenticated
+            if is_limited and not self._check_limited(out):
+                return
             if session.close_after_reply:
                 return
             if self._engine.executor.ended_ns > self._slice_ends_ns:
@@ -534,18 +585,18 @@ class ClientConnection:
         """Reports a protocol error and closes the connection, because the rest of the input cannot be
         parsed.
         """
-        log, address = self._clients.host.log, self.session.address
+        address = self.session.address
         self.session.close_after_reply = True
         if isinstance(error, QueryBufferExceeded):
             self._clients.closed_for_input += 1
-            log("warning", f"Closing client that reached max query buffer length: {address}")
+            self._log("warning", f"Closing client that reached max query buffer length: {address}")
         else:
             text = b"-ERR %s\r\n" % str(error).encode("latin-1")
             if self._held.size_bytes:
                 self._held.add(text, None)
             else:
                 out += text
-            log("verbose", f"{error} from client: {address}")
+            self._clients.host.log("verbose", f"{error} from client: {address}")
 
     def _deliver_late(self, reply: Reply) -> None:
         out = bytearray()
@@ -567,6 +618,8 @@ class ClientConnection:
         self._link.resume_reading()
         self._waiting = False
         self._bytes_unread = 0
+        if self._is_limited and self.session.authenticated:
+            self._update_limits()
         if self._out is not None:
             self._resumed = True
         elif not self._reader.has_more and not self.session.close_after_reply:

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
-from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.server.client_info import describe
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
@@ -44,8 +44,9 @@ class ClientMemory:
     nothing is tracked.
     """
 
-    def __init__(self, host: MemoryHost) -> None:
+    def __init__(self, host: MemoryHost, log_throttled: Throttle) -> None:
         self._host = host
+        self._log_throttled = log_throttled
         self._counted: dict[Connection, int] = {}
         self._total_bytes = 0
         self.limit_bytes = 0
@@ -99,7 +100,8 @@ class ClientMemory:
                 break
             session = connection.session
             description = describe(session.context, session).decode(errors="replace").rstrip()
-            self._host.log("notice", f"Evicting client: {description}")
+            log = self._host.log if session.authenticated else self._log_throttled
+            log("notice", f"Evicting client: {description}")
             self._host.server.statistics.evicted_clients += 1
             self.forget(connection)
             connection.abort()

@@ -38,7 +38,7 @@ class OutputLimit:
     def is_exceeded(self, options: ServerOptions, session: Session, pending_bytes: int, now_ms: int) -> bool:
         """Whether the output has reached the hard limit, or has stayed at the soft limit for too long."""
         hard, soft, soft_s = options.client_output_buffer_limit[_limit_class(session)]
-        if pending_bytes >= SENTINEL_BYTES_MAX and session.origin.is_sentinel:
+        if pending_bytes and _exceeds_fixed_limit(options, session, pending_bytes):
             return True
         if hard and session.kind is Kind.REPLICA:
             # A reconnecting replica may be sent the whole backlog. With a lower limit it could never sync.
@@ -67,6 +67,13 @@ def unchecked_reply_bytes(options: ServerOptions) -> int:
     """Returns the size below which replies cannot reach any hard limit, so that the check can be skipped."""
     hard_limits = [limits[0] for limits in options.client_output_buffer_limit.values()]
     return max(min(filter(None, hard_limits), default=NO_LIMIT) - BLOCK_BYTES, 1)
+
+
+def _exceeds_fixed_limit(options: ServerOptions, session: Session, pending_bytes: int) -> bool:
+    """As in Redis, a client that has yet to authenticate may have no more output than UNCOUNTED_BYTES."""
+    if session.origin.is_sentinel and (session.authenticated or not options.sentinel_require_auth):
+        return pending_bytes >= SENTINEL_BYTES_MAX
+    return not session.authenticated
 
 
 def _limit_class(session: Session) -> str:

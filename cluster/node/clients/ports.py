@@ -167,7 +167,7 @@ class ClientPorts:
                 self._acceptor(kind),
                 backlog=self._options.tcp_backlog,
                 tls="clients" if kind.protocol == "TLS" else None,
-                kind="metrics" if kind.protocol == "HTTP" else "clients",
+                kind="metrics" if kind.protocol == "HTTP" else "sentinel" if kind.is_sentinel else "clients",
             )
         except OSError as error:
             if host != address and error.errno in _NO_SUCH_ADDRESS:

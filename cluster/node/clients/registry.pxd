@@ -25,3 +25,4 @@ cdef class Clients:
     cdef object __weakref__
 
     cpdef wait_for_stream(self, object connection)
+    cpdef bint admit(self, object origin) except -1

@@ -10,6 +10,7 @@ from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.memory import ClientMemory, Connection
 from starling.cluster.node.clients.output_limit import unchecked_reply_bytes
 from starling.cluster.node.clients.traffic import Traffic
+from starling.cluster.node.clients.unauthenticated import Evictable, UnauthenticatedClients
 from starling.cluster.node.runtime.hooks import RequestHooks
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import PortKind, World
@@ -60,7 +61,9 @@ class Clients:
         self.log_throttled = Throttle(host.log, host.world.now_ms)
         self.limits = Limits()
         self.connections: dict[int, OpenConnection] = {}
-        self.memory = ClientMemory(host)
+        self.memory = ClientMemory(host, self.log_throttled)
+        self.unauthenticated = UnauthenticatedClients(host.options)
+        host.world.expendable.extend(self.unauthenticated.groups)
         self.update_limits()
         self.is_stream_due = False
         """True while an executed write has not yet been sent to the replicas. Replies are held back until
@@ -86,9 +89,41 @@ class Clients:
         self.refused = self.closed_for_input = self.closed_for_output = 0
         self.traffic.reset()
 
+    def admit(self, origin: ClientOrigin) -> bool:
+        """Returns whether maxclients allows a new client, which may replace an unauthenticated one. The
+        clients of sentinel-port are counted separately, as a Sentinel's are.
+        """
+        count, limit = len(self.connections), self.server.options.maxclients
+        if count < limit:
+            return True
+        sentinel_count = self.unauthenticated.sentinel_count()
+        if (sentinel_count if origin.is_sentinel else count - sentinel_count) < limit:
+            return True
+        replaced = self.unauthenticated.replaceable(is_sentinel=origin.is_sentinel)
+        if replaced is not None:
+            self.refused += 1
+            self._evict(replaced, "maxclients is reached")
+        return replaced is not None
+
+    def limit_unauthenticated(self, connection: Evictable) -> None:
+        """Counts an unauthenticated client's memory, and evicts the largest ones if they use too much."""
+        self.unauthenticated.update(connection)
+        while (largest := self.unauthenticated.over_budget()) is not None:
+            self.server.statistics.evicted_clients += 1
+            self._evict(largest, "such clients use too much memory")
+
+    def _evict(self, connection: Evictable, reason: str) -> None:
+        session = connection.session
+        kind = "Sentinel" if session.origin.is_sentinel else "unauthenticated"
+        self.log_throttled("warning", f"Closing {kind} client {session.address}, because {reason}.")
+        # More clients may arrive before its closed() is called.
+        self.connections.pop(session.id, None)
+        self.unauthenticated.forget(connection)
+        connection.evict()
+
     def too_many_error(self, origin: ClientOrigin = PLAIN_ORIGIN) -> bytes:
         """Returns the error for a client that exceeds maxclients or the descriptor limit."""
-        if self.host.options.cluster_enabled and not origin.is_standalone:
+        if self.host.options.cluster_enabled and not (origin.is_standalone or origin.is_sentinel):
             return b"-ERR max number of clients + cluster connections reached\r\n"
         return b"-ERR max number of clients reached\r\n"
 
@@ -97,7 +132,7 @@ class Clients:
         self.log_throttled(
             "warning", f"Rejected a connection ({kind}): too many open files. Raise 'ulimit -n'."
         )
-        return self.too_many_error() if kind == "clients" else b""
+        return self.too_many_error() if kind in ("clients", "sentinel") else b""
 
     def _begin_reads(self) -> None:
         self.is_in_batch = True

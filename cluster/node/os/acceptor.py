@@ -24,8 +24,8 @@ class Acceptor:
     callback. At most `at_once` are accepted per event loop iteration, so that existing clients are served in
     between.
 
-    If file descriptors are running out, new connections are sent an error and closed. The `rejected` callback
-    supplies the bytes of that error.
+    If file descriptors are running out, `reclaim` may close another connection and return True. Otherwise the
+    new one is closed, with the error that `rejected` returns.
     """
 
     def __init__(
@@ -37,6 +37,7 @@ class Acceptor:
         at_once: int = 1,
         kind: PortKind = "bus",
         rejected: Callable[[], bytes] = bytes,
+        reclaim: Callable[[], bool] = bool,
     ) -> None:
         self._loop = loop
         self._sock = sock
@@ -44,6 +45,7 @@ class Acceptor:
         self._at_once = at_once
         self._kind = kind
         self._rejected = rejected
+        self._reclaim = reclaim
         self.port = 0 if sock.family == socket.AF_UNIX else int(sock.getsockname()[1])
         loop.add_reader(sock.fileno(), self._readable)
 
@@ -69,7 +71,7 @@ class Acceptor:
                 accepted.setblocking(False)  # noqa: FBT003
                 if address is None and self.port:
                     accepted.close()  # macOS gives no address for an IPv6 peer that has already reset.
-                elif RESERVE.admits(self._kind, accepted.fileno()):
+                elif self._admits(accepted):
                     self._accepted(accepted, address)
                 else:
                     self._reject(accepted)
@@ -77,6 +79,13 @@ class Acceptor:
                 accepted.close()
                 if not isinstance(error, OSError) or error.errno not in _ALREADY_RESET:
                     raise
+
+    def _admits(self, sock: socket.socket) -> bool:
+        while not RESERVE.admits(self._kind, sock.fileno()):
+            if not self._reclaim():
+                return False
+            self._rejected()  # This counts and logs the connection that was closed instead.
+        return True
 
     def _reject(self, sock: socket.socket) -> None:
         reply = self._rejected()

@@ -81,7 +81,11 @@ class DescriptorReserve:
         self._highest = max(self._highest, descriptor)
         if len(self._spares) < self._size or self._highest + _AMPLE > self._limit:
             self.refill()
-        return len(self._spares) >= min(self._size, _SPARES_REQUIRED.get(kind, self._size))
+        # sentinel-port may use half of the bus's spares, so that it answers while the data ports are full.
+        required = (
+            (self._size + SPARES) // 2 if kind == "sentinel" else _SPARES_REQUIRED.get(kind, self._size)
+        )
+        return len(self._spares) >= min(self._size, required)
 
     def refill(self) -> None:
         """Reopens as many spare descriptors as possible, while leaving _UNUSED descriptors free."""

@@ -31,6 +31,7 @@ class TlsListener:
         context: Callable[[], ssl.SSLContext],
         kind: PortKind,
         rejected: Callable[[], object],
+        reclaim: Callable[[], bool],
     ) -> None:
         self._poller = poller
         self._accept = accept
@@ -38,7 +39,9 @@ class TlsListener:
         self.handshakes: dict[TlsLink, None] = {}
         """The pending handshakes, oldest first."""
         self._rejected = rejected
-        self._acceptor = Acceptor(poller.loop, sock, self._accepted, kind=kind, rejected=self._reject)
+        self._acceptor = Acceptor(
+            poller.loop, sock, self._accepted, kind=kind, rejected=self._reject, reclaim=reclaim
+        )
         self.port = self._acceptor.port
 
     def close(self) -> None:
@@ -46,13 +49,8 @@ class TlsListener:
         self._acceptor.close()
 
     def _reject(self) -> bytes:
-        """Called when a new connection is rejected for lack of file descriptors. Aborts the oldest pending
-        handshake, to free a descriptor for the peer's next attempt. Returns b"", because no error reply can
-        be sent before a TLS handshake.
-        """
+        """Counts a rejected connection. No error reply can be sent before a TLS handshake."""
         self._rejected()
-        if self.handshakes:
-            next(iter(self.handshakes)).abort()
         return b""
 
     def _accepted(self, sock: socket.socket, peer_name: object) -> None:

@@ -62,9 +62,11 @@ _UNIX_BACKLOG = 511
 _ACCEPTED_AT_ONCE = 100
 _MAINTAIN_EVERY_MS = 100
 _EXTRA_DESCRIPTORS = 4096
-"""How many file descriptors are requested beyond maxclients + 32, if the hard limit allows. They are for
+"""How many file descriptors are requested beyond the clients', if the hard limit allows. They are for
 cluster bus connections and pending TLS handshakes.
 """
+_EXPENDABLE_KEPT = 3
+"""So many unauthenticated connections of each kind are kept, or a full port would starve all the others."""
 _OUTGOING_READS_MAX = 4
 """The most reads from an outgoing connection each time it is ready. A replica's connection to its primary
 needs several, because it carries the writes of all the primary's clients.
@@ -136,6 +138,7 @@ class OsWorld:
         self._poller = Poller(self.loop)
         self._record_latency: Callable[[str, int], None] = lambda _event, _spent_ns: None
         self.on_error: Callable[[str, Exception], None] = self._log_error
+        self.expendable: list[dict[Any, None]] = []
         self.on_rejected: Callable[[PortKind], bytes] = lambda _kind: b""
         self.on_fork: Callable[[str], None] = lambda _name: None
         """Runs in each forked child, with the name of the file that it writes, or "" for a pipe."""
@@ -212,7 +215,8 @@ class OsWorld:
         self.log_file = Path(path).open("a", buffering=1) if path else sys.stdout  # noqa: SIM115
 
     def allow_descriptors(self, count: int) -> int:
-        return min(count, raise_descriptor_limit(count + _EXTRA_DESCRIPTORS))
+        # Data clients, relayed clients and those of sentinel-port may each reach maxclients.
+        return min(count, raise_descriptor_limit(3 * count + _EXTRA_DESCRIPTORS))
 
     def reserve_descriptors(self, *, has_bus: bool) -> None:
         """Sets spare descriptors aside for the rest of the process's life: see os/descriptors.py."""
@@ -280,7 +284,10 @@ class OsWorld:
         if tls is None:
             return self._serve(sock, prepare, kind)
         rejected = partial(self._rejected, kind)
-        listener = TlsListener(self._poller, sock, prepare, lambda: self._contexts().of(tls), kind, rejected)
+        listener = TlsListener(
+            self._poller, sock, prepare, lambda: self._contexts().of(tls), kind, rejected, self._reclaim
+        )
+        self.expendable.append(listener.handshakes)
         self._listeners.append(listener)
         return listener
 
@@ -293,6 +300,15 @@ class OsWorld:
     def _rejected(self, kind: PortKind) -> bytes:
         return self.on_rejected(kind)
 
+    def _reclaim(self) -> bool:
+        group = max(self.expendable, key=len, default=None)
+        if group is None or len(group) <= _EXPENDABLE_KEPT:
+            return False
+        oldest = next(iter(group))
+        oldest.abort()
+        group.pop(oldest, None)
+        return True
+
     def _serve(
         self, sock: socket.socket, accept: Callable[[socket.socket], Endpoint], kind: PortKind
     ) -> Acceptor:
@@ -300,7 +316,15 @@ class OsWorld:
             SocketLink(self._poller, accepted, peer_name, accept(accepted)).begin()
 
         rejected = partial(self._rejected, kind)
-        listener = Acceptor(self.loop, sock, adopt, at_once=_ACCEPTED_AT_ONCE, kind=kind, rejected=rejected)
+        listener = Acceptor(
+            self.loop,
+            sock,
+            adopt,
+            at_once=_ACCEPTED_AT_ONCE,
+            kind=kind,
+            rejected=rejected,
+            reclaim=self._reclaim,
+        )
         self._listeners.append(listener)
         return listener
 

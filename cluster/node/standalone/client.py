@@ -24,6 +24,7 @@ class ClientOwner(Protocol):
     """What a client needs from StandalonePort, which documents the methods."""
 
     world: World
+    unauthenticated: dict[StandaloneClient, None]
 
     def arrived(self, client: StandaloneClient) -> None: ...
 
@@ -65,6 +66,10 @@ class StandaloneClient:
     def refuse(self, error: bytes) -> None:
         self.link.write(error)
         self.link.close()
+        self._leave()
+
+    def abort(self) -> None:
+        self.link.abort()
         self._leave()
 
     def _release(self) -> None:
@@ -125,8 +130,15 @@ class StandaloneClient:
         assert self._offered is not None
         self._stream = self._offered
         self._stream.on_drained = self.link.resume_reading
+        self._stream.on_login = self._login_changed
         self.owner.accepted(self)
         self._release()
+
+    def _login_changed(self, is_logged_in: bool) -> None:
+        if is_logged_in:
+            self.owner.unauthenticated.pop(self, None)
+        else:
+            self.owner.unauthenticated[self] = None
 
     def stream_closed(self, reason: str) -> None:
         if self.is_closed:

@@ -49,6 +49,9 @@ class StandalonePort:
         self._unoffered: dict[StandaloneClient, None] = {}
         """Those of them that are not waiting for a primary's answer either."""
         self._relayed: dict[StandaloneClient, None] = {}
+        self.unauthenticated: dict[StandaloneClient, None] = {}
+        """The relayed clients that have yet to authenticate, oldest first."""
+        self.world.expendable.append(self.unauthenticated)
         self._outgoing: RelayEnd | None = None
         self._draining: list[RelayEnd] = []
         """Earlier tunnels to the same primary, which stay open until their clients have left."""
@@ -215,10 +218,15 @@ class StandalonePort:
             self._dispatch()
 
     def _refusal(self, client: StandaloneClient) -> bytes:
+        """Returns the error for a client that is refused. It may replace an unauthenticated one instead."""
+        if self._server.is_protected() and not is_local(client.link.peer_address):
+            return PROTECTED_MODE_ERROR
         if len(self._waiting) + len(self._relayed) >= self._options.maxclients:
-            return self._clients.too_many_error(_STANDALONE)
-        is_remote = not is_local(client.link.peer_address)
-        return PROTECTED_MODE_ERROR if is_remote and self._clients.server.is_protected() else b""
+            if not self.unauthenticated:
+                return self._clients.too_many_error(_STANDALONE)
+            self._clients.refused += 1
+            next(iter(self.unauthenticated)).abort()
+        return b""
 
     def accepted(self, client: StandaloneClient) -> None:
         """Called when the primary has accepted a client."""
@@ -236,7 +244,7 @@ class StandalonePort:
 
     def left(self, client: StandaloneClient) -> None:
         """Called when a client has disconnected or was refused."""
-        for clients in (self._waiting, self._unoffered, self._relayed):
+        for clients in (self._waiting, self._unoffered, self._relayed, self.unauthenticated):
             clients.pop(client, None)
 
     # Waiting for a primary

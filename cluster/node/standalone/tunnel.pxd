@@ -29,7 +29,7 @@ cdef class Tunnel:
 
 @cython.final
 cdef class Stream:
-    cdef public object id, peer_address, local_address, on_drained
+    cdef public object id, peer_address, local_address, on_drained, on_login
     cdef Tunnel _tunnel
     cdef object _endpoint, _on_input, _output
     cdef bint _is_connected, _is_paused, _is_end_due

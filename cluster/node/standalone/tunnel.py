@@ -31,6 +31,9 @@ CLOSE: Final = 5
 """The stream ends once the earlier data has been delivered."""
 ABORT: Final = 6
 PING: Final = 7
+LOGGED_OUT: Final = 8
+"""From the primary: the client has yet to authenticate, until LOGGED_IN. Earlier releases ignore both."""
+LOGGED_IN: Final = 9
 
 WINDOW_BYTES: Final = 1 << 18
 FRAME_BYTES_MAX: Final = 1 << 15
@@ -163,6 +166,8 @@ class Stream:
         self.peer_address, self.local_address = peer, local
         self.on_drained: Callable[[], None] | None = None
         """Called when output that had to wait has all been sent."""
+        self.on_login: Callable[[bool], None] | None = None
+        """Called when the primary reports whether the client is authenticated."""
         self._tunnel = tunnel
         self._endpoint: Endpoint | None = endpoint
         self._on_input: Callable[[bytes], None] | None = endpoint.received
@@ -201,6 +206,10 @@ class Stream:
         """Returns the state for CLIENT LIST. All streams of a tunnel show its descriptor."""
         descriptor = self._tunnel.link.socket_state().descriptor
         return SocketState(descriptor, len(self._output or ()), not self._is_paused)
+
+    def report_login(self, *, is_logged_in: bool) -> None:
+        """Lets the relay, which parses no requests, know which clients to close first at its own limits."""
+        self._tunnel.signal(self.id, LOGGED_IN if is_logged_in else LOGGED_OUT)
 
     def end(self) -> None:
         """Shuts down the sending side, after the queued output."""
@@ -252,6 +261,8 @@ class Stream:
         elif kind == END:
             self._is_end_due = True
             self._read()
+        elif kind in (LOGGED_IN, LOGGED_OUT) and self.on_login is not None:
+            self.on_login(kind == LOGGED_IN)
 
     def flush(self) -> None:
         """Sends as much queued output as the window and the tunnel allow."""
@@ -282,7 +293,7 @@ class Stream:
         if endpoint is None:
             return
         self._ending, self._is_paused = CLOSE, True
-        self._output = self._on_input = self.on_drained = None
+        self._output = self._on_input = self.on_drained = self.on_login = None
         self._unsent_bytes = 0
         self._input.clear()
         self._tunnel.forget(self)

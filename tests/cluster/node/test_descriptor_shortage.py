@@ -194,6 +194,26 @@ def test_maxclients_can_be_reached_and_the_next_client_gets_an_error(stack, tmp_
         assert late.recv(100) == b"-ERR max number of clients reached\r\n"
 
 
+@pytest.mark.parametrize("flooded", ["port", "cluster-port", "tls-port", "sentinel-port"])
+def test_idle_peers_without_a_password_cannot_take_all_descriptors(stack, tmp_path, certificates, flooded):
+    ports = {name: free_port() for name in ("tls-port", "standalone-port", "sentinel-port")}
+    options = certificates.options() | ports | {"cluster-enabled": "yes", "cluster-unsharded": "yes"}
+    options["cluster-seeds"] = " ".join(f"127.0.0.1:{free_port()}@{free_port()}" for _ in range(3))
+    arguments = [arg for name, value in options.items() for arg in (f"--{name}", str(value))]
+    node = Starved(stack, tmp_path / "node", *arguments)
+    node.call("CONFIG SET requirepass p")
+    node.flood((ports | {"port": node.port, "cluster-port": node.bus_port})[flooded])
+
+    def logs_in(port):
+        with contextlib.suppress(ConnectionError):
+            client = stack.enter_context(contextlib.closing(Connection(port, timeout_s=30)))
+            return client.raw("AUTH", "p") == b"+OK\r\n"
+
+    assert 40 < sum(bool(logs_in(node.port)) for _ in range(LIMIT)) < LIMIT
+    assert all(logs_in(ports["sentinel-port"]) for _ in range(20))
+    node.check_log()
+
+
 def test_a_node_flooded_with_clients_can_join_replicate_and_be_promoted(stack, tmp_path):
     primary, replica = (Starved(stack, tmp_path / name, "--cluster-enabled", "yes") for name in "ab")
     primary.call("CLUSTER ADDSLOTSRANGE 0 16383")

@@ -7,7 +7,7 @@ import random
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from greenlet import getcurrent, greenlet
 
@@ -213,6 +213,7 @@ class SimWorld:
         self.files = SimFiles(simulation, host, disk)
         self.errors = disk.errors
         self.on_error: Callable[[str, Exception], None] = lambda _where, _error: None
+        self.expendable: list[dict[Any, None]] = []
         self.on_rejected: Callable[[PortKind], bytes] = lambda _kind: b""
         self.on_log: Callable[[str], None] = lambda _line: None
         self.exit_code: int | None = None

@@ -214,13 +214,11 @@ def test_discovery_needs_no_password_but_a_failover_does():
     assert not listener.is_closed
 
 
-def test_protected_mode_and_maxclients_apply():
+def test_protected_mode_applies():
     cluster = monitored()
     admin = cluster.client(cluster.replica.host)
     admin.call("CONFIG", "SET", "protected-mode", "yes")
     assert Client(cluster, cluster.replica, SENTINEL).reply().startswith(b"DENIED")
-    admin.call("CONFIG", "SET", "maxclients", "1")
-    assert Client(cluster, cluster.replica, SENTINEL).reply().startswith(b"ERR max number of clients")
 
 
 def test_a_client_holds_little_memory():
