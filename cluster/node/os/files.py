@@ -43,34 +43,31 @@ class OsFiles:
         Without `durable`, the data is written into a reusable file, `<name>.spare`, which then swaps names
         with `name`. That takes 20 us. Creating a new file and renaming it would take milliseconds on a busy
         disk, because ext4 allocates and starts writing the file's blocks during the rename.
+
+        On a full disk, the blocks of `<name>.reserve` are used in the same way, so that the node can vote.
         """
-        spare = f"{name}.spare"
-        if durable:
-            self.write_atomically(name, data)
-            # Remove the older version, so that a power cut cannot bring it back.
-            Path(spare).unlink(missing_ok=True)
-            with contextlib.suppress(OSError):
-                _relink(name, f"{name}.kept")
-                Path(f"{name}.kept").rename(name + SYNCED)
-            return
-        descriptor = open_file(spare, _WRITE_OR_CREATE, 0o644)
-        status = os.fstat(descriptor)
-        if status.st_nlink > 1:
-            # The spare is hard-linked to our last fsynced version or to a backup, so it must not be
-            # overwritten.
-            os.close(descriptor)
-            Path(spare).unlink()
-            descriptor = open_file(spare, _WRITE_OR_CREATE, 0o644)
+        spare, reserve = f"{name}.spare", f"{name}.reserve"
         try:
-            left = data
-            while left:
-                left = left[os.write(descriptor, left) :]
-            if status.st_size > len(data):
-                os.ftruncate(descriptor, len(data))
-        finally:
-            os.close(descriptor)
-        if not swap_names(spare, name):
-            Path(spare).rename(name)
+            if not durable:
+                _swap_in(spare, name, data, durable=False)
+                return
+            self.write_atomically(name, data)
+            with contextlib.suppress(OSError):
+                if (self.size_bytes(reserve) or 0) < len(data):
+                    Path(reserve).unlink(missing_ok=True)
+                    Path(reserve).write_bytes(bytes(2 * len(data)))
+        except OSError as error:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+                raise
+            with contextlib.suppress(OSError):
+                if Path(reserve).samefile(name + SYNCED):  # A background fsync has overlapped the last swap.
+                    Path(name + SYNCED).unlink()
+            _swap_in(reserve, name, data, durable=True)
+        # Remove the older version, so that a power cut cannot bring it back.
+        Path(spare).unlink(missing_ok=True)
+        with contextlib.suppress(OSError):
+            _relink(name, f"{name}.kept")
+            Path(f"{name}.kept").rename(name + SYNCED)
 
     def write_atomically(self, name: str, chunks: bytes | Iterable[bytes]) -> None:
         path = _file(name)
@@ -144,6 +141,31 @@ class OsFiles:
             return False
         self._locks.append(handle)
         return True
+
+
+def _swap_in(spare: str, name: str, data: bytes, *, durable: bool) -> None:
+    """Overwrites the file `spare`, and makes it swap names with the file `name`."""
+    descriptor = open_file(spare, _WRITE_OR_CREATE, 0o644)
+    status = os.fstat(descriptor)
+    if status.st_nlink > 1:
+        # The spare is hard-linked to our last fsynced version or to a backup, so it must not be overwritten.
+        os.close(descriptor)
+        Path(spare).unlink()
+        descriptor = open_file(spare, _WRITE_OR_CREATE, 0o644)
+    try:
+        left = data
+        while left:
+            left = left[os.write(descriptor, left) :]
+        if status.st_size > len(data):
+            os.ftruncate(descriptor, len(data))
+        if durable:
+            sync_file(descriptor)
+    finally:
+        os.close(descriptor)
+    if not swap_names(spare, name):
+        Path(spare).rename(name)
+    if durable:
+        sync_folder(Path(name).parent)
 
 
 def _file(name: str) -> Path:

@@ -1,8 +1,11 @@
 from __future__ import annotations
 
 import os
+import shutil
 import stat
+import subprocess
 import threading
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -112,3 +115,22 @@ def test_an_atomic_write_keeps_the_permissions(tmp_path: Path) -> None:
     path.touch(mode=0o600)
     OsFiles().write_atomically(str(path), b"requirepass secret\n")
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
+
+
+@pytest.fixture
+def small_disk(tmp_path: Path) -> Iterator[Path]:
+    mount = ["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", str(tmp_path)]
+    if not shutil.which("mount") or subprocess.run(mount, capture_output=True, check=False).returncode:
+        pytest.skip("needs to mount a tmpfs")
+    yield tmp_path
+    subprocess.run(["umount", str(tmp_path)], check=True)
+
+
+def test_a_file_can_be_replaced_on_a_disk_that_stays_full(small_disk: Path) -> None:
+    files, path = OsFiles(), small_disk / "nodes.conf"
+    files.replace(str(path), b"first", durable=True)
+    for number, durable in enumerate((True, False, True, True, False, False, True)):
+        with pytest.raises(OSError, match="No space"):
+            (small_disk / f"filler-{number}").write_bytes(bytes(100_000))
+        files.replace(str(path), b"vote %d" % number, durable=durable)
+        assert path.read_bytes() == b"vote %d" % number
