@@ -213,3 +213,14 @@ def test_a_shutdown_passes_over_a_preferred_replica_that_does_not_answer():
     shut_down(cluster)
     cluster.until(lambda: other.node.core.me.owned, 1000)
     assert cluster.primary.world.alive
+
+
+def test_the_autopilot_drains_a_primary_only_to_a_healthy_replica():
+    cluster = Unsharded(count=4, cluster_sick_failover="no")
+    fail_saves(cluster, *(each for each in cluster.hosts if each is not cluster.primary))
+    cluster.primary.call("CLUSTER", "DRAIN", cluster.primary.node.core.me.node_id)
+    cluster.run(4000)
+    assert cluster.owner() is cluster.primary
+    repair(cluster.replica)
+    cluster.replica.call("BGSAVE")
+    await_owner(cluster, [cluster.replica], 5000)

@@ -45,7 +45,11 @@ from tests.cluster.core.autopilot.planning.zones import is_safe
         ("0- 3 | 1 4 | 2 5", "FAILOVER 3 0"),
         ("0- 3^ 6 | 1 4 | 2 5", "FAILOVER 6 0"),
         ("0- 3^ 6^ | 1 4 | 2 5 ; 7^ 8", "ATTACH 8 0"),
-        ("0- 3^ 6^ | 1 4 | 2 5", "cannot drain n0: its replicas have cluster-replica-no-failover"),
+        (
+            "0- 3^ 6^ | 1 4 | 2 5",
+            "cannot drain n0: its replicas have cluster-replica-no-failover "
+            "or replica-priority 0, or are sick",
+        ),
         # Zones
         ("0a 3b | 1a 4c | 2c 5a", "FAILOVER 3 0"),
         ("0a 3b | 1a 4b | 2b 5c", "FAILOVER 5 2"),
