@@ -48,6 +48,7 @@ from starling.tools.admin.resharding import (
     wait_for_agreement,
 )
 from starling.tools.admin.settings import differences
+from starling.tools.admin.sickness import sick_members
 from starling.tools.admin.slots import SLOT_COUNT, show_ranges
 from starling.tools.admin.timeline import EventFormatter, describe_event
 from starling.tools.admin.topology import Cluster, Member
@@ -146,9 +147,9 @@ def check(
 ) -> None:
     """Check that the nodes agree on the slots, and that all slots are covered and none is open.
 
-    Exits with code 1 if any of these fails. A node that is marked as failed causes only a warning, and so
-    does a setting such as cluster-node-timeout or cluster-write-acks that differs between nodes. Running
-    atomic migrations are listed, and are no error.
+    Exits with code 1 if any of these fails, or if a primary is sick, as with a full disk. A sick replica or a
+    node that is marked as failed causes only a warning, and so does a setting such as cluster-node-timeout or
+    cluster-write-acks that differs between nodes. Running atomic migrations are listed, and are no error.
 
     With --data, it checks the data instead of the slots, also of a primary without cluster mode. Clients can
     keep writing. It names the keys that differ, and exits with code 1 if a replica differs or could not be
@@ -162,9 +163,12 @@ def check(
         health = _check(cluster)
         warnings = differences(map(cluster.client, cluster.members))
         lines = (*health.lines(), *autopilot.lines(), *warnings)
+        sick = list(sick_members(cluster))
     for line in lines:
         say(line)
-    if not health.is_healthy:
+    for member, cause in sick:
+        say(f"[{'ERR' if member.slots else 'WARNING'}] Node {member.title} is sick: {cause}.")
+    if not health.is_healthy or any(member.slots for member, _ in sick):
         raise typer.Exit(1)
 
 

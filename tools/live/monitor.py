@@ -24,6 +24,7 @@ from starling.tools.admin.client import (
 )
 from starling.tools.admin.events import read_observations
 from starling.tools.admin.refusals import hidden_cluster
+from starling.tools.admin.sickness import SICKNESS
 from starling.tools.admin.timeline import ClusterEvent, Observation, Timeline
 from starling.tools.admin.topology import Member, parse_nodes, read_view
 from starling.tools.live.processes import Process, is_paused, process_of
@@ -142,6 +143,8 @@ class ClusterMonitor:
             return "loading"
         if "cluster_failover_blocked" in node.fields:
             return "blocked"
+        if SICKNESS in node.fields:
+            return "sick"
         if node.fields.get("master_sync_in_progress") == "1":
             return "syncing"
         if node.fields.get("master_link_status") == "down":

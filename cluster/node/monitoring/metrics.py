@@ -25,6 +25,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandStats
+from starling.protocol.gossip.health import NodeHealth
 
 SAMPLES_PER_CHUNK = 50
 """The response to a scrape is rendered in chunks of this many samples, so that clients can be served in
@@ -219,6 +220,7 @@ _PRIMARY_FIELDS: Final = re.compile("master_(link|last|sync)|slave_repl")
 """Matches the fields whose metrics are labelled with the primary's address."""
 
 _BY_KIND: Final = re.compile("cluster_stats_(messages|bytes)_(.+)_(sent|received)")
+_SICKNESSES = [each for each in NodeHealth if each.is_sick and each is not NodeHealth.UNKNOWN]
 _STATUS_VALUES: Final = {"ok": 1.0, "up": 1.0, "err": 0.0, "fail": 0.0, "down": 0.0}
 _SCALES: Final = {"ms": 1e-3, "usec": 1e-6}
 """Factors that convert a field to seconds, as Prometheus expects, keyed by the field's unit suffix."""
@@ -269,6 +271,8 @@ def _families(server: Server) -> Iterator[MetricFamily]:
         if section == "cluster" and server.core is not None:
             fields |= info_fields(server.core, server.host)
             yield from _gossip(fields)
+            causes = [({"cause": each.label}, int(each is server.health)) for each in _SICKNESSES]
+            yield _family("starling_node_sick", "1 while this node is sick for this cause", causes)
             yield from starmap(_family, autopilot_metrics(server.core, fields))
         primary = {name: fields[name] for name in fields if name in ("master_host", "master_port")}
         for field, (name, text) in rows.items():

@@ -13,6 +13,7 @@ from starling.tools.admin.autopilot.control import HOW_TO_TURN_ON, NODE_TIMEOUT_
 from starling.tools.admin.autopilot.problems import Diagnosis
 from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, read_status
 from starling.tools.admin.client import Access, AdminError, Client, ServerError, key_count, parse_fields
+from starling.tools.admin.sickness import SICKNESS
 from starling.tools.admin.slot_usage import measured_bytes
 from starling.tools.admin.slots import SLOT_COUNT
 from starling.tools.admin.units import counted, show_bytes
@@ -88,6 +89,8 @@ def _read_fields(client: Client, node_id: str) -> dict[str, str] | None:
         return {}  # It has refused our login.
     except AdminError:
         return None
+    if isinstance(own_id, ServerError) and own_id.code == "BUSY":
+        return {SICKNESS: "a script has run for longer than busy-reply-threshold"}
     if isinstance(own_id, bytes) and own_id != node_id.encode():
         return None
     text = b"\n".join(each for each in texts if isinstance(each, bytes))
@@ -105,6 +108,7 @@ def _with_fields(member: MemberStatus, fields: Mapping[str, str] | None) -> Memb
         zone=member.zone or fields.get("availability_zone", ""),
         link="syncing" if link and is_syncing else link,
         failover_blocked=fields.get("cluster_failover_blocked", ""),
+        sickness=fields.get(SICKNESS, ""),
     )
 
 
@@ -227,6 +231,8 @@ def _state(member: MemberStatus) -> str:
         return "no answer"
     if member.failover_blocked:
         return f"blocked ({member.failover_blocked})"
+    if member.sickness:
+        return "sick"
     is_behind = member.health == "loading" or member.in_sync is False
     return _LINKS.get(member.link) or ("syncing" if is_behind else "ok")
 

@@ -20,7 +20,7 @@ Reports = Mapping[str, Mapping[str, str]]
 
 _LISTED_MAX = 4
 _OBSTACLES = {
-    "no-failover": "has cluster-replica-no-failover set",
+    "no-failover": "has cluster-replica-no-failover set, or replica-priority 0",
     "no-data": "has not synced since it started",
     "not-in-sync": "was not in sync",
     "data-too-old": "has data that is too old for cluster-replica-validity-factor",
@@ -53,10 +53,14 @@ class Diagnosis:
     def problems(self) -> tuple[Problem, ...]:
         # An attempt at founding that loses a node is abandoned and begun again.
         outages = () if self._status.state == "founding" else self._outages()
-        return (*outages, *self._refused_replicas())
+        sick = (_sick_primary(each) for each in self._owners if each.sickness)
+        return (*outages, *sick, *self._refused_replicas())
 
     def warnings(self) -> Iterator[str]:
         """Yields the faults that may pass by themselves."""
+        for member in self._status.members:
+            if member.sickness and not member.slots:
+                yield f"{member.name} is sick: {member.sickness}"
         for replica in self._stalled_replicas():
             if (cause := explain_link(self._reports[replica.id])) and not cause.is_refusal:
                 yield f"{replica.name} cannot sync: {cause.text}"
@@ -195,6 +199,14 @@ class Diagnosis:
     def _is_blocked(self, replica: MemberStatus) -> bool:
         """A replica that is loading a full sync can stand once it has finished."""
         return replica.failover_blocked != "" and self._reports[replica.id].get("loading") != "1"
+
+
+def _sick_primary(primary: MemberStatus) -> Problem:
+    remedies = (
+        Remedy("Repair its disk, or end its script with SCRIPT KILL or FUNCTION KILL"),
+        Remedy("Give it a healthy replica and cluster-sick-failover yes, so that it hands over"),
+    )
+    return Problem("sick-primary", (primary.id,), f"{primary.name} is sick: {primary.sickness}", remedies)
 
 
 def _start(members: Sequence[MemberStatus]) -> Remedy:

@@ -37,8 +37,9 @@ class MemberStatus:
     Only the coordinator knows the fields from `zone` on for all members; elsewhere they are None. `leaving`
     says that the member is drained, by its id or, where that is known, by its ordinal.
 
-    The last three fields are set only by read_overview(), which asks the member itself. `link` is up, syncing
-    or down for a replica, and `failover_blocked` is the member's cluster_failover_blocked.
+    The last four fields are set only by read_overview(), which asks the member itself. `link` is up, syncing
+    or down for a replica, `failover_blocked` is the member's cluster_failover_blocked, and `sickness` says
+    why it is sick.
     """
 
     id: str = ""
@@ -59,6 +60,7 @@ class MemberStatus:
     answers: bool | None = None
     link: str = ""
     failover_blocked: str = ""
+    sickness: str = ""
 
     @property
     def address(self) -> Address:

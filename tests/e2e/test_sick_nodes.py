@@ -1,0 +1,84 @@
+"""Tests stuck scripts and failed disks on an unsharded cluster of real processes."""
+
+import json
+import resource
+import subprocess
+from contextlib import closing, suppress
+
+import pytest
+
+from starling.tools.admin.client import AdminError, ServerError, info
+from tests.e2e.managed import TIMEOUT_S
+from tests.e2e.unsharded import UnshardedCluster
+from tests.support.waiting import until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+
+LOOP = "redis.call('FLUSHALL') redis.call('SET', 'partial', 1) while true do pcall(redis.call, 'PING') end"
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    options = {"cluster-script-timeout-ms": "500", "cluster-write-acks-timeout-ms": "30000", "save": "3600 1"}
+    with UnshardedCluster(tmp_path, **options) as running:
+        yield running
+
+
+def call(cluster, port, *request):
+    with closing(cluster.plain_client(port)) as client:
+        return client.call(*request)
+
+
+def await_sync(cluster, port):
+    client = cluster.client(port)
+    until("the old primary to sync", lambda: info(client).get("master_link_status") == "up", TIMEOUT_S)
+
+
+def test_a_stuck_script_leaves_no_trace_and_its_node_returns_as_a_replica(cluster):
+    primary, (relay, _) = cluster.wait_for_roles()
+    call(cluster, relay, "SET", "before", 1)
+    with pytest.raises(ServerError, match="killed after cluster-script-timeout-ms"):
+        call(cluster, relay, "EVAL", "while true do end", 0)
+    assert cluster.wait_for_roles()[0] == primary
+
+    commands = [("SET", "partial-1", 1), ("EVAL", LOOP, 0), ("SET", "partial-2", 1), ("EVAL", LOOP, 0)]
+    with closing(cluster.plain_client(relay)) as client, pytest.raises(AdminError):
+        client.call_all([("MULTI",), *commands, ("EXEC",)])
+    await_sync(cluster, primary)
+    assert call(cluster, relay, "KEYS", "*") == [b"before"]
+    for port in cluster.standalone_ports:
+        assert cluster.client(port).call("KEYS", "*") == [b"before"]
+    cluster.kill(primary)
+    files = list(cluster.node_dir(primary).folder.glob("appendonlydir/*"))
+    assert files
+    assert not any(b"partial" in path.read_bytes() for path in files)
+
+
+@pytest.mark.skipif(not hasattr(resource, "prlimit"), reason="needs to change another process's limits")
+def test_the_tools_name_a_failed_disk_and_the_primary_hands_over_once_allowed(cluster):
+    primary, (relay, _) = cluster.wait_for_roles()
+    call(cluster, primary, "SET", "before", "x" * 200_000)
+    call(cluster, primary, "CONFIG", "SET", "cluster-sick-failover", "no")
+    limit = 100_000, resource.RLIM_INFINITY
+    resource.prlimit(cluster.node_dir(primary).pid(), resource.RLIMIT_FSIZE, limit)
+    with suppress(ServerError):  # A postponed AOF write may have failed already.
+        call(cluster, primary, "SET", "unsaved", 1)
+    until(
+        "the node to be sick",
+        lambda: b"aof-failed" in cluster.client(primary).call("CLUSTER", "INFO"),
+        TIMEOUT_S,
+    )
+    keys = call(cluster, primary, "DBSIZE")
+
+    cause = "is sick: the AOF cannot be written (File too large)"
+    command = [*cluster.command_of("starling", "check"), cluster.address]
+    check = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (check.returncode, cause in check.stdout) == (1, True)
+    (problem,) = json.loads(cluster.starling("status", cluster.address, "--json"))["problems"]
+    assert (problem["kind"], cause in problem["text"]) == ("sick-primary", True)
+
+    cluster.client(primary).call("CONFIG", "SET", "cluster-sick-failover", "yes")
+    await_sync(cluster, primary)
+    assert call(cluster, relay, "DBSIZE") == keys
+    assert call(cluster, relay, "SET", "after", 1) == b"OK"
+    assert cause in cluster.starling("status", cluster.address)

@@ -1,0 +1,22 @@
+"""Reads from nodes why they are sick: running, but unable to serve or save writes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from starling.tools.admin.client import AdminError, parse_fields
+from starling.tools.admin.topology import Cluster, Member
+
+SICKNESS = "cluster_node_sickness"
+"""The field of CLUSTER INFO with the cause. It is absent on a healthy node."""
+
+
+def sick_members(cluster: Cluster) -> Iterator[tuple[Member, str]]:
+    """Yields each reachable member that is sick, with the cause."""
+    for member in cluster.members:
+        try:
+            fields = parse_fields(cluster.client(member).text("CLUSTER", "INFO").splitlines())
+        except AdminError:
+            continue
+        if SICKNESS in fields:
+            yield member, fields[SICKNESS]
