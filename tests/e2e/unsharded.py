@@ -35,10 +35,10 @@ class UnshardedCluster(SeededCluster):
         self.wait_until_ok(TIMEOUT_S)
         primary = status.member(status.coordinator).port
         if self.local.layout.options["cluster-write-acks"] != "0":
-            until("both replicas to be in sync", lambda: len(self._in_sync(primary)) == 2, TIMEOUT_S)
+            until("both replicas to be in sync", lambda: len(self.in_sync(primary)) == 2, TIMEOUT_S)
         return primary, [port for port in self.standalone_ports if port != primary]
 
-    def _in_sync(self, primary):
+    def in_sync(self, primary):
         agreed = re.findall(r"Agreed in-sync set: (.*)", self.node_dir(primary).log.read_text())
         return agreed[-1].split() if agreed else []
 

@@ -93,7 +93,6 @@ class Seeds:
         now_ms = self._state.now_ms
         for seed in self._seeds.values():
             if now_ms >= seed.resolve_ms and not ip_address_of(seed.name.host):
-                # One lookup at a time, because a resolver that hangs ties up a thread for each.
                 seed.resolve_ms = now_ms + RESOLVE_TIMEOUT_MS
                 self._state.emit(ResolveSeed(seed.name.host))
             self._contact(seed)

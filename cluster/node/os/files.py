@@ -26,6 +26,8 @@ class OsFiles:
 
     def __init__(self) -> None:
         self._locks: list[int] = []
+        self._syncing = threading.Lock()
+        self._queued: set[str] = set()
         self.on_sync_error: Callable[[Exception], None] = lambda _error: None
         """A callback that receives the exception when a background fsync fails. It may be called on any
         thread.
@@ -92,11 +94,16 @@ class OsFiles:
     def sync_soon(self, name: str) -> None:
         def work() -> None:
             try:
-                _sync(name)
+                with self._syncing:
+                    self._queued.discard(name)
+                    _sync(name)
             except (OSError, MemoryError) as error:
                 self.on_sync_error(error)
 
-        run_in_thread(work)
+        # One queued fsync covers all changes until it starts, so threads do not pile up on a hanging disk.
+        if name not in self._queued:
+            self._queued.add(name)
+            run_in_thread(work)
 
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         with open(_file(name), "rb", opener=open_file) as file:
@@ -188,24 +195,20 @@ def run_in_thread(fsync: Callable[[], None]) -> None:
         fsync()
 
 
-_SYNCING = threading.Lock()
-
-
 def _sync(name: str) -> None:
     """Fsyncs a file, and keeps that version as `<name>.synced` for recovery after a power cut. A temporary
     hard link stops replace() from overwriting the file in the meantime.
     """
     linked = f"{name}.syncing"
-    with _SYNCING:
-        try:
-            _relink(name, linked)
-        except OSError:  # This file system has no hard links.
-            linked = name
-        with open(linked, "rb", opener=open_file) as file:
-            sync_file(file.fileno())
-        sync_folder(Path(name).parent)
-        if linked != name:
-            Path(linked).rename(name + SYNCED)
+    try:
+        _relink(name, linked)
+    except OSError:  # This file system has no hard links.
+        linked = name
+    with open(linked, "rb", opener=open_file) as file:
+        sync_file(file.fileno())
+    sync_folder(Path(name).parent)
+    if linked != name:
+        Path(linked).rename(name + SYNCED)
 
 
 def _relink(name: str, linked: str) -> None:

@@ -9,11 +9,13 @@ import os
 import socket
 import stat
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from starling.cluster.node.os.datagrams import receive
 from starling.cluster.node.os.descriptors import RESERVE
+from starling.cluster.node.os.resolver import Addresses, IpAddress, Resolver
 from starling.cluster.node.os.system import set_keepalive, set_stall_timeout
 
 _DATAGRAMS_PER_POLL = 256
@@ -35,6 +37,7 @@ class OsDatagramPort:
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
+        resolver: Resolver,
         sock: socket.socket,
         received: Callable[[bytes, str, int], None],
         run_cycle: Callable[[Callable[[], None]], None],
@@ -42,7 +45,9 @@ class OsDatagramPort:
         """`run_cycle` runs a function and counts it as an event loop cycle."""
         self._run_cycle = run_cycle
         self._loop = loop
+        self._resolver = resolver
         self._sock = sock
+        self._family = sock.family
         self._received = received
         self.port = int(sock.getsockname()[1])
         self._second = 0
@@ -51,8 +56,19 @@ class OsDatagramPort:
         loop.add_reader(sock.fileno(), self._readable)
 
     def send(self, data: bytes, host: str, port: int) -> None:
-        with contextlib.suppress(OSError, OverflowError):
-            self._sock.sendto(data, socket.MSG_DONTWAIT, (host, port))
+        # cluster-announce-ip may be a name, which sendto() would look up on the event loop.
+        found = self._resolver.known(host)
+        if found is None:
+            self._resolver.resolve(host, partial(self._send, data, port))
+        else:
+            self._send(data, port, found)
+
+    def _send(self, data: bytes, port: int, found: Addresses) -> None:
+        for address in found:
+            if address.family == self._family:
+                with contextlib.suppress(OSError, OverflowError):
+                    self._sock.sendto(data, socket.MSG_DONTWAIT, address.at(port))
+                return
 
     def close(self) -> None:
         if self._sock.fileno() >= 0:
@@ -116,18 +132,23 @@ def addresses(sock: socket.socket, peer_name: Any) -> tuple[tuple[str, int], tup
     return peer_name[:2], own[:2]
 
 
-async def connected_socket(source: str, host: str, port: int) -> tuple[socket.socket, Any]:
+async def connected_socket(
+    resolver: Resolver, source: str, host: str, port: int
+) -> tuple[socket.socket, Any]:
     """Connects to the first address of `host` that accepts, and returns the socket and that address. As in
     Redis, the socket is bound to `source` if possible.
 
-    Raises OSError, OverflowError for an invalid port, or UnicodeError for an invalid host name.
+    Raises OSError, or OverflowError for an invalid port.
     """
-    found = await asyncio.get_running_loop().getaddrinfo(host, 0, type=socket.SOCK_STREAM)
+    sources: Addresses = ()
+    if source:
+        with contextlib.suppress(OSError):
+            sources = await resolver.addresses(source)
     failure = (errno.EHOSTUNREACH, host)
-    for family, *_, (address, _, *scope) in found:
-        for own in (source, "") if source else ("",):
+    for address in await resolver.addresses(host):
+        for own in (*(each for each in sources if each.family == address.family), None):
             try:
-                return await _connected(family, own, (address, port, *scope)), (address, port)
+                return await _connected(own, address, port), (address.host, port)
             except OSError as error:
                 failure = error.args
                 if error.errno == errno.ECONNREFUSED:
@@ -135,18 +156,33 @@ async def connected_socket(source: str, host: str, port: int) -> tuple[socket.so
     raise OSError(*failure)
 
 
-async def _connected(family: int, source: str, address: tuple[Any, ...]) -> socket.socket:
-    sock = _new_socket(family, socket.SOCK_STREAM)
+async def _connected(source: IpAddress | None, address: IpAddress, port: int) -> socket.socket:
+    sock = _new_socket(address.family, socket.SOCK_STREAM)
     try:
         if not RESERVE.admits("outgoing", sock.fileno()):
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
         if source:
-            sock.bind((source, 0))
-        await asyncio.get_running_loop().sock_connect(sock, address)
+            sock.bind(source.at(0))
+        # uvloop's sock_connect() would call getaddrinfo() again, in its thread pool.
+        code = sock.connect_ex(address.at(port))
+        if code in (errno.EINPROGRESS, errno.EINTR):
+            await _writable(sock)
+            code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        if code:
+            raise OSError(code, os.strerror(code))
     except BaseException:
         sock.close()
         raise
     return sock
+
+
+async def _writable(sock: socket.socket) -> None:
+    loop, is_writable = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_writer(sock.fileno(), is_writable.set)
+    try:
+        await is_writable.wait()
+    finally:
+        loop.remove_writer(sock.fileno())
 
 
 def set_stream_options(sock: socket.socket, keepalive_s: int, stall_ms: int = 0) -> None:

@@ -32,6 +32,7 @@ from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, par
 from starling.cluster.node.os.memory import OsMemory, ResidentMemory
 from starling.cluster.node.os.oom_score import OomScore
 from starling.cluster.node.os.poller import Poller, SocketLink
+from starling.cluster.node.os.resolver import Resolver
 from starling.cluster.node.os.sockets import (
     OsDatagramPort,
     address_towards,
@@ -136,6 +137,7 @@ class OsWorld:
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls: TlsContexts | None = None
         self._poller = Poller(self.loop)
+        self._resolver = Resolver(self.loop)
         self._record_latency: Callable[[str, int], None] = lambda _event, _spent_ns: None
         self.on_error: Callable[[str, Exception], None] = self._log_error
         self.expendable: list[dict[Any, None]] = []
@@ -352,7 +354,9 @@ class OsWorld:
         return link.read_soon() if type(link) is SocketLink else b""
 
     def address_towards(self, host: str) -> str:
-        return address_towards(host)
+        found = self._resolver.known(host)
+        # The bus sends to a name over IPv4.
+        return address_towards(min(found, key=lambda each: ":" in each.host).host) if found else ""
 
     def _run(self, work: Coroutine[Any, Any, None]) -> None:
         """Starts a task and keeps a reference to it, because the event loop holds tasks only weakly."""
@@ -372,7 +376,7 @@ class OsWorld:
         link: SocketLink
         try:
             async with asyncio.timeout_at(ends_s):
-                sock, peer = await connected_socket(self.source_host, host, port)
+                sock, peer = await connected_socket(self._resolver, self.source_host, host, port)
             with contextlib.ExitStack() as on_failure:
                 on_failure.callback(sock.close)
                 set_stream_options(sock, self.keepalive_s, stall_ms)
@@ -382,7 +386,7 @@ class OsWorld:
                 else:
                     link = SocketLink(self._poller, sock, peer, endpoint, _OUTGOING_READS_MAX)
                 on_failure.pop_all()
-        except (OSError, OverflowError, UnicodeError) as error:
+        except (OSError, OverflowError) as error:
             endpoint.closed("Connection timed out" if isinstance(error, TimeoutError) else reason_of(error))
         except Exception as error:
             # The endpoint must get either connected() or closed(), or it would never retry.
@@ -392,19 +396,12 @@ class OsWorld:
             link.begin()
 
     def resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
-        self._run(self._resolve(name, done))
-
-    async def _resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
-        try:
-            found = await self.loop.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-        except (OSError, UnicodeError, MemoryError):
-            found = []
-        done(tuple(str(address[0]) for *_, address in found))
+        self._resolver.resolve(name, lambda found: done(tuple(each.host for each in found)))
 
     def datagram(self, host: str, port: int, received: Callable[[bytes, str, int], None]) -> OsDatagramPort:
         sock = datagram_socket(host, port)
         self.on_listen(sock)
-        datagram_port = OsDatagramPort(self.loop, sock, received, self.run_cycle)
+        datagram_port = OsDatagramPort(self.loop, self._resolver, sock, received, self.run_cycle)
         self._datagram_ports.add(datagram_port)
         return datagram_port
 
