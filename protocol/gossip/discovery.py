@@ -107,8 +107,8 @@ class Hello(Message):
 
 @value
 class HelloAck(Message):
-    """Answers Hello, whose first three fields it echoes. The founder also sends it unasked, with `number` 0,
-    when the cluster is founded.
+    """Answers Hello, whose first three fields it echoes. It is also sent unasked, with `number` 0, when
+    the cluster is founded.
 
     `is_member` says whether the sender counts the receiver as a member. `gone` lists the seeds of the
     sender's founding attempt that it considers wiped, and `reason` is what the sender waits for.

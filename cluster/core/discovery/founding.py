@@ -5,7 +5,8 @@ docs/internals/discovery.md has the rules, and the argument that they never foun
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from dataclasses import replace
 
 from starling.cluster.core.discovery.layout import view_of
 from starling.cluster.core.discovery.seeds import FRESH_ROUNDS, Seeds
@@ -43,6 +44,7 @@ class Founding:
         self._rounds = 0
         self._answers: dict[str, HelloAck] = {}
         self._committed: set[str] = set()
+        self._declared_round: int | None = None
         # Only the founder uses the rest. After a restart it cannot send the layout again.
         self._began_ms = self._state.now_ms
         self._layout: FirstLayout | None = None
@@ -145,8 +147,11 @@ class Founding:
         state = self._state
         if phase is Phase.COMMITTED and sender in state.founding_seeds:
             self._committed.add(sender)
-        if phase is Phase.MEMBER or (state.is_committed and not self._undecided_seeds()):
+        if phase is Phase.MEMBER:
             self._finish()
+            self._notify([sender])
+        elif state.is_committed and not self._undecided_seeds():
+            self._declare()
         elif self._is_founder and len(self._ready) == len(state.member_ids):
             self._commit()
 
@@ -189,7 +194,7 @@ class Founding:
         problem = self._seeds.problem() if self._rounds > FRESH_ROUNDS else ""
         if state.is_committed:
             if not self._undecided_seeds():
-                self._finish()
+                self._declare()
             return problem or "waits for all seeds to confirm the founding"
         if self._is_founder:
             return self._supervise()
@@ -240,9 +245,29 @@ class Founding:
             state.is_committed = True
             state.save(durable=True)
 
+    def _declare(self) -> None:
+        """Notifies all nodes, once per round, that the cluster is founded.
+
+        This seed serves only when another node has answered as a member. If it died as the only one to know,
+        the others would wait forever for its commit. It does not wait if no other node is left.
+        """
+        state = self._state
+        if self._declared_round != self._rounds:
+            self._declared_round = self._rounds
+            self._notify(state.member_ids)
+        if len(state.failing) == len(state.member_ids) - 1:
+            self._finish()
+
+    def _notify(self, node_ids: Iterable[str]) -> None:
+        state = self._state
+        standing = replace(standing_of(state, self._seeds.hash), phase=Phase.MEMBER)
+        notice = HelloAck(state.me.node_id, state.current_epoch, 0, "", "", standing, is_member=True)
+        for node_id in node_ids:
+            if node_id != state.me.node_id and node_id in state.peers:
+                state.send(state.peers.peek(node_id), notice, reliable=node_id in state.by_link)
+
     def _finish(self) -> None:
         state = self._state
-        is_founder = self._is_founder
         state.is_founding, state.is_committed, state.founding_seeds = False, False, ()
         state.save(durable=True)
         shards = "one shard" if state.settings.unsharded else f"{len(state.primary_ids)} shards"
@@ -250,12 +275,6 @@ class Founding:
         state.emit(ClusterEvent("notice", text, "founded"))
         state.emit(ServingChanged())
         self.clear()
-        if is_founder:
-            standing = standing_of(state, self._seeds.hash)
-            notice = HelloAck(state.me.node_id, state.current_epoch, 0, "", "", standing, is_member=True)
-            for node_id in state.member_ids:
-                if node_id != state.me.node_id:
-                    state.send(state.peers.peek(node_id), notice)
 
     def _abandon(self, cause: str) -> None:
         # Keys prove that the cluster was founded without our hearing of it. They may be the last copy.
