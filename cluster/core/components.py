@@ -104,6 +104,8 @@ class Components(Queries):
         self._publishing = Publishing(self)
         self.unsent_publications = self._publishing.unsent
         """The queue to which PUBLISH and SPUBLISH append (channel, message, is sharded)."""
+        self.published_after = "", 0
+        """In an unsharded cluster, the replication ID and offset of the writes before those messages."""
 
     def _build_failover(self) -> None:
         self._manual_status = ManualFailoverStatus()

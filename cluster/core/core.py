@@ -168,7 +168,7 @@ class Core(Dispatch):
 
     def take_effects(self) -> list[Effect]:
         """Removes and returns the pending effects, which the server must carry out in order."""
-        due_ms = self._publishing.flush()
+        due_ms = self._publishing.flush(self.published_after)
         if due_ms is not None and self._deadline_ms is not None:
             self._deadline_ms = min(self._deadline_ms, due_ms)
         effects, self.effects = self.effects, []

@@ -175,11 +175,15 @@ class ClusterEvent(Trace):
 
 @value
 class Deliver:
-    """Deliver a message that was published on another node to this node's subscribers."""
+    """Deliver a message that was published on another node to this node's subscribers.
+
+    In an unsharded cluster, `after` is the replication ID and offset of the writes that precede it.
+    """
 
     channel: bytes
     message: bytes
     sharded: bool
+    after: tuple[str, int] = ("", 0)
 
 
 Effect: TypeAlias = (

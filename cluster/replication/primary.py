@@ -52,6 +52,7 @@ class Replica:
     supports_eof: bool = False
     supports_psync2: bool = False
     supports_rdb_channel: bool = False
+    skips_publish: bool = False
     main_session_id: int | None = None
     rdb_version: int | None = None
     probe: str = NO_PROBE
@@ -81,6 +82,11 @@ class Replica:
         if self.rdb_version is not None or self.rdb_only:
             return self.rdb_version
         return versions.REDIS_7_0
+
+    @property
+    def repeats_publish(self) -> bool:
+        """Whether it is a member of an older release, which sends a PUBLISH in the stream to all members."""
+        return not self.skips_publish and bool(self.node_id)
 
     @property
     def is_online(self) -> bool:

@@ -25,6 +25,7 @@ from starling.protocol.psync import (
     LINE_BYTES_MAX,
     RDB_CHANNEL_CAPABILITY,
     RDB_CHANNEL_SYNC,
+    SKIPS_PUBLISH_CAPABILITY,
     CommandStream,
     Continue,
     FullResync,
@@ -360,6 +361,8 @@ class PrimaryLink:
         capabilities = [b"eof", b"psync2", FIELD_EXPIRY_CAPABILITY]
         if options.repl_rdb_channel and not self._link.avoids_rdb_channel:
             capabilities.append(RDB_CHANNEL_CAPABILITY)
+        if self._replication.node_id:
+            capabilities.append(SKIPS_PUBLISH_CAPABILITY)
         args = (arg for each in capabilities for arg in (b"capa", each))
         # Valkey sends field TTLs only to a replica that names a version which has them. Other servers apply
         # the capabilities and then reject the last option.
@@ -515,6 +518,9 @@ class PrimaryLink:
                     self._replication.awaited_marker
                 ):
                     self._marker = argv[-1], len(self._batch)
+            elif name in (b"publish", b"spublish") and self._replication.node_id:
+                # A cluster member gets the message over the bus.
+                self._replication.published_offset = self._replication.offset + len(self._raw) + len(raw)
             elif name not in (b"ping", b""):
                 self._batch.append(argv)
                 self._batch_bytes = len(self._raw) + len(raw)

@@ -33,7 +33,7 @@ NO_ID = "0" * 40
 NO_DATABASE = -1
 UNKNOWN_OFFSET = 1 << 63
 """A placeholder that is larger than any real replication offset."""
-NOT_WRITES = frozenset((b"ping", b"replconf", b"select", b"multi", b"exec"))
+NOT_WRITES = frozenset((b"ping", b"replconf", b"select", b"multi", b"exec", b"publish", b"spublish"))
 """Commands in the replication stream that are not client writes."""
 
 NONE = "none"
@@ -68,6 +68,7 @@ class LinkStatus:
     - `error` is why the last connection failed. It is cleared once the primary accepts a handshake.
     - `wants_full_sync` makes the next PSYNC ask for a full sync. It applies once, so that the replica resumes
       with its old data if that sync fails.
+    - `primary_offset` is the primary's offset when it accepted a partial resync, or -1.
     - `avoids_rdb_channel` makes the next attempt use one connection, because a second one did not get
       through, as happens at `maxclients` or behind a load balancer.
     """
@@ -84,6 +85,7 @@ class LinkStatus:
     error: str = ""
     retry_delay_ms: int = 0
     wants_full_sync: bool = False
+    primary_offset: int = -1
     avoids_rdb_channel: bool = False
 
     def back_off(self, error: str, *, is_unsupported: bool) -> None:
@@ -105,6 +107,7 @@ class Replication:
     primary_id          the node ID that our primary must have; "" outside cluster mode
     ancestors           our earlier replication IDs, used to decide which of two nodes has newer data
     written_offset      on a replica, the offset after the last applied write; PINGs do not advance it
+    published_offset    on a cluster node, the offset after the stream's last PUBLISH or SPUBLISH
     pinned              the ID and offset that a restarted primary loaded from disk; it reports them
                         until it knows that no replica has newer data
     data_generation     the number of times that a full sync has replaced all data
@@ -132,7 +135,7 @@ class Replication:
         data is newer.
         """
         self.ancestors: Ancestors = ()
-        self.written_offset = 0
+        self.written_offset = self.published_offset = 0
         self._control_span = "", 0, 0
         self.pinned: Position | None = None
         self.data_generation = 0
@@ -306,7 +309,7 @@ class Replication:
 
     @property
     def data_offset(self) -> int:
-        """This primary's offset without the PING and GETACK commands at the end of the stream."""
+        """This primary's offset without the commands from feed_control() at the end of the stream."""
         replication_id, start, end = self._control_span
         return start if (replication_id, end) == (self.id, self.offset) else self.offset
 
@@ -380,6 +383,8 @@ class Replication:
                 f"Unable to partial resync with replica {replica.address} for lack of backlog "
                 f"(Replica request was: {requested_offset})."
             )
+        if replica.repeats_publish and requested_offset <= self.published_offset:
+            return f"Replica {replica.address} runs an older release, which would repeat Pub/Sub messages."
         return ""
 
     def attach(self, replica: Replica, now_ms: int) -> None:
@@ -464,7 +469,8 @@ class Replication:
         self.data_generation += 1
         self.synced_offset = -1
         self.divergence.clear()
-        self.formats.field_expiry_offset = 0
+        self.formats.field_expiry_offset = self.published_offset = 0
+        self.link.primary_offset = -1
 
     def note_field_expiry(self) -> None:
         """Records that the current command sets a hash field TTL, which not every replica can apply."""
@@ -506,7 +512,7 @@ class Replication:
 
     def partial_sync_accepted(self, primary_offset: int) -> None:
         """Records that the primary accepted a partial resync. `primary_offset` is -1 if it reported none."""
-        self.pinned = None
+        self.pinned, self.link.primary_offset = None, primary_offset
         if self.is_behind and primary_offset >= 0:
             self._catches_up_at = primary_offset
         if self.backlog is None:

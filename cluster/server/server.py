@@ -18,6 +18,7 @@ from starling.cluster.server.latency import slow_threshold_usec
 from starling.cluster.server.maintenance import MaintenanceNotifications
 from starling.cluster.server.memory_accounting import MemoryAccounting
 from starling.cluster.server.migration.slot_state import ReplicatedSlotState
+from starling.cluster.server.publications import Publications
 from starling.cluster.server.scripting import Scripting
 from starling.cluster.server.sentinel.events import SentinelEvents
 from starling.cluster.server.slot_stats import SlotStats
@@ -185,6 +186,7 @@ class Server:
         "options",
         "perform_evictions",
         "plain_bytes",
+        "publications",
         "pubsub",
         "random",
         "read_fast_path_allowed",
@@ -246,6 +248,7 @@ class Server:
         self.exports_slots = False
         self.in_transfer: set[bytes] = set()
         self._build_client_state()
+        self.publications = Publications(core, replication, self.pubsub, options)
         self.statistics = Statistics()
         self.ttl_samples = TtlSamples()
         self.active_expiry = True

@@ -54,7 +54,10 @@ class Capability(IntFlag):
     AGREED_VOTERS = 1 << 7
     """In a sharded cluster with cluster-write-acks, the node counts votes by an agreed list of voters."""
 
+    STREAMED_PUBLISH = 1 << 11
+    """The node skips PUBLISH and SPUBLISH in its primary's replication stream."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
-ALL_CAPABILITIES: Final = ~NO_CAPABILITIES
+ALL_CAPABILITIES: Final = Capability(sum(Capability))
 """All optional cluster bus features defined here. A node of this release advertises every one."""

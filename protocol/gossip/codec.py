@@ -187,7 +187,7 @@ _BATCH = {
     "number": U64,
     "until": NODE_ID,
 }
-_BATCH_ADDED = {"floor": U64, "part": U32, "parts": U32}
+_BATCH_ADDED = {"floor": U64, "part": U32, "parts": U32, "replication_id": OPTIONAL_ID, "offset": U64}
 _FAILURE_REPORT = record(
     FailureReport, {"node_id": NODE_ID, "incarnation": VERSION, "round": U32, "age_ms": U32}
 )

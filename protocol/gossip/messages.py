@@ -870,6 +870,7 @@ class Published(Message):
 
     - The receiver need not wait for missing messages numbered below `floor`.
     - If `parts` is nonzero, the batch holds only fragment number `part` (from 0) of one large message.
+    - In an unsharded cluster, the messages follow the writes up to `offset` under `replication_id`.
     """
 
     kind: ClassVar[str] = "publish"
@@ -882,6 +883,8 @@ class Published(Message):
     floor: int = 0
     part: int = 0
     parts: int = 0
+    replication_id: str = ""
+    offset: int = 0
 
 
 @value

@@ -39,7 +39,14 @@ def _publish(ctx: Context, channel: bytes, message: bytes, sharded: bool) -> int
     pubsub, stats = server.pubsub, server.slot_stats
     receivers = pubsub.publish_to_shard(channel, message) if sharded else pubsub.publish(channel, message)
     if server.core is not None:
-        server.core.unsent_publications.append((channel, message, sharded))
+        if server.is_sharded:
+            server.core.unsent_publications.append((channel, message, sharded))
+        elif not server.runner.is_nested():
+            server.publications.send(channel, message, sharded)
+        else:
+            if not server.publications.nested:
+                server.runner.after_request(server.publications.send_nested)
+            server.publications.nested.append((channel, message, sharded))
         if sharded and stats.is_enabled:
             stats.add(ctx.client.slot, 0, 0, receivers * command_bytes([b"smessage", channel, message]))
     elif ctx.propagates():

@@ -42,6 +42,7 @@ class _Item(NamedTuple):
     publication: Publication
     part: int
     parts: int
+    after: tuple[str, int]
 
 
 @dataclass(slots=True)
@@ -78,7 +79,7 @@ class Inbox:
         before = stream.next
         self._skip_to(stream, min(message.floor, message.first))
         for number, publication in enumerate(message.publications, message.first):
-            item = _Item(publication, message.part, message.parts)
+            item = _Item(publication, message.part, message.parts, (message.replication_id, message.offset))
             if number < stream.next or number in stream.held:
                 self._state.stats.duplicates += 1
             elif number == stream.next:
@@ -150,4 +151,4 @@ class Inbox:
             publication = Publication(
                 b"".join(each.channel for each in fragments), b"".join(each.message for each in fragments)
             )
-        self._state.emit(Deliver(publication.channel, publication.message, sharded=stream.sharded))
+        self._state.emit(Deliver(publication.channel, publication.message, stream.sharded, item.after))

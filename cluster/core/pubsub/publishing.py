@@ -98,8 +98,9 @@ class Publishing:
     def publish(self, command: Publish) -> None:
         self.unsent.append((command.channel, command.message, command.sharded))
 
-    def flush(self) -> int | None:
-        """Sends the Pub/Sub messages that our clients have published since the last call.
+    def flush(self, after: tuple[str, int]) -> int | None:
+        """Sends the Pub/Sub messages that our clients have published since the last call. They follow the
+        writes up to `after`, a replication ID and offset.
 
         Returns the time of the next Pub/Sub timer, or None if nothing was published or no timer is pending.
         """
@@ -119,7 +120,7 @@ class Publishing:
             for batch, part, parts in _frames(publications):
                 first = self._next[sharded]
                 self._next[sharded] += len(batch)
-                message = kind(me, 0, me, self._life, first, batch, 0, me, 0, part, parts)
+                message = kind(me, 0, me, self._life, first, batch, 0, me, 0, part, parts, *after)
                 if direct_ids is None:
                     self._relay(message, Arc(me, state.member_ids[(state.member_index(me) or 0) - 1]))
                 for node_id in direct_ids or ():
@@ -196,6 +197,7 @@ class Publishing:
         numbered = type(message)(
             state.me.node_id, state.current_epoch, message.origin, message.life, message.first,
             message.publications, outbox.next_number, until, 0, message.part, message.parts,
+            message.replication_id, message.offset,
         )  # fmt: skip
         outbox.add(numbered)
         self._fill_window(peer, outbox)

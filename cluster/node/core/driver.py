@@ -108,7 +108,7 @@ class CoreHost(Protocol):
 
     def autopilot_effect(self, effect: AutopilotEffect) -> None: ...
 
-    def published(self, channel: bytes, message: bytes, *, sharded: bool) -> None: ...
+    def published(self, delivery: Deliver) -> None: ...
 
     def fatal(self, text: str) -> None:
         """Logs the message and stops the process."""
@@ -165,7 +165,7 @@ class CoreDriver:
             SetDataAside: lambda effect: host.set_data_aside(effect.node_id),
             Trace: self._trace,
             ClusterEvent: self._event,
-            Deliver: lambda effect: host.published(effect.channel, effect.message, sharded=effect.sharded),
+            Deliver: host.published,
             **dict.fromkeys(get_args(AutopilotEffect), lambda effect: host.autopilot_effect(effect)),
         }
 

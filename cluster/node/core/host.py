@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from starling.cluster.core.autopilot.io import AutopilotEffect
-from starling.cluster.core.effects import Address, ClusterEvent
+from starling.cluster.core.effects import Address, ClusterEvent, Deliver
 from starling.cluster.core.server_reports import DataSetAside, ReplicationStatus
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
@@ -180,10 +180,9 @@ class NodeCoreHost:
         self._control.replication_advanced()
         self._engine.retry_postponed()
 
-    def published(self, channel: bytes, message: bytes, *, sharded: bool) -> None:
+    def published(self, delivery: Deliver) -> None:
         """Delivers a message that was published on another node to local subscribers."""
-        pubsub = self._server.pubsub
-        (pubsub.publish_to_shard if sharded else pubsub.publish)(channel, message)
+        self._server.publications.receive(delivery, self._world.now_ms())
 
     def cluster_event(self, epoch: int, event: ClusterEvent) -> None:
         """Records an event, such as a node failure or an election, in the log that Starling's CLUSTER EVENTS

@@ -168,6 +168,8 @@ class PrimaryConnection:
         self._machine.received(self._host.clock.now_ms, data)
         self._run_effects()
         self._host.after_requests()
+        if self._host.server.publications.held:
+            self._host.server.publications.release(self._host.world.now_ms())
 
     def closed(self, reason: str) -> None:
         """Schedules a reconnect after the connection to the primary has closed or failed. If a received

@@ -33,6 +33,7 @@ from starling.protocol.psync import (
     FIELD_EXPIRY_CAPABILITY,
     RDB_CHANNEL_CAPABILITY,
     RDB_CHANNEL_SYNC,
+    SKIPS_PUBLISH_CAPABILITY,
     Continue,
 )
 from starling.protocol.rdb import versions
@@ -112,6 +113,7 @@ class ReplicaLinks:
         if was_discarded:
             self._host.data_replaced()  # Otherwise new writes would be appended to the discarded data's AOF.
         self._host.engine.restart_stream()
+        self._host.server.publications.release(self._host.world.now_ms())
         self._host.log(
             "warning",
             f"Setting secondary replication ID to {self._replication.id2}, valid up to offset: "
@@ -137,6 +139,7 @@ class ReplicaLinks:
             self._primary_connection.tick()
         self._sync_sender.tick()
         self._data_check.tick()
+        self._host.server.publications.release(self._host.world.now_ms())
         had_backlog = self._replication.backlog is not None
         self._replication.tick(now_ms)
         if had_backlog and self._replication.backlog is None:
@@ -484,6 +487,7 @@ def _add_capability(replica: Replica, name: bytes) -> None:
     replica.supports_eof |= name == b"eof"
     replica.supports_psync2 |= name == b"psync2"
     replica.supports_rdb_channel |= name == RDB_CHANNEL_CAPABILITY
+    replica.skips_publish |= name == SKIPS_PUBLISH_CAPABILITY
     if name == FIELD_EXPIRY_CAPABILITY:
         replica.rdb_version = versions.STARLING
     elif name == RDB_CHANNEL_CAPABILITY and replica.rdb_version is None:

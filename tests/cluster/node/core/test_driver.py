@@ -92,8 +92,8 @@ class Script:
     def in_sync_changed(self) -> None:
         self.events.append("in sync")
 
-    def published(self, channel: bytes, message: bytes, *, sharded: bool) -> None:
-        self.events.append(("published", channel, message, sharded))
+    def published(self, delivery: Deliver) -> None:
+        self.events.append(("published", delivery.channel, delivery.message, delivery.sharded))
 
     def pause_writes(self, until_ms: int) -> None:
         self.events.append(("pause", until_ms))
