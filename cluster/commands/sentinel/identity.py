@@ -81,7 +81,7 @@ def _sentinel(ctx: Context) -> dict[str, object]:
     }
     if view is not None:
         primary = view.primary
-        status = "odown" if primary.has_failed else "sdown" if primary.is_down else "ok"
+        status = "odown" if primary.has_failed else "sdown" if primary.is_flagged else "ok"
         fields["master0"] = (
             f"name={ctx.server.options.sentinel_master_name},status={status},"
             f"address={primary.host}:{primary.port},slaves={len(view.replicas)},"

@@ -82,7 +82,8 @@ def ckquorum(ctx: Context, name: bytes) -> Reply:
     usable = f"{len(voters.ids) - len(voters.failing_ids)} usable Sentinels."
     if not voters.can_reach_majority():
         raise CommandError(
-            f"NOQUORUM {usable} Not enough available Sentinels to reach the majority and authorize a failover"
+            f"NOQUORUM {usable} Not enough available Sentinels to reach the specified quorum for this "
+            "master. Not enough available Sentinels to reach the majority and authorize a failover"
         )
     return Status(f"OK {usable} Quorum and failover authorization can be reached".encode())
 
@@ -135,7 +136,7 @@ def _describe(ctx: Context, view: View, instance: Instance) -> Reply:
         return max(0, core.now_ms - then_ms) if then_ms and peer is not core.me else 0
 
     silent_ms = age_ms(peer.pong_received_ms)
-    flags = {"s_down": instance.is_down, "o_down": instance.has_failed, role: True}
+    flags = {"s_down": instance.is_flagged, "o_down": instance.has_failed, role: True}
     flags["disconnected"] = instance.is_down
     fields: dict[str, object] = {
         "name": ctx.server.options.sentinel_master_name if role == "master" else instance.name,
@@ -148,7 +149,7 @@ def _describe(ctx: Context, view: View, instance: Instance) -> Reply:
         "last-ping-sent": age_ms(peer.ping_sent_ms),
         "last-ok-ping-reply": silent_ms,
         "last-ping-reply": silent_ms,
-        **({"s-down-time": age_ms(peer.ping_sent_ms)} if instance.is_down else {}),
+        **({"s-down-time": age_ms(peer.ping_sent_ms)} if instance.is_flagged else {}),
         **({"o-down-time": age_ms(peer.failed_since_ms)} if instance.has_failed else {}),
         "down-after-milliseconds": core.settings.node_timeout_ms,
     }
@@ -166,12 +167,14 @@ def _describe(ctx: Context, view: View, instance: Instance) -> Reply:
             "parallel-syncs": max(1, len(view.replicas)),
         }
     elif role == "slave":
+        is_link_down = peer.link_down or instance.is_down or view.primary.is_down
+        since_ms = ctx.server.sentinel.link_down_since_ms.get(peer.node_id, core.now_ms)
         fields |= {
-            "master-link-down-time": 0,
-            "master-link-status": "err" if instance.is_down or view.primary.is_down else "ok",
+            "master-link-down-time": core.now_ms - since_ms,
+            "master-link-status": "err" if is_link_down else "ok",
             "master-host": view.primary.host,
             "master-port": view.primary.port,
-            "slave-priority": 0 if peer.no_failover else 100,
+            "slave-priority": 0 if peer.no_failover else peer.priority,
             "slave-repl-offset": peer.replication_offset,
             "replica-announced": 1,
         }

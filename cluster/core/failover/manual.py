@@ -120,7 +120,7 @@ class ManualFailover:
     def _sort_key(self, replica: Peer) -> tuple[bool, bool, tuple[bool, int]]:
         """A preferred replica that hangs or cannot catch up must not use up every attempt."""
         now_ms = self._state.now_ms
-        is_silent = 0 < replica.ping_sent_ms < now_ms - SILENT_MS
+        is_silent = replica.link_down or 0 < replica.ping_sent_ms < now_ms - SILENT_MS
         node_id, at_ms = self._timed_out
         return is_silent, replica.node_id == node_id and now_ms < at_ms + AVOID_MS, preference(replica)
 
@@ -139,6 +139,7 @@ class ManualFailover:
             each
             for each in map(state.peers.__getitem__, sorted(state.replica_index.of(primary.node_id)))
             if not (each.failing or each.no_failover or each.is_loading or each.health.is_sick)
+            and not each.link_down
             and (primary is not state.me or self._is_eligible(each))
         ]
         if not replicas:

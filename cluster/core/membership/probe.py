@@ -290,13 +290,16 @@ class Prober:
     def announce_health(self, coordinator_id: str) -> None:
         """Probes the members that choose this shard's primary, if our health or priority is news to them."""
         state, me = self._state, self._state.me
-        is_default = not me.health and me.priority == DEFAULT_PRIORITY
-        news = None if is_default else (me.health, me.priority, me.primary_id, coordinator_id)
+        is_default = not (me.health or me.link_down) and me.priority == DEFAULT_PRIORITY
+        news = None if is_default else (*self._own_health(), me.primary_id, coordinator_id)
         if news != self._announced:
             self._announced = news
             primary_id = me.primary_id or me.node_id
             ids = sorted({primary_id, coordinator_id, *state.replica_index.of(primary_id)})
-            self.probe_all(filter(None, map(state.member, ids)))
+            # In an unsharded cluster, spares too describe this node to Sentinel clients.
+            self.probe_all(
+                state.members if state.settings.unsharded else filter(None, map(state.member, ids))
+            )
 
     def probe_all(self, peers: Iterable[Peer]) -> None:
         for peer in peers:

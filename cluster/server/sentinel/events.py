@@ -29,6 +29,8 @@ class SentinelEvents:
         self._core = core
         self._options = options
         self._audiences: dict[ClientOrigin, _Audience] = {}
+        self.link_down_since_ms: dict[str, int] = {}
+        """When this node learned that each replica had lost its link, by node ID."""
 
     def view(self, origin: ClientOrigin) -> View | None:
         return None if self._core is None else view_of(self._core, origin)
@@ -40,6 +42,12 @@ class SentinelEvents:
 
     def flush(self) -> None:
         """Publishes what has changed since the last call."""
+        if self._core is not None and self._options.cluster_unsharded:
+            self.link_down_since_ms = {
+                node_id: self.link_down_since_ms.get(node_id, self._core.now_ms)
+                for node_id, peer in self._core.peers.items()
+                if peer.link_down
+            }
         for origin, audience in list(self._audiences.items()):
             old, new = audience.view, self.view(origin)
             if new is None:
@@ -73,11 +81,11 @@ def _changes(name: str, old: View, new: View) -> Iterator[tuple[str, str]]:
         earlier = known.get((each.role, each.name))
         if earlier is None:
             yield f"+{each.role}", details
-        yield from _flag_changes(earlier or each._replace(is_down=False), each, details)
+        yield from _flag_changes(earlier or each._replace(is_down=False, is_sick=False), each, details)
 
 
 def _flag_changes(old: Instance, new: Instance, details: str) -> Iterator[tuple[str, str]]:
-    if old.is_down != new.is_down:
-        yield "+sdown" if new.is_down else "-sdown", details
+    if old.is_flagged != new.is_flagged:
+        yield "+sdown" if new.is_flagged else "-sdown", details
     if old.has_failed != new.has_failed:
         yield "+odown" if new.has_failed else "-odown", details

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from starling.cluster.core import client_addresses
 from starling.cluster.core.core import Core
 from starling.cluster.core.peers import Peer
 from starling.cluster.spec.client_origin import ClientOrigin
+from starling.protocol.gossip.health import NodeHealth
+
+_FAILS_PING: Final = (NodeHealth.SCRIPT_STUCK, NodeHealth.SAVE_FAILED, NodeHealth.AOF_FAILED)
 
 
 class Instance(NamedTuple):
     """A member in one of its roles, which is "master", "slave" or "sentinel", at a client's address for it.
 
-    `is_down` is Sentinel's s_down: clients should not use it. `has_failed` is o_down: a majority agrees.
+    `is_down` means that it cannot serve, and `is_sick` that it answers with errors such as BUSY. `has_failed`
+    is Sentinel's o_down: a majority agrees that it is down.
     """
 
     role: str
@@ -22,6 +26,12 @@ class Instance(NamedTuple):
     port: int
     is_down: bool
     has_failed: bool = False
+    is_sick: bool = False
+
+    @property
+    def is_flagged(self) -> bool:
+        """Sentinel's s_down: clients should not use it."""
+        return self.is_down or self.is_sick
 
     @property
     def address(self) -> str:
@@ -62,6 +72,8 @@ def view_of(core: Core, origin: ClientOrigin) -> View | None:
         entrance.standalone_ports.for_writes(by_tls=by_tls),
         is_down=owner.seems_down() or not (core.is_ok and has_reported),
         has_failed=owner.fail_holds(),
+        # A primary with a failed disk still serves reads, and hands over as soon as it can.
+        is_sick=owner.health is NodeHealth.SCRIPT_STUCK,
     )
     view = View(primary, [], [], owner.config_epoch)
     for peer in sorted(core.peers.values(), key=lambda each: each.node_id):
@@ -70,7 +82,8 @@ def view_of(core: Core, origin: ClientOrigin) -> View | None:
         is_replica = peer.is_replica or (peer is not owner and bool(peer.claims))
         if is_replica and (port := ports.for_reads(by_tls=by_tls)):
             is_down = is_cut_off or peer.seems_down() or peer.is_loading or not peer.is_replica
-            view.replicas.append(Instance("slave", peer, host, port, is_down))
+            is_sick = peer.health in _FAILS_PING
+            view.replicas.append(Instance("slave", peer, host, port, is_down, is_sick=is_sick))
         if peer is not core.me and (port := ports.for_sentinel(by_tls=by_tls)):
             view.sentinels.append(Instance("sentinel", peer, host, port, peer.seems_down()))
     return view

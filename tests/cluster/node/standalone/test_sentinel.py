@@ -274,3 +274,24 @@ def test_the_replica_port_serves_reads_in_any_role():
         assert client.call("EVAL", "return redis.call('GET', KEYS[1])", 1, "a") == b"1"
         host.call("CONFIG", "SET", "replica-read-only", "no")
         assert client.call("SET", "a", "3").startswith(b"READONLY")
+
+
+def test_every_node_reports_broken_replication_links():
+    cluster = monitored(4, cluster_write_acks="0")
+
+    def statuses():
+        found = [each for host in cluster.hosts for each in ask(cluster, host, "SENTINEL", "REPLICAS", NAME)]
+        return {each[each.index(b"master-link-status") + 1] for each in found}
+
+    assert statuses() == {b"ok"}
+    for host in cluster.replicas:
+        host.call("CONFIG", "SET", "masterauth", "wrong")
+        host.call("CLIENT", "KILL", "TYPE", "master")
+    cluster.run(200)
+    assert statuses() == {b"err"}
+    for host in cluster.hosts:
+        assert ask(cluster, host, "SENTINEL", "FAILOVER", NAME).startswith(b"NOGOODSLAVE")
+    for host in cluster.replicas:
+        host.call("CONFIG", "SET", "masterauth", "")
+    cluster.settle()
+    assert statuses() == {b"ok"}
