@@ -184,6 +184,8 @@ class ClientConnection:
     def _update_limits(self) -> None:
         """Applies the limits for unauthenticated clients, or lifts them after a login."""
         self._reader.authenticated = self.session.authenticated
+        if self._waiting and not self.session.authenticated:
+            return  # Its input may be a pipeline behind a valid AUTH, which a script has postponed.
         was_limited = self._is_limited
         self._is_limited = self._origin.is_sentinel or not self.session.authenticated
         if self._is_limited != was_limited and self._origin.is_relayed:
@@ -410,8 +412,7 @@ class ClientConnection:
             context: Context = self.session.context
             context.argv = []
         self.write(out)
-        # A client that waits is not measured, because its input may be a pipeline behind a valid AUTH.
-        if (self._is_limited or not self.session.authenticated) and not self._waiting:
+        if self._is_limited or not self.session.authenticated:
             self._update_limits()
         if self.session.close_after_reply:
             self.close()
@@ -618,7 +619,7 @@ class ClientConnection:
         self._link.resume_reading()
         self._waiting = False
         self._bytes_unread = 0
-        if self._is_limited and self.session.authenticated:
+        if self._is_limited:
             self._update_limits()
         if self._out is not None:
             self._resumed = True
