@@ -221,7 +221,7 @@ class Core(Dispatch):
         self._round_trip.woke(now_ms, late_ms)
         if late_ms > max(LATE_MIN_MS, timeout_ms // 10):
             self._prober.restart_waiting()
-        if late_ms > timeout_ms:
+        if late_ms > timeout_ms or (late_ms > 0 and self._candidate.may_be_overtaken(late_ms)):
             self.trace(
                 "warning", f"This node was stalled for {late_ms} ms. Checking the cluster for changes."
             )

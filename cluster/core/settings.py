@@ -120,6 +120,11 @@ class Settings:
         return max(2 * self.node_timeout_ms, ELECTION_MIN_MS)
 
     @property
+    def candidate_silence_ms(self) -> int:
+        """How long a candidate may leave probes unanswered before its voters admit another one."""
+        return self.election_ms // 8
+
+    @property
     def takeover_ms(self) -> int:
         """How long the replicas of a FAIL primary get to take over, even if it has returned."""
         return FAST_TAKEOVER_MS if self.fast_failover else 2 * self.node_timeout_ms

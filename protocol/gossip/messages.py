@@ -617,7 +617,8 @@ class VoteRefused(Message):
     Typically it has voted for another candidate in that epoch. The receiver must retry in a later one.
 
     If `rival_id` is set, the sender has voted for that replica of the same primary, and a later epoch does
-    not help. That is sent only to nodes that advertise Capability.FAST_FAILOVER.
+    not help. That is sent only to nodes that advertise Capability.FAST_FAILOVER. The rival gets a copy with
+    `election_epoch` 0, so that it can release a vote that it no longer needs.
     """
 
     kind: ClassVar[str] = "auth-nack"

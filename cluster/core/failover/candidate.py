@@ -55,6 +55,10 @@ RANK_DELAY_MS = 1000
 FAST_RANK_DELAY_MS = 200
 REPEAT_MS = 100
 BACKOFF_MS = 200
+ANNOUNCE_MS = 1000
+"""How long a winner assumes that its claim has not reached the voters."""
+ANSWER_MS = 200
+"""This long after a first refusal, a candidate stops counting on the voters that have not answered."""
 LISTING_WAIT_MS = 300
 """How long a winner waits for its primary's vote before it takes over. Without the wait, the failover would
 look complete while the loss of one more voter could still cost the majority.
@@ -114,7 +118,7 @@ class Candidate:
         self._rivals: dict[str, str] = {}
         """By voter, the other replica of our primary that has its vote."""
         self._has_asked = False
-        self._next_ask_ms = 0
+        self._next_ask_ms = self._first_refusal_ms = 0
         self._refusal = ""
         self._is_left_out = False
         """Whether the voters' in-sync record for our primary is known to leave this replica out."""
@@ -140,6 +144,16 @@ class Candidate:
         state = self._state
         if voter.supports(Capability.EXTENSIBLE):
             state.send(voter, ElectionEnded(state.me.node_id, state.current_epoch, primary_id, epoch))
+
+    def may_be_overtaken(self, stall_ms: int) -> bool:
+        """Returns whether the voters may have elected another replica during a stall that has just ended. It
+        must have begun in our election, or so soon after our win that they may not have heard of that.
+        """
+        state, primary = self._state, self._state.failing.get(self._primary_id)
+        if primary is None or state.settings.write_acks:  # An overtaken winner gets no record agreed.
+            return False
+        has_just_won = bool(state.me.owned) and state.now_ms - stall_ms < self._next_ask_ms + ANNOUNCE_MS
+        return (self._epoch is not None or has_just_won) and stall_ms > state.settings.candidate_silence_ms
 
     def note_doubts(self, voter: Peer, doubted: tuple[str, ...]) -> None:
         """Asks a primary to withdraw its vote for this replica, if the primary still holds the vote after our
@@ -504,15 +518,21 @@ class Candidate:
 
     def receive_refusal(self, source: Peer, message: VoteRefused) -> None:
         state = self._state
+        if message.rival_id == state.me.node_id:
+            self.note_doubts(source, (state.me.primary_id or "",))
         if message.election_epoch != self._epoch or source.node_id not in state.voters or self._has_majority:
             return
+        if not (self._refusals or self._rivals):
+            self._first_refusal_ms = state.now_ms
         if message.rival_id:
             self._rivals[source.node_id] = message.rival_id
         else:
+            self._rivals.pop(source.node_id, None)
             self._refusals.add(source.node_id)
         primary = self._eligible_to_replace()
         lost = self._refusals.union(self._rivals, self._absent_voters(primary) - self._votes.keys())
         is_in_reach = len(lost) <= len(state.voters.ids) - state.voters.quorum
+        is_in_reach &= state.now_ms - self._first_refusal_ms < ANSWER_MS
         if primary is None or is_in_reach or not self._is_in_progress():
             return
         if any(rival_id < state.me.node_id for rival_id in self._rivals.values()):

@@ -65,7 +65,7 @@ class Crashes:
         self._suspect: Peer | None = None
         self._lost_ms = self._next_ms = 0
         self._confirmed_ms: dict[str, int] = {}
-        self._may_report_ms = 0
+        self._reported_id, self._may_report_ms = "", 0
 
     def is_down(self, peer: Peer) -> bool:
         """Returns whether this node's own check shows that the member has crashed."""
@@ -163,7 +163,7 @@ class Crashes:
                     state.emit(ClusterEvent("debug", text, "link-lost", primary.node_id))
                 # The probes and their acks carry the offsets by which the replicas rank themselves.
                 self._prober.probe_all(state.peers[each] for each in state.replica_index.of(primary.node_id))
-        if not state.me.is_replica:
+        if state.me.primary_id != self._reported_id:
             self._may_report_ms = 0
         if primary is not None and state.now_ms >= self._next_ms:
             wait_ms = (state.now_ms - self._lost_ms) // 2
@@ -196,10 +196,18 @@ class Crashes:
         if len(voters := self._confirmations()) >= state.voters.quorum:
             self._confirmed_ms.clear()
             # If we do not win, a primary in a crash loop must not cause an election with each crash.
+            self._reported_id = primary.node_id
             self._may_report_ms = state.now_ms + state.settings.node_timeout_ms
             self._suspicion.mark_crashed(primary, voters)
 
     # The voter
+
+    def check_candidate(self, candidate: Peer) -> None:
+        """Probes a replica that has our vote. Without cluster-fast-failover, only its silence counts."""
+        if self._state.settings.fast_failover:
+            self._check(candidate)
+        elif not candidate.ping_sent_ms:
+            self._prober.probe(candidate)
 
     def receive_request(self, source: Peer, message: CrashCheck) -> None:
         state = self._state

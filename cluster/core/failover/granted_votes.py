@@ -8,6 +8,7 @@ winner that this node has not heard of, and both can be undone if the candidate 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from starling.cluster.core.peers import Peer
 from starling.protocol.gossip.messages import OpenVote, SyncRecord
@@ -24,7 +25,7 @@ class _Vote:
     in earlier elections but not in this one.
     """
     at_ms: int | None
-    """None for a vote that was loaded from nodes.conf or reported by another primary."""
+    """None for a vote that keeps no other candidate out: it was inherited, or its candidate has stopped."""
 
 
 class GrantedVotes:
@@ -89,6 +90,11 @@ class GrantedVotes:
             return False
         del votes[candidate_id]
         return True
+
+    def end_hold(self, primary_id: str, candidate_id: str) -> None:
+        """Admits other candidates again. The vote still fences the primary, because it may have won."""
+        votes = self._votes[primary_id]
+        votes[candidate_id] = replace(votes[candidate_id], at_ms=None)
 
     def last_epoch(self, primary_id: str) -> int:
         """Returns the epoch of our latest failover vote about this primary's slots, whether the candidate was

@@ -220,13 +220,6 @@ class SyncRecords:
             state.sync_records[primary.node_id] = replace(record, vote_fence=primary.voted_epoch)
             state.save()
 
-    def rival(self, primary: Peer, candidate_id: str = "") -> str:
-        """Returns a replica other than `candidate_id` that got our vote within the last two node timeouts and
-        may still replace `primary`, or "".
-        """
-        since_ms = self._state.now_ms - 2 * self._state.settings.node_timeout_ms
-        return self._state.granted_votes.rival(primary, candidate_id, since_ms)
-
     def doubted(self) -> tuple[str, ...]:
         """Returns the ids of the primaries that we have voted to replace, so that other nodes stop counting
         their votes and acks toward a majority.

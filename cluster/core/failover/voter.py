@@ -10,6 +10,10 @@ order, once in each. Two further rules keep this safe:
   majority of a different set of voters.
 - A voter's votes about one primary have increasing epochs. Two majorities for one shard share a voter, so the
   later winner has the higher epoch and its claim prevails.
+
+After a vote, a voter refuses the shard's other replicas for two node timeouts, because a second winner would
+discard the writes of the first. This *hold* ends early if the candidate has crashed or stays silent. No rule
+of cluster-write-acks depends on it.
 """
 
 from __future__ import annotations
@@ -86,9 +90,35 @@ class Voter:
         epoch again, until their elections time out.
         """
         primary = self._primary_to_replace(source)
-        if primary is None or not (source.is_replica and source.supports(Capability.FAST_FAILOVER)):
+        if primary is None or not _may_back_off(source):
             return ""
-        return self._records.rival(primary, source.node_id)
+        return self._holder(primary, source.node_id)
+
+    def _holder(self, primary: Peer, candidate_id: str = "") -> str:
+        """Returns the replica other than `candidate_id` for which we hold our vote about `primary`, or "".
+        This also checks whether that replica still runs for election.
+
+        A silent replica may return and win, so it yields only to a candidate, whose epoch will be higher.
+        """
+        state, votes = self._state, self._state.granted_votes
+        holder_id = votes.rival(primary, candidate_id, state.now_ms - 2 * state.settings.node_timeout_ms)
+        if holder_id in ("", state.me.node_id):
+            return holder_id
+        holder, since_ms = state.member(holder_id), state.now_ms - state.settings.candidate_silence_ms
+        may_time_out = candidate_id and not votes.rival(primary, candidate_id, since_ms)
+        if (
+            holder is None
+            or self._crashes.is_down(holder)
+            or (may_time_out and 0 < holder.ping_sent_ms <= since_ms)
+        ):
+            state.trace("notice", f"No longer waiting for the election of {holder_id}: it does not answer")
+            votes.end_hold(primary.node_id, holder_id)
+            return ""
+        self._crashes.check_candidate(holder)
+        if holder.supports(Capability.FAST_FAILOVER):
+            # A candidate that has restarted knows nothing of our vote, and answers with ElectionEnded.
+            state.send(holder, VoteRefused(state.me.node_id, state.current_epoch, 0, holder_id))
+        return holder_id
 
     @staticmethod
     def _is_outdated(primary: Peer, epoch: int) -> bool:
@@ -168,8 +198,8 @@ class Voter:
         # After a crash, the candidate does not wait for its FAIL to reach us.
         if not (primary.failed or message.force or self._crashes.is_down(primary)):
             return "its master is up"
-        if self._records.rival(primary, source.node_id):
-            if rival_id := self._rival_of(source):
+        if rival_id := self._holder(primary, source.node_id):
+            if _may_back_off(source):
                 refusal = VoteRefused(state.me.node_id, state.current_epoch, message.election_epoch, rival_id)
                 state.answer(source, refusal)
             return "another replica of its master got our vote recently"
@@ -201,4 +231,8 @@ class Voter:
 
     def voted_to_replace(self, peer: Peer) -> bool:
         """Returns whether this node recently voted for a replica to replace this primary."""
-        return not peer.is_replica and bool(self._records.rival(peer))
+        return not peer.is_replica and bool(self._holder(peer))
+
+
+def _may_back_off(candidate: Peer) -> bool:
+    return candidate.is_replica and candidate.supports(Capability.FAST_FAILOVER)

@@ -54,7 +54,8 @@ def test_a_voter_grants_one_vote_per_epoch_and_repeats_it() -> None:
 def test_a_second_candidate_in_an_epoch_is_refused_explicitly() -> None:
     core = voter()
     ask(core, 2, 9)
-    (refused,) = sent(ask(core, 3, 9), bus.VoteRefused)
+    reminder, refused = sent(ask(core, 3, 9), bus.VoteRefused)
+    assert (reminder.message.election_epoch, reminder.message.rival_id) == (0, node_id(2))
     assert isinstance(refused.message, bus.VoteRefused)
     assert (refused.to.port, refused.message.election_epoch) == (17103, 9)
 
