@@ -223,7 +223,7 @@ class Components(Queries):
         if owns and self.members:
             self._health.restarted()
         if self.members and (owns or self.voters.keep_their_votes):
-            self._records.restarted()
+            self.promises.restarted()
         self._anti_entropy.was_away()
         self._capabilities.ask_all()
 

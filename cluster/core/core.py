@@ -346,7 +346,7 @@ class Core(Dispatch):
 
     def predecessor_lease_ends_ms(self) -> int:
         """Returns until when this new primary must wait for its predecessor's replica lease."""
-        return self._records.promise_ends_ms()
+        return self.promises.replica_lease_ends_ms()
 
     @property
     def loaded_data(self) -> DataReport | None:

@@ -28,6 +28,7 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.autopilot.io import AutopilotCommand
 from starling.cluster.core.components import Components
+from starling.cluster.core.failover import shards
 from starling.cluster.core.migration.atomic.commands import MigrationCommand
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import (
@@ -162,13 +163,13 @@ class Dispatch(Components):
                 self._atomic.target.receive_confirmation(peer, message)
 
     def _receive_probe(self, peer: Peer, message: bus.Probe) -> None:
-        successor = self._records.slotless_successor(peer)
+        successor = shards.slotless_successor(self, peer)
         stale = peer.stale() or successor is not None or self._voter.voted_to_replace(peer)
         if peer.stale():
             self._send_current_owners(peer)
         if successor is not None:
             self.send(peer, bus.Update(self.me.node_id, self.current_epoch, successor.claim_fact()))
-        promise_ms = 0 if stale else self._records.promise(peer, message)
+        promise_ms = 0 if stale else self.promises.promise(peer, message)
         if message.accused:
             self._suspicion.answer_accuser(peer, message.accused)
         doubted = self._records.doubts_primary_of(peer) if peer.is_replica else self._records.doubted()

@@ -171,7 +171,7 @@ class State:
         self.diverged = self.syncing = self.synced = False
         self.sync_records: dict[str, SyncRecord] = {}
         self.granted_votes = GrantedVotes()
-        self.promises = Promises()
+        self.promises = Promises(self)
         self.voter_list = SavedVoterList()
         self.inherited_epoch, self.awaits_voter_list = 0, False
         self.data_source: tuple[str, int] | None = None
@@ -281,6 +281,11 @@ class State:
             self.voters = ListedNodes(self, self.voter_list.agreed.ids)
         else:
             self.voters = SlotOwners(self)
+
+    @property
+    def uses_sync_records(self) -> bool:
+        """Whether this node or, as far as it knows, another one has cluster-write-acks."""
+        return bool(self.sync_records or self.settings.write_acks or self.voter_list.stated_version)
 
     def needs_every_vote(self) -> bool:
         """Returns whether a majority must include the primary being replaced, as with one or two voters."""

@@ -557,7 +557,7 @@ class Candidate:
         is_automatic = self._manual.is_chosen or (self._start_ms is not None and not self._manual.can_start)
         beaten = ranking.preferred_siblings(self._state) if is_automatic else frozenset()
         self.passed_over = beaten, self._state.now_ms
-        self._records.promoted(succeeds_replica_lease=succeeds_replica_lease)
+        self._state.promises.promoted(succeeds_replica_lease=succeeds_replica_lease)
         self._state.current_epoch = max(self._state.current_epoch, config_epoch)
         self._state.trace("warning", f"configEpoch set to {config_epoch} after successful failover")
         self._roles.abandon_failover()

@@ -86,12 +86,12 @@ class InSyncSets:
         state = self._state
         me = state.me
         if self._record is None:
-            ends_ms = self._records.promise_ends_ms()
+            ends_ms = state.promises.replica_lease_ends_ms()
             if state.now_ms < ends_ms and not self._is_sole_primary():
                 self._retry_ms = ends_ms
                 return
-            self._old_leases_ended = self._records.succeeds_replica_lease
-            self._records.succeeds_replica_lease = False
+            self._old_leases_ended = state.promises.succeeds_replica_lease
+            state.promises.succeeds_replica_lease = False
         elif self._reelection.won_epoch > self._record.term:
             # Voters may go by the record of a winner that we have overtaken, until they have our next one.
             self.agreed = None

@@ -6,18 +6,30 @@ cluster-node-timeout is lowered afterwards, by CONFIG SET or across a restart.
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+from starling.cluster.core.failover import shards
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.settings import replica_lease_ms
+from starling.protocol.gossip.messages import COUNTER_MAX, FIRST_PROBE_NUMBER, Probe
+
+if TYPE_CHECKING:
+    from starling.cluster.core.state import State
+
 
 class Promises:
     """Remembers until when each primary may serve reads on the strength of this node's probe acks."""
 
-    def __init__(self) -> None:
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self.succeeds_replica_lease = False
         self.ends_ms: dict[str, int] = {}
         """By primary id."""
         self.unknown_ends_ms = 0
         """Until when any primary may hold a promise that this node does not remember, as after a restart."""
         self.longest_ms = 0
         """The longest stated duration of a promise that may still hold. It is saved in nodes.conf."""
-        self._longest_ends_ms = 0
+        self._longest_ends_ms = self._replica_lease_ends_ms = 0
 
     def give(self, primary_id: str, ends_ms: int) -> None:
         self.ends_ms[primary_id] = max(ends_ms, self.ends_ms.get(primary_id, 0))
@@ -35,3 +47,66 @@ class Promises:
     def running(self, now_ms: int) -> dict[str, int]:
         """Returns the ends of the promises that still hold, by primary id."""
         return {each: ends_ms for each, ends_ms in self.ends_ms.items() if ends_ms > now_ms}
+
+    def restarted(self) -> None:
+        """Records that this voter has restarted, and so does not know which leases it has granted."""
+        self._await_leases(is_new_voter=True)
+
+    def promoted(self, *, succeeds_replica_lease: bool) -> None:
+        """Records a promotion. `succeeds_replica_lease` says that the predecessor had no voter lease."""
+        self.succeeds_replica_lease = succeeds_replica_lease
+        self._await_leases(
+            is_new_voter=not (self._state.voters.include_me or self._state.voter_list.agreed.ids)
+        )
+
+    def _await_leases(self, *, is_new_voter: bool) -> None:
+        state = self._state
+        longest_ms = max(state.settings.node_timeout_ms, self.longest_ms)
+        self._replica_lease_ends_ms = state.now_ms + replica_lease_ms(longest_ms)
+        if is_new_voter:
+            self.assume_unknown(state.now_ms + longest_ms)
+
+    def promise(self, peer: Peer, probe: Probe) -> int:
+        """Records that we ack a probe without disputing the sender's slots. Returns the duration that the ack
+        is to state, or 0 if the sender has no use for it.
+        """
+        state, duration_ms = self._state, min(self._state.settings.node_timeout_ms, COUNTER_MAX)
+        self.give(peer.node_id, state.now_ms + duration_ms)
+        if not state.uses_sync_records or probe.number < FIRST_PROBE_NUMBER:
+            return 0
+        if self.note_duration(state.now_ms, duration_ms):
+            state.save(durable=True)
+        return duration_ms
+
+    def replica_lease_ends_ms(self) -> int:
+        """Returns until when this node's predecessor may serve reads under a replica lease."""
+        state, me = self._state, self._state.me.node_id
+        records = (each for each in state.sync_records.values() if me in (each.primary_id, *each.members))
+        if not any(each.has_replica_lease for each in records):
+            return 0
+        return self._replica_lease_ends_ms
+
+    def old_lease_may_hold(self, sole_primary: Peer | None) -> bool:
+        """Returns whether a primary that has been replaced may still be serving reads.
+
+        A primary may serve reads for one node timeout after a majority has acked its probes. The result is
+        therefore True if, within the last node timeout:
+
+        - this node acked a probe from a primary that has since been replaced, or
+        - this node was promoted or restarted, and so does not know which probes were acked before.
+
+        Neither matters for the record of a `sole_primary`, whose predecessors have all stepped down, unless
+        we still see another claim to its slots.
+        """
+        state = self._state
+        if sole_primary is not None and sole_primary.owned:
+            rivals = (peer for peer in state.members if peer is not sole_primary)
+            if not any(peer.claims & sole_primary.owned for peer in rivals):
+                return False
+        if self.is_new_voter():
+            return True
+        promised = filter(None, map(state.member, self.running(state.now_ms)))
+        return any(peer.stale() or shards.slotless_successor(state, peer) is not None for peer in promised)
+
+    def is_new_voter(self) -> bool:
+        return self._state.now_ms < self.unknown_ends_ms

@@ -7,8 +7,12 @@ one with the greatest config epoch is then the current one.
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+
+if TYPE_CHECKING:
+    from starling.cluster.core.state import State
 
 
 def same_shard(state: State, one: Peer, other: Peer) -> bool:
@@ -29,6 +33,14 @@ def successor(state: State, primary: Peer) -> Peer | None:
     """
     found = [peer for peer in state.peers.values() if supersedes(state, peer, primary)]
     return max(found, key=lambda peer: peer.config_epoch, default=None)
+
+
+def slotless_successor(state: State, peer: Peer) -> Peer | None:
+    """Returns the node that has replaced `peer` if `peer` is a primary without slots, otherwise None.
+
+    A primary with slots needs no such check: its replacement shows in the slots having a new owner.
+    """
+    return None if peer.is_replica or peer.claims else successor(state, peer)
 
 
 def current_primary(state: State, peer: Peer) -> Peer:

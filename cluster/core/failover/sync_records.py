@@ -34,16 +34,12 @@ from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.granted_votes import GrantedVotes
 from starling.cluster.core.failover.promises import Promises
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.settings import replica_lease_ms
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import (
-    COUNTER_MAX,
-    FIRST_PROBE_NUMBER,
     ElectionEnded,
     InSync,
     InSyncAck,
     OpenVote,
-    Probe,
     SyncRecord,
     Vote,
 )
@@ -59,9 +55,7 @@ class SyncRecords:
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self.succeeds_replica_lease = False
         self._began_ms = state.now_ms
-        self._replica_lease_ends_ms = 0
 
     def reset(self) -> None:
         """Forgets all votes and records, because this node has taken a new id. Epochs start again from 0, so
@@ -72,49 +66,7 @@ class SyncRecords:
         state.last_in_sync = ()
         state.set_voters()
         state.me.voted_epoch = state.me.granted_epoch = state.inherited_epoch = 0
-        state.granted_votes, state.promises = GrantedVotes(), Promises()
-
-    def restarted(self) -> None:
-        """Records that this voter has restarted, and so does not know which leases it has granted."""
-        self._await_leases(is_new_voter=True)
-
-    def promoted(self, *, succeeds_replica_lease: bool) -> None:
-        """Records a promotion. `succeeds_replica_lease` says that the predecessor had no voter lease."""
-        self.succeeds_replica_lease = succeeds_replica_lease
-        self._await_leases(
-            is_new_voter=not (self._state.voters.include_me or self._state.voter_list.agreed.ids)
-        )
-
-    def _await_leases(self, *, is_new_voter: bool) -> None:
-        state = self._state
-        longest_ms = max(state.settings.node_timeout_ms, state.promises.longest_ms)
-        self._replica_lease_ends_ms = state.now_ms + replica_lease_ms(longest_ms)
-        if is_new_voter:
-            state.promises.assume_unknown(state.now_ms + longest_ms)
-
-    def promise(self, peer: Peer, probe: Probe) -> int:
-        """Records that we ack a probe without disputing the sender's slots. Returns the duration that the ack
-        is to state, or 0 if the sender has no use for it.
-        """
-        state, duration_ms = self._state, min(self._state.settings.node_timeout_ms, COUNTER_MAX)
-        state.promises.give(peer.node_id, state.now_ms + duration_ms)
-        if not self._is_in_use() or probe.number < FIRST_PROBE_NUMBER:
-            return 0
-        if state.promises.note_duration(state.now_ms, duration_ms):
-            state.save(durable=True)
-        return duration_ms
-
-    def _is_in_use(self) -> bool:
-        state = self._state
-        return bool(state.sync_records or state.settings.write_acks or state.voter_list.stated_version)
-
-    def promise_ends_ms(self) -> int:
-        """Returns until when this node's predecessor may serve reads under a replica lease."""
-        state, me = self._state, self._state.me.node_id
-        records = (each for each in state.sync_records.values() if me in (each.primary_id, *each.members))
-        if not any(each.has_replica_lease for each in records):
-            return 0
-        return self._replica_lease_ends_ms
+        state.granted_votes, state.promises = GrantedVotes(), Promises(state)
 
     def about(self, primary: Peer) -> SyncRecord | None:
         """Returns the newest list of the in-sync replicas that may replace `primary`, or None.
@@ -196,7 +148,7 @@ class SyncRecords:
         primary.voted_epoch = epoch
         known = self._state.sync_records
         # The autopilot's majorities must leave out replaced voters too, even without cluster-write-acks.
-        if self._is_in_use() or self._state.is_managed:
+        if self._state.uses_sync_records or self._state.is_managed:
             record = known.get(primary.node_id) or SyncRecord(
                 primary.node_id, 0, 0, 0, (), self._state.shard_id(primary)
             )
@@ -228,7 +180,7 @@ class SyncRecords:
         in a cluster that uses neither cluster-write-acks nor the autopilot.
         """
         state = self._state
-        if not self._is_in_use():
+        if not state.uses_sync_records:
             return ()
         suspects = (state.peers.get(node_id) for node_id in sorted({*state.primary_ids, *state.sync_records}))
         return tuple(peer.node_id for peer in suspects if peer is not None and self._is_doubted(peer))
@@ -289,13 +241,6 @@ class SyncRecords:
         A vote applies while its epoch is above the primary's config epoch.
         """
         return self._owner_fence(primary) > primary.config_epoch
-
-    def slotless_successor(self, peer: Peer) -> Peer | None:
-        """Returns the node that has replaced `peer` if `peer` is a primary without slots, otherwise None.
-
-        A primary with slots needs no such check: its replacement shows in the slots having a new owner.
-        """
-        return None if peer.is_replica or peer.claims else shards.successor(self._state, peer)
 
     def all(self) -> tuple[SyncRecord, ...]:
         return tuple(self._state.sync_records.values())
@@ -358,7 +303,7 @@ class SyncRecords:
             and (
                 message.old_leases_ended
                 or record.has_replica_lease
-                or not self._old_read_lease_may_hold(author if message.is_sole_primary else None)
+                or not state.promises.old_lease_may_hold(author if message.is_sole_primary else None)
             )
         )
         if is_stored and not is_known:
@@ -377,34 +322,9 @@ class SyncRecords:
         if source.is_replica or record.term > source.config_epoch:
             return False
         # A primary that imports its first slots owns none, and claims none.
-        if not source.owned and (source.claims or self.slotless_successor(source) is not None):
+        if not source.owned and (source.claims or shards.slotless_successor(self._state, source) is not None):
             return False
         return known is None or _recency(known) <= _recency(record)
-
-    def _old_read_lease_may_hold(self, sole_primary: Peer | None) -> bool:
-        """Returns whether a primary that has been replaced may still be serving reads.
-
-        A primary may serve reads for one node timeout after a majority has acked its probes. The result is
-        therefore True if, within the last node timeout:
-
-        - this node acked a probe from a primary that has since been replaced, or
-        - this node was promoted or restarted, and so does not know which probes were acked before.
-
-        Neither matters for the record of a `sole_primary`, whose predecessors have all stepped down, unless
-        we still see another claim to its slots.
-        """
-        state = self._state
-        if sole_primary is not None and sole_primary.owned:
-            rivals = (peer for peer in state.members if peer is not sole_primary)
-            if not any(peer.claims & sole_primary.owned for peer in rivals):
-                return False
-        if self._is_new_voter():
-            return True
-        promised = filter(None, map(state.member, state.promises.running(state.now_ms)))
-        return any(peer.stale() or self.slotless_successor(peer) is not None for peer in promised)
-
-    def _is_new_voter(self) -> bool:
-        return self._state.now_ms < self._state.promises.unknown_ends_ms
 
     def counts_own_vote(self, *, may_skip_lease: bool) -> bool:
         """Returns whether this primary counts toward the majority that stores its own record.
@@ -415,10 +335,11 @@ class SyncRecords:
         state, me = self._state, self._state.me
         if state.voters.keep_their_votes:
             return not self.has_voted_against(me) and (
-                may_skip_lease or not self._old_read_lease_may_hold(None)
+                may_skip_lease or not state.promises.old_lease_may_hold(None)
             )
         return not (
-            self._is_new_voter() and any(peer.stale() and peer.claims & me.owned for peer in state.members)
+            state.promises.is_new_voter()
+            and any(peer.stale() and peer.claims & me.owned for peer in state.members)
         )
 
 

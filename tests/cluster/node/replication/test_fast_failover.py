@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.failover.promises import Promises
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, Capability
 from starling.protocol.resp.types import ErrorReply
 from tests.cluster.engine.test_write_acks import Raw
@@ -238,7 +238,7 @@ def stale_read_after_a_false_alarm():
 
 def test_a_primary_that_only_looks_dead_stops_reading_before_its_successor_writes(monkeypatch):
     assert not stale_read_after_a_false_alarm()
-    monkeypatch.setattr(SyncRecords, "promise_ends_ms", lambda _: 0)
+    monkeypatch.setattr(Promises, "replica_lease_ends_ms", lambda _: 0)
     assert stale_read_after_a_false_alarm()
 
 

@@ -12,8 +12,8 @@ from functools import partial
 import pytest
 
 from starling.cluster.core.failover import candidate, obstacles
+from starling.cluster.core.failover.promises import Promises
 from starling.cluster.core.failover.restart import Restart
-from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.keys.failover import SlotFailover
 from starling.cluster.node.server import ServerNode
@@ -57,7 +57,7 @@ def test_a_stale_read_is_found_when_the_successor_does_not_wait_for_the_lease(mo
     monkeypatch.setattr("starling.tools.sim.history.run._SHAPES", [(3, 2)])
     run = partial(try_history, kinds=select(["reject"]), duration_ms=2500)
     with monkeypatch.context() as broken:
-        broken.setattr(SyncRecords, "promise_ends_ms", lambda _: 0)
+        broken.setattr(Promises, "replica_lease_ends_ms", lambda _: 0)
         found = next(each for each in map(run, range(1, 200)) if each.wrong)
     assert not found.appends.lost
     assert not run(found.seed).is_broken
