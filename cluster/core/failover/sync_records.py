@@ -261,14 +261,36 @@ class SyncRecords:
             state.sync_records[record.primary_id] = replace(
                 newest, vote_fence=max(record.vote_fence, known.vote_fence)
             )
+            self._keep_for_shard(record if newest is known else known, newest.shard_id)
 
     def store(self, record: SyncRecord) -> None:
         """Stores a primary's newest record. nodes.conf is fsynced before the ack is sent."""
         state = self._state
+        known = state.sync_records.get(record.primary_id)
         self.drop_superseded(record)
         shard_id = state.shard_id(state.peers[record.primary_id])
+        if known is not None:
+            self._keep_for_shard(known, shard_id)
         state.sync_records[record.primary_id] = replace(record, shard_id=shard_id)
         state.save(durable=True)
+
+    def _keep_for_shard(self, old: SyncRecord, new_shard_id: str) -> None:
+        """Files a record under its shard's current primary, if its author has issued one for another shard.
+        A successor that failed before its first record could otherwise be replaced by any replica.
+        """
+        state = self._state
+        if old.shard_id == new_shard_id:
+            return
+        for successor in state.primaries:
+            node_id = successor.node_id
+            if node_id == old.primary_id or state.shard_id(successor) != old.shard_id:
+                continue
+            own = state.sync_records.get(node_id, SyncRecord(node_id, 0, 0, 0, ()))
+            # Older releases could leave two working shards with one id.
+            is_same_shard = not {node_id, *state.replica_index.of(node_id)}.isdisjoint(old.members)
+            if is_same_shard and _recency(own) < _recency(old) and old.term < successor.config_epoch:
+                fence = max(own.vote_fence, old.vote_fence)
+                state.sync_records[node_id] = replace(old, primary_id=node_id, vote_fence=fence)
 
     def drop_superseded(self, *newer: SyncRecord) -> None:
         """Drops the records of the primaries that the authors of `newer` have replaced. A record stays while

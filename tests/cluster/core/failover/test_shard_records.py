@@ -153,3 +153,19 @@ def test_a_replica_that_has_synced_from_an_overtaken_winner_does_not_take_over(
         deliver(core, number, decode(encode(vote)))
     run(core, 400)
     assert core.me.is_replica == has_synced
+
+
+@pytest.mark.parametrize("source", ["author", "list"])
+def test_a_shard_keeps_its_record_when_the_author_leads_another_shard(source: str) -> None:
+    core = listed_voter()
+    assert is_stored(send_record(core, 1, record(1, 2, 4)))
+    announce(core, 2, 9)
+    for number in (3, 4):
+        announce(core, number, 0, of=2)
+    deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 99, 10, "", slotset.from_slots([9000]), node_id(8))))
+    if source == "author":
+        assert is_stored(send_record(core, 1, record(1, 5, term=10)))
+    else:
+        adopt(core, replace(record(1, 5, term=10), shard_id=node_id(8)), version=VERSION + 1)
+    assert not sent(ask(core, 3, 11, config_epoch=9, force=True), bus.Vote)
+    assert sent(ask(core, 4, 12, config_epoch=9, force=True), bus.Vote)
