@@ -322,7 +322,7 @@ class Components(Queries):
         self._addresses.try_other_addresses(peer)
 
     def _forgotten(self, node_id: str) -> None:
-        self.promises.ends_ms.pop(node_id, None)
+        self.promises.forget(node_id)
         self._addresses.forget(node_id)
         self._prober.forget(node_id)
         self._suspicion.forget(node_id)

@@ -29,7 +29,16 @@ class Promises:
         """Until when any primary may hold a promise that this node does not remember, as after a restart."""
         self.longest_ms = 0
         """The longest stated duration of a promise that may still hold. It is saved in nodes.conf."""
-        self._longest_ends_ms = self._replica_lease_ends_ms = 0
+        self._longest_ends_ms = self._replica_lease_ms = 0
+        self._promoted_ms = state.now_ms
+        self._unknown_ack_ms = state.now_ms
+        """The latest time of an ack that is not in `_acked_ms`."""
+        self._acked_ms: dict[str, int] = {}
+        """By member, when this process last acked its probe."""
+
+    def forget(self, node_id: str) -> None:
+        self.ends_ms.pop(node_id, None)
+        self._unknown_ack_ms = max(self._unknown_ack_ms, self._acked_ms.pop(node_id, 0))
 
     def give(self, primary_id: str, ends_ms: int) -> None:
         self.ends_ms[primary_id] = max(ends_ms, self.ends_ms.get(primary_id, 0))
@@ -62,7 +71,7 @@ class Promises:
     def _await_leases(self, *, is_new_voter: bool) -> None:
         state = self._state
         longest_ms = max(state.settings.node_timeout_ms, self.longest_ms)
-        self._replica_lease_ends_ms = state.now_ms + replica_lease_ms(longest_ms)
+        self._promoted_ms, self._replica_lease_ms = state.now_ms, replica_lease_ms(longest_ms)
         if is_new_voter:
             self.assume_unknown(state.now_ms + longest_ms)
 
@@ -72,6 +81,7 @@ class Promises:
         """
         state, duration_ms = self._state, min(self._state.settings.node_timeout_ms, COUNTER_MAX)
         self.give(peer.node_id, state.now_ms + duration_ms)
+        self._acked_ms[peer.node_id] = state.now_ms
         if not state.uses_sync_records or probe.number < FIRST_PROBE_NUMBER:
             return 0
         if self.note_duration(state.now_ms, duration_ms):
@@ -79,12 +89,21 @@ class Promises:
         return duration_ms
 
     def replica_lease_ends_ms(self) -> int:
-        """Returns until when this node's predecessor may serve reads under a replica lease."""
+        """Returns until when this node's predecessor may serve reads under a replica lease.
+
+        That lease needs the promise of every in-sync replica, so it ends with ours. Our own record does not
+        name the predecessor, so it counts from the promotion or restart.
+        """
         state, me = self._state, self._state.me.node_id
         records = (each for each in state.sync_records.values() if me in (each.primary_id, *each.members))
-        if not any(each.has_replica_lease for each in records):
-            return 0
-        return self._replica_lease_ends_ms
+        acks_ms = [
+            self._promoted_ms
+            if each.primary_id == me
+            else self._acked_ms.get(each.primary_id, self._unknown_ack_ms)
+            for each in records
+            if each.has_replica_lease
+        ]
+        return min(max(acks_ms), self._promoted_ms) + self._replica_lease_ms if acks_ms else 0
 
     def old_lease_may_hold(self, sole_primary: Peer | None) -> bool:
         """Returns whether a primary that has been replaced may still be serving reads.

@@ -7,8 +7,8 @@ successor can have acknowledged a write. It rests on one of two promises, both g
   and they reject a successor's in-sync record for that long. This primary is part of that majority, and its
   successor inherits its vote. The successor therefore does not count itself for the same period.
 - A *replica lease* (cluster-fast-failover) lasts for at most a second, and needs every in-sync replica. Only
-  they can be elected, and a promoted one proposes no record for that long. It can be so short because
-  renewing it takes one probe per replica, and not one per voter.
+  they can be elected, and a promoted one proposes no record until its promise ends. It can be so short
+  because renewing it takes one probe per replica, and not one per voter.
 
 Our in-sync record says which lease we have, so the votes tell our successor. It then asks the voters to skip
 their wait. While a new record is not agreed, the successor may go by either, so we need the leases of both.

@@ -269,3 +269,12 @@ def test_a_planned_failover_does_not_wait_for_the_lease():
     assert shard.replica.call("CLUSTER", "FAILOVER") == b"OK"
     shard.until(lambda: shard.replica.node.core.agreed_in_sync is not None, 500)
     shard.write()
+
+
+def test_the_successor_of_a_hung_primary_does_not_wait_for_a_lease_that_has_ended():
+    shard = fast(replicas=2, acks=1, cluster_node_timeout="3000")
+    shard.primary.world.pause()
+    shard.until(lambda: shard.owner() is not shard.primary, 6000)
+    start_ms = shard.simulation.now_ms
+    shard.write(1)
+    assert shard.simulation.now_ms - start_ms < 300
