@@ -213,8 +213,10 @@ class SyncSender:
         supports_eof = all(each.replica.supports_eof for each in waiting)
         # A snapshot that is filtered, or in a newer server's format, must not replace our own RDB file.
         is_foreign = version is not None and version > versions.REDIS_7_0
+        # A member whose disk has failed must still be able to sync its successor.
+        is_sick = self._host.server.core is not None and self._host.server.health.is_sick
         streams = parts != RDB_PARTS or (
-            supports_eof and (self._host.options.repl_diskless_sync or is_foreign)
+            supports_eof and (self._host.options.repl_diskless_sync or is_foreign or is_sick)
         )
         job = SyncJob(waiting, b"%040x" % self._host.world.random.getrandbits(160), parts)
         if streams:

@@ -8,6 +8,7 @@ from starling.cluster.node.replication.sync_sender import UNSENT_BYTES_PAUSE
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.network import SimLink
+from tests.cluster.node.replication.shard import Shard
 from tests.cluster.node.replication.test_replicas import caught_up, keys, lines, standalone, start_replica
 from tests.cluster.node.single import SingleNode
 from tests.support.rdb_files import decode_file
@@ -76,3 +77,15 @@ def test_sending_the_file_pauses_while_the_replica_does_not_read(monkeypatch: py
 
 def _written(single: SingleNode) -> int:
     return single.node.clients.traffic.bytes_written
+
+
+def test_a_member_whose_disk_has_failed_syncs_without_it() -> None:
+    cluster = Shard(repl_diskless_sync="no")
+    cluster.write()
+    cluster.primary.disk.fault = "full"
+    cluster.primary.call("CONFIG", "SET", "save", "3600 1")
+    cluster.primary.call("BGSAVE")
+    cluster.replica.node.replication.link.wants_full_sync = True
+    cluster.until(lambda: cluster.primary.node.server.health.is_sick, 5000)
+    cluster.replica.call("CLIENT", "KILL", "TYPE", "master")
+    cluster.until(lambda: lines(cluster.replica, "Finished with success") == 2, 5000)
