@@ -30,6 +30,8 @@ class FrameKind(IntEnum):
     """The LIBRARY frames that follow are all that the source has. Only a self-managing cluster sends this."""
     SAVE = 9
     """The target is to write what it has to disk. Only one with the SAVED_IMPORTS capability gets this."""
+    EARLY_WRITES = 10
+    """A COMMANDS frame that belongs right after SNAPSHOT_END. Only a target that offers a buffer gets it."""
 
 
 class Frame(NamedTuple):

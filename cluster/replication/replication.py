@@ -170,8 +170,8 @@ class Replication:
         self._database = NO_DATABASE
         self._no_replicas_since_ms = 0
         self._pinged_ms = 0
-        self.export_buffers: set[Callable[[], int]] = set()
-        """For each slot migration from this node, a function that returns the bytes waiting to be sent."""
+        self.migration_buffers: set[Callable[[], int]] = set()
+        """For each slot migration, a function that returns the bytes waiting to be sent or applied."""
         self.offset_frozen = False
         """True while this primary waits for a replica to catch up for a manual failover or shutdown. The
         periodic PINGs to replicas are suspended then, because they would advance the replication offset.
@@ -289,7 +289,7 @@ class Replication:
         buffers share their data, so they are not summed.
         """
         surplus = max(0, self.stream_bytes() - self._options.repl_backlog_size)
-        for buffered_bytes in self.export_buffers:
+        for buffered_bytes in self.migration_buffers:
             surplus += buffered_bytes()
         return surplus + max([0] + [each.unsent_bytes() for each in self.replicas])
 

@@ -2,7 +2,7 @@
 hand-over once the target has nearly caught up.
 
 The target's acks pace the transfer, which bounds the buffers for data in flight on both nodes. The writes
-that arrive during the snapshot are buffered here.
+that arrive during the snapshot are buffered here and, once half of this node's limit is used, on the target.
 """
 
 from __future__ import annotations
@@ -79,6 +79,8 @@ class Export(Job):
         self._frames_bytes = 0
         self._writes: deque[bytearray] = deque()
         self._applied_bytes = self._replicated_bytes = self._snapshot_bytes = 0
+        self.target_buffer_bytes = self._early_bytes = 0
+        """What the target offers to buffer, and the EARLY_WRITES that `sent_bytes` does not count yet."""
         self._is_target_open = False
         self._sent_ms = self._advanced_ms = self._world.now_ms()
         self._lowest_lag_bytes = 0
@@ -95,6 +97,7 @@ class Export(Job):
             return
         if self._progress is None and self._is_target_open:
             self._take_snapshot()
+        self._send_surplus()
         self._send_queued()
         if self.task.state is TaskState.STREAMING and self._may_hand_over():
             if self._needs_save():
@@ -143,7 +146,7 @@ class Export(Job):
         connection.pending_stream_bytes = lambda: 0
         connection.session.kind = Kind.MIGRATION
         connection.session.refresh()
-        self._server.replication.export_buffers.add(self._buffered_bytes)
+        self._server.replication.migration_buffers.add(self._buffered_bytes)
         self._heard_ms = self._sent_ms = self._world.now_ms()
         self._enter(TaskState.SNAPSHOT)
         self._answer_caller("")
@@ -253,12 +256,38 @@ class Export(Job):
         else:
             self._writes.append(bytearray(data))
         self.task.queued_bytes += len(data)
-        if self.task.queued_bytes > (
-            self._options.client_output_buffer_limit["slave"][0] or BUFFER_BYTES_MAX
-        ):
+        if self.task.queued_bytes > self._limit_bytes():
             self.abort("The buffered writes exceed the client-output-buffer-limit for replicas")
-        elif self.task.state is TaskState.STREAMING:
+        elif self.task.state is TaskState.STREAMING or self._has_surplus():
             self.wake()
+
+    def _limit_bytes(self) -> int:
+        return self._options.client_output_buffer_limit["slave"][0] or BUFFER_BYTES_MAX
+
+    def _has_surplus(self) -> bool:
+        return 2 * self.task.queued_bytes > self._limit_bytes()
+
+    def _send_surplus(self) -> None:
+        """Moves writes to the target's buffer before they exceed the limit here."""
+        task = self.task
+        while (
+            self._has_surplus()
+            and task.sent_bytes + self._early_bytes - self._applied_bytes < self.target_buffer_bytes
+            and self.connection is not None
+            and self.connection.unsent_bytes() < 2 * UNAPPLIED_BYTES_MAX
+            and not any(each.wait_ms() for each in self._bandwidths)
+        ):
+            if task.state is TaskState.SNAPSHOT:
+                frame = self._take_writes(FrameKind.EARLY_WRITES)
+                self._early_bytes += frame.size_bytes
+                self._write_metered(frame)
+            else:
+                self._send_next()
+
+    def _take_writes(self, kind: FrameKind) -> Frame:
+        frame = Frame(kind, bytes(self._writes.popleft()))
+        self.task.queued_bytes -= len(frame.payload)
+        return frame
 
     def _buffered_bytes(self) -> int:
         """Returns the unsent bytes. If they counted toward `maxmemory`, a full node would evict keys."""
@@ -286,20 +315,24 @@ class Export(Job):
             frame = self._frames.popleft()
             self._frames_bytes -= frame.size_bytes
         else:
-            frame = Frame(FrameKind.COMMANDS, bytes(self._writes.popleft()))
-            self.task.queued_bytes -= len(frame.payload)
+            frame = self._take_writes(FrameKind.COMMANDS)
         task = self.task
         if task.sent_bytes == self._replicated_bytes:
             self._advanced_ms = self._world.now_ms()
         task.sent_bytes += frame.size_bytes
-        for bandwidth in self._bandwidths:
-            bandwidth.spend(frame.size_bytes)
         if frame.kind is FrameKind.COMMANDS:
             task.sent_keys += frame.keys
         elif frame.kind is FrameKind.SNAPSHOT_END:
             self._snapshot_bytes = task.sent_bytes
+            task.sent_bytes += self._early_bytes
+            self._early_bytes = 0
             self._lowest_lag_bytes, self._lowest_lag_ms = self._lag_bytes(), self._world.now_ms()
             self._enter(TaskState.STREAMING)
+        self._write_metered(frame)
+
+    def _write_metered(self, frame: Frame) -> None:
+        for bandwidth in self._bandwidths:
+            bandwidth.spend(frame.size_bytes)
         self._write(frame)
 
     def _write(self, frame: Frame) -> None:
@@ -372,7 +405,7 @@ class Export(Job):
         self._send_next()
 
     def _release(self, reason: str) -> None:
-        self._server.replication.export_buffers.discard(self._buffered_bytes)
+        self._server.replication.migration_buffers.discard(self._buffered_bytes)
         self._writes.clear()
         self._frames.clear()
         if self._child is not None:

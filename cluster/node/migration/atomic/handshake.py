@@ -8,9 +8,10 @@ They go to the client port as `REPLCONF slot-migration <request> <migration id> 
 | `REQUEST target-id slots bandwidth` | target | Asks for an offer, after CLUSTER MIGRATION IMPORT. |
 | `OFFER source-id slots token is-requested` | source | Fetch these slots with this secret token. |
 | `PULL token has-memory-limit` | target | After +OK, this connection carries the frames of the data. |
-| `ACK applied replicated [SAVING]` | target | The bytes that the target and its replicas have so far. |
+| `ACK applied replicated [SAVING] [BUFFER bytes]` | target | The bytes that it and its replicas have. |
 | `ABORT reason` | target | The target has given up. |
 
+`BUFFER` offers to hold that many unapplied bytes.
 `SAVING` means that the target has yet to do what a SAVE frame has asked. The target's replicas report on that
 with `REPLCONF slot-migration UNSAVED <number>` (saving.py). The target of a key-by-key migration sends
 `REPLCONF slot-migration MISSING <target id> <key> ...` to check a client's redirect (late_asking.py).
@@ -33,7 +34,7 @@ from starling.protocol.resp.primitives import encode_command
 
 OPTION: Final = b"slot-migration"
 REQUEST, OFFER, PULL, ACK, ABORT = b"REQUEST", b"OFFER", b"PULL", b"ACK", b"ABORT"
-SAVING, UNSAVED, MISSING = b"SAVING", b"UNSAVED", b"MISSING"
+SAVING, UNSAVED, MISSING, BUFFER = b"SAVING", b"UNSAVED", b"MISSING", b"BUFFER"
 REASON_BYTES_MAX: Final = 512
 _LINE_BYTES_MAX: Final = 4096
 _ID_CHARACTERS: Final = 40

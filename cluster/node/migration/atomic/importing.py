@@ -12,6 +12,7 @@ from starling.cluster.core.migration.atomic.commands import ImportComplete, Star
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.migration.atomic import handshake
 from starling.cluster.node.migration.atomic.admission import check_cgroup, check_memory_for, evict_some
+from starling.cluster.node.migration.atomic.exporting import UNREPLICATED_BYTES_MAX
 from starling.cluster.node.migration.atomic.job import (
     CLOSE_WAIT_MS,
     KEEPALIVE_MS,
@@ -26,6 +27,7 @@ from starling.cluster.node.os.cgroup import cgroup_memory
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.server.migration.tasks import MigrationTask, TaskState
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.migration_frames import Frame, FrameKind, FrameReader
 
 SLICE_NS = 2_000_000
@@ -69,6 +71,7 @@ class Import(Job):
         self._source_error = ""
         self._reader = FrameReader()
         self._frames: deque[Frame] = deque()
+        self._early_writes: list[Frame] = []
         self._replicated_bytes = self._checked_bytes = 0
         self._checkpoint: Checkpoint | None = None
         self._acked = (-1, -1, 0)
@@ -133,6 +136,7 @@ class Import(Job):
         task = self.task
         self._execute(StartImport(task.id, task.slots, task.source_id))
         self._enter(TaskState.SNAPSHOT)
+        self._server.replication.migration_buffers.add(self._buffered_bytes)
         self._listener.job_started(self)
         self._hooks.after_requests()  # This hides the slots here and, through the stream, on the replicas.
         database = self._server.databases[0]
@@ -157,10 +161,13 @@ class Import(Job):
                 if self._link is not None:
                     self._link.close()
             elif frame.kind is not FrameKind.PING and not self._is_stopped:
-                self._frames.append(frame)
+                (self._early_writes if frame.kind is FrameKind.EARLY_WRITES else self._frames).append(frame)
                 self.task.queued_bytes += frame.size_bytes
         self.task.queued_peak_bytes = max(self.task.queued_peak_bytes, self.task.queued_bytes)
         self.wake()
+
+    def _buffered_bytes(self) -> int:
+        return self.task.queued_bytes
 
     def _import(self) -> None:
         task = self.task
@@ -171,6 +178,11 @@ class Import(Job):
             if self._world.stopwatch_ns() > end_ns:
                 self.wake()
                 return
+            if (
+                task.state is TaskState.STREAMING
+                and task.sent_bytes - self._replicated_bytes > 2 * UNREPLICATED_BYTES_MAX
+            ):
+                return  # The source has not paced the buffered writes, which must not overrun the replicas.
             if self._frames[0].kind is FrameKind.COMMANDS and evict_some(self._server):
                 continue
             frame = self._frames.popleft()
@@ -200,6 +212,8 @@ class Import(Job):
             case FrameKind.LIBRARY:
                 self._writer.load_library(frame.payload)
             case FrameKind.SNAPSHOT_END:
+                while self._early_writes:
+                    self._frames.appendleft(Frame(FrameKind.COMMANDS, self._early_writes.pop().payload))
                 self._enter(TaskState.STREAMING)
             case FrameKind.SAVE:
                 self._server.slot_state.keys_arrived()
@@ -236,6 +250,9 @@ class Import(Job):
             self._acked, self._acked_ms, self.task.acked_ms = progress, now_ms, self._world.unix_ms()
             counts = b"%d" % applied_bytes, b"%d" % self._replicated_bytes
             flags = [handshake.SAVING] if self._save_id else []
+            source = self._core.member(self.task.source_id)
+            if source is not None and source.supports(Capability.SAVED_IMPORTS):  # Older ones take no flags.
+                flags += [handshake.BUFFER, b"%d" % server.replication.sync_buffer_limit_bytes]
             self._link.send(handshake.ACK, self.task.id.encode(), *counts, *flags)
 
     def _pass_checkpoint(self) -> None:
@@ -246,9 +263,13 @@ class Import(Job):
             self._aof.sync_soon()
         elif self._records.replicas.have_imported_keys(checkpoint.offset):
             self._replicated_bytes, self._checkpoint = checkpoint.applied_bytes, None
+            if self._frames:
+                self.wake()
 
     def _release(self, reason: str) -> None:
+        self._server.replication.migration_buffers.discard(self._buffered_bytes)
         self._frames.clear()
+        self._early_writes.clear()
         if self._link is not None and reason and self._is_accepted:
             # The source answers with a FAILED frame, which closes the connection.
             self._link.send(handshake.ABORT, self.task.id.encode(), reason.encode())

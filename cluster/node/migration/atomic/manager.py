@@ -270,6 +270,8 @@ class Migrations:
                 # A late ack gets no error, which the target would take for a frame.
                 if export is not None and export.connection is connection:
                     counts = handshake.parse_count(applied), handshake.parse_count(replicated)
+                    if flags[-2:-1] == [handshake.BUFFER]:
+                        export.target_buffer_bytes = handshake.parse_count(flags[-1])
                     export.acked(*counts, is_saving=handshake.SAVING in flags)
             case handshake.ABORT, [reason]:
                 if export is not None and export.connection is connection:

@@ -6,7 +6,8 @@ from starling.cluster.node.migration.atomic import admission
 from starling.cluster.node.os.cgroup import cgroup_memory
 from starling.cluster.server.memory_accounting import Allocated
 from starling.protocol.keyslot import key_slot
-from tests.cluster.node.migration.moving import BANDWIDTH, Moving
+from starling.tools.sim.nodes.world import SimChild
+from tests.cluster.node.migration.moving import BANDWIDTH, TAG, Moving
 
 MB = 1 << 20
 V1, V2 = "/sys/fs/cgroup/memory", "/sys/fs/cgroup"
@@ -141,3 +142,26 @@ class Files(dict):
 )
 def test_the_tightest_cgroup_limit_counts_and_the_page_cache_does_not(cgroup, files, expected):
     assert cgroup_memory(Files({"/proc/self/cgroup": cgroup, **files})) == expected
+
+
+@pytest.mark.parametrize("target_limit", ["0", "30kb"])
+def test_the_target_buffers_the_writes_during_the_snapshot_up_to_its_limit(monkeypatch, target_limit):
+    moving, children = Moving(replicas=1), []
+    moving.fill(10)
+    moving.configure(moving.source, "client-output-buffer-limit", "replica 50kb 0 0")
+    moving.configure(moving.target, "replica-full-sync-buffer-limit", target_limit)
+    monkeypatch.setattr("starling.cluster.node.migration.atomic.importing.UNREPLICATED_BYTES_MAX", 10_000)
+    with monkeypatch.context() as patch:
+        patch.setattr(SimChild, "_step", lambda child: children.append(child))
+        moving.start()
+        moving.until(lambda: children)
+        for number in range(20):
+            moving.source.call("APPEND", f"{TAG}0", f"{number:010000}")
+    expected = moving.digests(moving.source)
+    children[0]._step()
+    if target_limit == "0":
+        moving.complete()
+        assert moving.digests(moving.target) == expected
+    else:
+        assert "client-output-buffer-limit" in moving.fail()
+    assert moving.target.node.server.waiting_bytes() == 0
