@@ -24,6 +24,7 @@ from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.reelection import Reelection
+from starling.cluster.core.failover.shards import same_shard
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
@@ -206,6 +207,6 @@ class VoterChanges:
             return ids - {dead[0]}
         return ids | {ready[0]} if ready else ids - {self._leaving_id()}
 
-    @staticmethod
-    def _is_spare(peer: Peer) -> bool:
-        return not (peer.is_replica or peer.claims)
+    def _is_spare(self, peer: Peer) -> bool:
+        # After our restart, a primary that we have replaced has no claims, because nodes.conf omits them.
+        return not (peer.is_replica or peer.claims or same_shard(self._state, peer, self._state.me))
