@@ -73,7 +73,7 @@ class DataReport:
     """Describes one node's copy of a shard's data, so that a restarted primary can find the newest copy.
 
     `position` has its replication ids and offsets. `is_live` is True for a replica that has been in sync and
-    has not restarted since, and False for a node that has only what it loaded from disk. `is_diverged` is
+    has lost nothing since, and False for one that may have lost writes in a restart. `is_diverged` is
     True if the node failed to apply some of the writes before that offset. `is_durable` is True with
     `appendfsync always`, and is not sent to other nodes.
     """

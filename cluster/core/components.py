@@ -22,6 +22,7 @@ from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.replica_migration import SpareReplicas
 from starling.cluster.core.failover.restart import Restart
+from starling.cluster.core.failover.restored import RestoredReplica
 from starling.cluster.core.failover.roles import Roles
 from starling.cluster.core.failover.step_down import StepDown
 from starling.cluster.core.failover.sync_records import SyncRecords
@@ -140,6 +141,7 @@ class Components(Queries):
             self, self._manual_status, self._candidate, self._epochs, self._in_sync, self._prober
         )
         self._step_down = StepDown(self, self._prober, self._candidate, self._manual, self._manual_status)
+        self._restored = RestoredReplica(self, self._prober)
         self._restart = Restart(self, self._records, self._in_sync, self._manual)
         self._grants = EpochGrants(self, self._records, self._announcer, self._epochs, self._reelection)
         self._spare = SpareReplicas(self, self._roles)
@@ -173,6 +175,7 @@ class Components(Queries):
             self._suspicion,
             self._slots,
             self._restart,
+            self._restored,
             self._crashes,
             self._manual,
             self._candidate,
@@ -201,6 +204,7 @@ class Components(Queries):
         self.voter_list = loaded.voter_list
         self.set_voters(loaded.voters)
         self.last_in_sync, self.served_id = loaded.last_in_sync, loaded.served_id
+        self.saved_data = loaded.data
         self.cluster_id, self.retired_id = loaded.cluster_id, loaded.retired_id
         self.founding_seeds, self.is_committed = loaded.founding_seeds, loaded.is_committed
         self.is_founding = bool(loaded.founding_seeds)
@@ -230,6 +234,7 @@ class Components(Queries):
     def _reset(self, command: Reset) -> None:
         was_replica, old_id = self.me.is_replica, self.me.node_id
         self._membership.reset(command)
+        self.saved_data = self.restored_ms = None
         if self.me.node_id != old_id:
             self._records.reset()
         self._agreement.reset()
@@ -282,6 +287,8 @@ class Components(Queries):
         announced a higher SWIM incarnation number.
         """
         self._capabilities.member_changed(peer)
+        if peer.pong_received_ms or self.restored_ms is not None:
+            peer.returned_ms = self.now_ms
         self._suspicion.came_back(peer)
 
     def _compare(self, peer: Peer, view: int) -> None:

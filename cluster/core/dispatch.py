@@ -29,11 +29,13 @@ from starling.cluster.core.admin_commands import (
 from starling.cluster.core.autopilot.io import AutopilotCommand
 from starling.cluster.core.components import Components
 from starling.cluster.core.failover import shards
+from starling.cluster.core.failover.saved_data import SavedData
 from starling.cluster.core.migration.atomic.commands import MigrationCommand
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import (
     ConnectionRefused,
     DataLoaded,
+    DataSaved,
     DataSetAside,
     HostnameResolved,
     KeysLoaded,
@@ -204,9 +206,9 @@ class Dispatch(Components):
             case Replicate():
                 self._replicate(command)
             case DataLoaded():
-                self._atomic.inherit_replicated()
-                self._restart.data_loaded(command.data)
-                self._roles.set_loading(command.data.content is not Content.KEYS)
+                self._data_loaded(command)
+            case DataSaved():
+                self._data_saved(command.saved)
             case ReplicaReported():
                 self._restart.replica_reported(command)
             case FailoverCommand(mode="TAKEOVER"):
@@ -239,6 +241,18 @@ class Dispatch(Components):
             case _:
                 self._execute_slot_command(command)
         return "OK"
+
+    def _data_loaded(self, report: DataLoaded) -> None:
+        self._atomic.inherit_replicated()
+        self._data_saved(report.verified)
+        self._restored.data_loaded(report.verified)
+        self._restart.data_loaded(report.data)
+        self._roles.set_loading(report.data.content is not Content.KEYS and not self.has_proven_data)
+
+    def _data_saved(self, saved: SavedData | None) -> None:
+        if saved != self.saved_data:
+            self.saved_data = saved
+            self.save(durable=True)
 
     def _take_over(self) -> None:
         """Runs CLUSTER FAILOVER TAKEOVER, which also revives an unsharded cluster without a majority."""
@@ -293,6 +307,9 @@ class Dispatch(Components):
         if command.owners:
             # The deletion of the keys follows, and after a power loss we must not take their slots over.
             self.save(durable=True)
+        elif command.claim is not None and self.saved_data is not None:
+            # The AOF omits the claim, and after a restart we must take over the slots that have arrived.
+            self.save(now=True, durable=self.saved_data.is_complete)
 
     def _replicate(self, command: Replicate) -> None:
         primary = self.peers.get(command.node_id)
@@ -310,6 +327,11 @@ class Dispatch(Components):
         self.offset = self.me.replication_offset = command.offset
         silent_ms = self.now_ms - command.fresh_ms if command.fresh_ms else 0
         self.data_age_ms = silent_ms - command.ping_period_ms
+        if command.link_up or command.void:
+            self.restored_ms = None
+        elif self.restored_ms is not None and (primary := self.primary()) is not None:
+            # Loaded data is known to age only while the primary runs.
+            self.data_age_ms = primary.pong_received_ms - self.restored_ms
         self.link_up = command.link_up
         self.syncing = command.syncing or command.void
         self.synced = (self.synced or command.link_up) and not command.void

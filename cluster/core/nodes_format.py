@@ -29,7 +29,7 @@ from operator import attrgetter
 
 from starling.cluster.core.autopilot import saved as saved_autopilot
 from starling.cluster.core.autopilot.saved import SavedAutopilot
-from starling.cluster.core.failover import records_text, sync_records
+from starling.cluster.core.failover import records_text, saved_data, sync_records
 from starling.cluster.core.failover.granted_votes import GrantedVotes
 from starling.cluster.core.migration.atomic import records as migration_records
 from starling.cluster.core.migration.atomic.records import HANDED_OVER, SlotMigration
@@ -184,6 +184,8 @@ def saved_text(state: State) -> str:
         lines[-1] += f" inSyncKept {','.join(state.last_in_sync)}"
     if state.served_id:
         lines[-1] += f" servedId {state.served_id}"
+    if state.saved_data is not None:
+        lines[-1] += f" savedData {state.saved_data.to_text()}"
     if handed_over := [each for each in state.own_migrations.values() if each.phase in HANDED_OVER]:
         lines[-1] += f" migrations {migration_records.to_text(handed_over)}"
     if state.departed:
@@ -226,6 +228,7 @@ class SavedView:
     migrations: dict[str, SlotMigration] = field(default_factory=dict)
     departed: int = field(default=0, repr=False)
     served_id: str = ""
+    data: saved_data.SavedData | None = None
     cluster_id: str = ""
     founding_seeds: tuple[str, ...] = ()
     is_committed: bool = False
@@ -334,6 +337,7 @@ class _Parser:
             raise self._fail(f"bad migrations: {error}") from error
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
+        view.data = saved_data.from_text(pairs.get("savedData", ""))
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""
         if "founding" in pairs:
             if not view.cluster_id:

@@ -54,6 +54,7 @@ class Peer:
     - `granted_epoch`: the greatest config epoch that this node has approved for it
       (failover/epoch_grants.py).
     - `demoted_ms`: when this node saw it change from a primary to a replica.
+    - `returned_ms`: when this node last saw it raise its incarnation, as it does after a restart.
 
     `line` caches the member's line of CLUSTER NODES, and `line_key` holds the values it was built from.
     """
@@ -90,6 +91,7 @@ class Peer:
     voted_epoch: int = 0
     granted_epoch: int = 0
     demoted_ms: int = 0
+    returned_ms: int = 0
     wants_replicas: bool = False
     is_loading: bool = False
     health: NodeHealth = NodeHealth.OK

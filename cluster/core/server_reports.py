@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import TypeAlias
 
+from starling.cluster.core.failover.saved_data import SavedData
 from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.position import DataReport
@@ -41,9 +42,19 @@ class ReplicationStatus:
 
 @value
 class DataLoaded:
-    """Reports, once at startup, the replication position of the data loaded from disk."""
+    """Reports, once at startup, the replication position of the data loaded from disk, and how much of
+    `State.saved_data` has turned out to be true of it.
+    """
 
     data: DataReport
+    verified: SavedData | None = None
+
+
+@value
+class DataSaved:
+    """Reports a change in what this node's files hold."""
+
+    saved: SavedData | None
 
 
 @value
@@ -130,6 +141,7 @@ class DataSetAside:
 ServerReport: TypeAlias = (
     ReplicationStatus
     | DataLoaded
+    | DataSaved
     | ReplicaReported
     | MarksChanged
     | MarksLoaded

@@ -12,6 +12,7 @@ from starling.cluster.core.autopilot.saved import SavedAutopilot
 from starling.cluster.core.effects import Address, ClusterEvent, Effect, Send, Trace
 from starling.cluster.core.failover.granted_votes import GrantedVotes
 from starling.cluster.core.failover.promises import Promises
+from starling.cluster.core.failover.saved_data import SavedData
 from starling.cluster.core.gossip.rumor_trace import RumorTrace
 from starling.cluster.core.gossip.statistics import GossipStats
 from starling.cluster.core.gossip.view_hash import ViewHash
@@ -82,9 +83,14 @@ class State:
     - `data_age_ms`: how long this replica has heard nothing from its primary, beyond the ping period.
     - `link_up`: this replica's link to its primary works, as of the last ReplicationStatus.
     - `diverged`: this replica could not apply a command from its primary.
-    - `synced`: this node has had a working replication link since it became a replica.
+    - `synced`: this node has had a working replication link since it became a replica. After a restart, that
+      holds only with `has_proven_data`.
     - `linked_to`: the primary with which this replica last had such a link, or "" after a change of primary.
     - `data_source`: the id and config epoch of that primary, until the next such link or a promotion.
+    - `predecessor_id`: the primary that this node replaced at its last promotion.
+    - `saved_data`: what this node's files hold (failover/saved_data.py).
+    - `has_proven_data`: the data loaded at startup had every write that this node had acknowledged.
+    - `restored_ms`: when this replica loaded its shard's data, until it syncs (failover/restored.py).
     - `sync_records`: the in-sync record of each primary, by id (failover/sync_records.py).
     - `granted_votes`: the failover votes behind the vote fences of those records.
     - `promises`: the read leases that this node must wait for.
@@ -175,7 +181,10 @@ class State:
         self.voter_list = SavedVoterList()
         self.inherited_epoch, self.awaits_voter_list = 0, False
         self.data_source: tuple[str, int] | None = None
-        self.served_id = ""
+        self.saved_data: SavedData | None = None
+        self.has_proven_data = False
+        self.restored_ms: int | None = None
+        self.served_id = self.predecessor_id = ""
         self.last_in_sync: tuple[str, ...] = ()
         self.is_comparing_data = self.primary_is_comparing = False
 

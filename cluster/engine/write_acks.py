@@ -403,6 +403,9 @@ class WriteAcks:
         assert core is not None
         if now_ms - self._term_since_ms > core.settings.node_timeout_ms:
             return True
+        # Our predecessor's replicas have yet to learn of us, and a set without them makes them unelectable.
+        if any(not replica.failing for replica in core.replicas_of(core.predecessor_id)):
+            return False
         return all(replica.failed for replica in core.replicas_of(core.me.node_id))
 
     def _must_leave(self, node_id: str, now_ms: int) -> bool:

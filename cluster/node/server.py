@@ -38,6 +38,7 @@ from starling.cluster.node.monitoring.info import NodeInfo
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
+from starling.cluster.node.persistence.data_proof import DataProof
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.persistence.loading import LoadError, Loading
 from starling.cluster.node.persistence.rdb import RdbPersistence
@@ -199,12 +200,14 @@ class ServerNode:
         world, log, core = self.world, self.log, self.core
         self.bus: Bus | None = None
         self.driver: CoreDriver | None = None
+        self.data_proof: DataProof | None = None
         if core is not None:
             self.bus = Bus(world, log, self.core_host.receive)
             self.driver = CoreDriver(world, core, self.bus, self.core_host, self.options.cluster_config_file)
             self.driver.wait_for_data()
             driver = self.core_host.driver = self.driver
             self.health.config_error, self.health.on_changed = lambda: driver.save_error, driver.tick
+            self.data_proof = DataProof(world, log, self.server, self.aof, self.aof_rewriter, driver)
 
     def _build_standalone_port(self) -> None:
         # Even without the port, a primary serves the clients that other nodes relay.
@@ -337,15 +340,21 @@ class ServerNode:
         self.data_set.resume_history()
         if self.autopilot is not None:
             self.autopilot.delete_obsolete_data()
-        if self.core is not None and self.driver is not None:
+        if self.core is not None and self.driver is not None and self.data_proof is not None:
             if self.options.appendonly:
                 self.core.execute(self.world.now_ms(), MarksLoaded())
             if self.server.is_sharded:  # An unsharded node must not claim or import single slots.
                 self.core.execute(self.world.now_ms(), KeysLoaded(self.server.filled_slots()))
-            self.core.execute(self.world.now_ms(), DataLoaded(describe_data(self.server)))
+            loaded = describe_data(self.server)
+            self.core.execute(self.world.now_ms(), DataLoaded(loaded, self.data_proof.verify(loaded)))
             self._loaded_changes = self.server.dirty, self.rdb.last_save_ms
             self.driver.data_loaded()
             self.core_host.serving_changed()
+            try:
+                self.data_proof.apply_settings()
+            except OSError as failure:
+                self.fatal(f"Fatal: {failure}")
+                return
             self.write_acks.tick(self.world.now_ms())
         elif self.options.replicaof is not None:
             self.replicate_from(self.options.replicaof)
@@ -392,7 +401,15 @@ class ServerNode:
     def before_reply(self) -> None:
         """Flushes the AOF buffer, which must happen before a write is acknowledged."""
         if self.server.aof_buffer.pending:
+            if self.replication.primary is not None and self.driver is not None:
+                self.driver.settle()  # Slot claims from the stream are saved before the writes behind them.
             self.aof.flush()
+            if self.options.appendfsync == "always":
+                self._update_data_proof()
+
+    def _update_data_proof(self) -> None:
+        if self.data_proof is not None:
+            self.data_proof.update()
 
     def primary_link_changed(self) -> None:
         """Notifies the failover logic that this replica has got in or out of sync with its primary.
@@ -407,6 +424,7 @@ class ServerNode:
     def data_replaced(self) -> None:
         """Restarts the AOF after a full sync has replaced the dataset."""
         self.aof_rewriter.restart_after_sync()
+        self._update_data_proof()
         self.service.data_replaced()
 
     def is_unchanged_since_start(self) -> bool:
@@ -467,6 +485,8 @@ class ServerNode:
         yield "AOF fsync", self.aof.tick
         yield "stuck scripts", self.stuck_scripts.tick
         yield "health", self.health.tick
+        if self.data_proof is not None:
+            yield "data proof", self.data_proof.tick
         if self.errors.count != self._errors_seen:
             # A flush of the replication stream is scheduled only when its buffer was empty. If that flush
             # raised an exception, no other would follow, so flush here after any error.
@@ -501,6 +521,7 @@ class ServerNode:
             self.transfers.demotions += 1
         self.config_changes.adjust_oom_score()
         self.engine.role_changed()
+        self._update_data_proof()
         self.server.slot_state.write_offset = 0
         self.write_acks.role_changed(self.world.now_ms())
         if self.open_slots is not None:

@@ -43,7 +43,7 @@ _TIMEOUT_S = 60.0
 _FAILOVER_TIMEOUTS = 3
 """How many node timeouts `up` waits for a replica to take over from a primary that it cannot start."""
 _NODE_FILES = ("nodes.conf", "nodes.conf.synced", "dump.rdb", "appendonlydir", "redis.conf")
-_NODES_CONF_SUFFIXES = ("", ".lock", ".reserve", ".synced", ".syncing")
+_NODES_CONF_SUFFIXES = ("", ".lock", ".reserve", ".synced", ".syncing", ".acked")
 _NAMED_FILES = ("dbfilename", "appenddirname", "aclfile")
 """The directives that give a node's own files other names."""
 _SHAPE = ("cluster-shards", "cluster-replicas")

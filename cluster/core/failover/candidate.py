@@ -29,6 +29,7 @@ from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover import ranking
 from starling.cluster.core.failover.crashes import Crashes
 from starling.cluster.core.failover.obstacles import LOG_TEXTS, Obstacle, data_obstacle, is_too_old
+from starling.cluster.core.failover.restored import awaits_better_data
 from starling.cluster.core.failover.roles import Roles
 from starling.cluster.core.failover.sync_records import (
     SyncRecords,
@@ -215,7 +216,7 @@ class Candidate:
             return primary
         if self._manual.is_pending or not primary.failed or state.settings.replica_no_failover:
             return None
-        return primary
+        return None if awaits_better_data(state, primary) else primary
 
     def _is_data_unfit(self) -> bool:
         """Returns whether this replica's data is too old or incomplete for a failover, and logs the
@@ -293,7 +294,7 @@ class Candidate:
     def _schedule(self, primary: Peer) -> None:
         state = self._state
         self.abandon()
-        self._is_fast = state.settings.fast_failover
+        self._is_fast = state.settings.fast_failover or state.restored_ms is not None
         # The ranks need fresh offsets. A crash check has asked for them already.
         if not (self._manual.can_start or self._crashes.is_down(primary)):
             self._prober.probe_all(ranking.siblings(state))
@@ -472,7 +473,12 @@ class Candidate:
         # Count only current voters. A voter that was replaced after voting shares one vote with its
         # successor.
         votes = {voter: ids for voter, ids in self._doubts().items() if voter in state.voters}
-        if primary is None or not self._is_in_progress() or not self._may_win(primary):
+        if primary is None or not self._is_in_progress():
+            return
+        if not state.synced and (record := self._newest_record(primary)) is not None and record.members:
+            # The primary had cluster-write-acks, even if we have not, so files without a proof will not do.
+            state.restored_ms = None
+        if self._is_data_unfit() or not self._may_win(primary):
             return
         if state.voters.is_majority(votes):
             if state.voter_list.agreed.ids and primary.owned and not state.voters.include_me:

@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.obstacles import data_obstacle
+from starling.cluster.core.failover.restored import grace_ends_ms
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.membership.probe import Prober
@@ -132,7 +133,7 @@ class Crashes:
         """Returns our primary if we have no link to it and could replace it, otherwise None.
 
         A FAIL that no election follows would stop the other shards, although the primary may be back soon.
-        Data from before our own restart may be of any age, even if cluster-replica-validity-factor allows it.
+        A snapshot from before our restart may be of any age, whatever cluster-replica-validity-factor allows.
         """
         state = self._state
         if not state.settings.fast_failover or state.link_up or state.settings.replica_no_failover:
@@ -140,7 +141,8 @@ class Crashes:
         primary = state.primary()
         if primary is None or primary.is_replica or not (primary.owned or state.primary_imports()):
             return None
-        return primary if state.synced and not data_obstacle(state) else None
+        is_ready = state.synced if state.restored_ms is None else state.now_ms >= grace_ends_ms(state)
+        return primary if is_ready and not data_obstacle(state) else None
 
     def _has_missed_writes(self, primary: Peer) -> bool:
         """Returns whether the primary has reported a higher offset than ours since we lost the link.

@@ -33,8 +33,9 @@ def data_obstacle(state: State) -> Obstacle | None:
     if state.diverged:
         return Obstacle.APPLY_ERROR
     # A replica that has never synced, or is in the middle of a full sync, has no usable data. It may have
-    # just restarted empty.
-    if state.syncing or (not state.synced and (settings.write_acks or settings.replica_validity_factor)):
+    # just restarted empty. Files that may lack the latest writes will do only without cluster-write-acks.
+    has_data = state.synced or (state.restored_ms is not None and not settings.write_acks)
+    if state.syncing or (not has_data and (settings.write_acks or settings.replica_validity_factor)):
         return Obstacle.NO_DATA
     # An in-sync replica has every acknowledged write at any age, and the voters know who is in sync.
     return Obstacle.DATA_TOO_OLD if is_too_old(state) and not settings.write_acks else None

@@ -6,9 +6,10 @@ positions that its replicas report in their replication handshakes. If a replica
 asks it to start a forced failover. Otherwise the primary serves.
 
 With cluster-write-acks, the primary has saved a list of in-sync replicas, which hold every acknowledged
-write. A report from one of them that has not restarted is decisive. If all have restarted, the primary waits
-for all of them, however long that takes, unless it learns that a disk is lost. Without cluster-write-acks it
-waits for one node timeout.
+write. A report from one of them is decisive if it has not restarted, or has proven its files complete
+(saved_data.py). So is such a proof of the primary's own files. Otherwise the primary waits for all of them,
+however long that takes, unless it learns that a disk is lost. Without cluster-write-acks it waits for one
+node timeout.
 
 A replica that reports only after the primary began to serve still takes over, as long as no client has
 written since the restart.
@@ -217,7 +218,7 @@ class Restart:
 
     def _up_to_date_replicas(self) -> set[str]:
         """Returns the replicas that are certain to have every acknowledged write: in-sync replicas that have
-        reconnected to this restarted primary and have not restarted themselves.
+        reconnected to this restarted primary and have lost nothing in a restart of their own.
         """
         return {
             each
@@ -287,8 +288,10 @@ class Restart:
         missing = self._replica_ids() - self._reports.keys()
         waited_ms = state.now_ms - self._started_ms
         up_to_date = self._up_to_date_replicas()
-        # If we voted for a successor before, it may have won without our hearing of it.
-        is_settled = bool(up_to_date) and not self._records.voted_against_myself()
+        # If we voted for a successor before, it may have won without our hearing of it. Listed voters
+        # settle that by a re-election.
+        may_be_replaced = self._records.voted_against_myself() and not state.voters.keep_their_votes
+        is_settled = (bool(up_to_date) or state.has_proven_data) and not may_be_replaced
         if self._is_strict() and not is_settled and (needed := missing & self._in_sync_ids()):
             if waited_ms > self._timeout_ms():
                 self.needs_operator = any(state.peers[each].failing for each in needed)
@@ -310,7 +313,7 @@ class Restart:
         """
         if replica.pong_received_ms > self._started_ms and not replica.failing:
             return self._timeout_ms() + STUCK_CONNECT_MS
-        return RECONNECT_MS if replica.fail_holds() else self._timeout_ms()
+        return RECONNECT_MS if replica.fail_holds() or self._state.has_proven_data else self._timeout_ms()
 
     def _hand_over(self, successor: Peer) -> None:
         state = self._state

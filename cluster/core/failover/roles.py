@@ -27,10 +27,10 @@ class Roles:
         `same_data` means that `primary` has taken over this node's shard, so the data here is still usable.
         """
         me = self._state.me
-        if not me.is_replica:
-            self._state.synced = same_data and self._has_all_acknowledged_writes()
-        elif primary.node_id != me.primary_id and not same_data:
-            self._state.synced = False
+        if not me.is_replica and same_data and self._has_all_acknowledged_writes():
+            self._state.synced = True
+        elif not me.is_replica or (primary.node_id != me.primary_id and not same_data):
+            self._disown_data()
         if not same_data and primary.node_id != me.primary_id:
             me.is_loading = True
         me.is_loading |= self._state.is_comparing_data
@@ -45,6 +45,11 @@ class Roles:
         self._state.save(durable=True)
         self._announcer.claim()
         self.emit_role()
+
+    def _disown_data(self) -> None:
+        """Keeps this node from being elected with its present data, also after a restart."""
+        state = self._state
+        state.synced, state.saved_data, state.restored_ms = False, None, None
 
     def replicate_successor(self, successor: Peer) -> None:
         """Becomes a replica of the node that has taken over this shard."""
@@ -68,16 +73,17 @@ class Roles:
         refuse to elect it.
         """
         record = self._state.sync_records.get(self._state.me.node_id)
-        return record is not None and bool(record.members) and not self._state.is_comparing_data
+        is_intact = self._state.has_proven_data or not self._state.is_comparing_data
+        return record is not None and bool(record.members) and is_intact
 
     def promote(self, claims: int, config_epoch: int) -> None:
         """Makes this replica the primary of its shard, and announces that it claims the slots in the bitmap
         `claims`. The caller updates the table of slot owners.
         """
         me = self._state.me
-        me.shard_id = self._state.shard_id(me)
+        me.shard_id, self._state.predecessor_id = self._state.shard_id(me), me.primary_id or ""
         self._state.set_primary(me, None)
-        me.is_loading, self._state.data_source = False, None
+        me.is_loading, self._state.data_source, self._state.restored_ms = False, None, None
         me.claims = claims
         me.config_epoch = config_epoch
         self._announcer.claim()
@@ -88,7 +94,8 @@ class Roles:
         state, me = self._state, self._state.me
         self.abandon_failover()
         state.set_primary(me, None)
-        me.shard_id, me.is_loading, state.synced = shard_id, False, False
+        me.shard_id, me.is_loading = shard_id, False
+        self._disown_data()
         state.save(durable=True)
         self._announcer.claim()
         self.emit_role()

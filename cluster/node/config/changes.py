@@ -12,6 +12,7 @@ from starling.cluster.node.clients.ports import PORT_DIRECTIVES, ClientPorts, St
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.config.core_settings import update_settings
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
+from starling.cluster.node.persistence.data_proof import DataProof
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
@@ -62,6 +63,7 @@ class ConfigHost(Protocol):
     write_acks: WriteAcks
     rdb: RdbPersistence
     aof_rewriter: AofRewriter
+    data_proof: DataProof | None
     clients: Clients
     ports: ClientPorts
     standalone: StandalonePort | None
@@ -116,6 +118,12 @@ class ConfigChanges:
         """Applies a directive after CONFIG SET has changed it. Raises OSError if, for example, the new port
         or directory is unavailable; the old one then stays in use.
         """
+        proof = self._host.data_proof
+        if proof is not None:
+            proof.apply_settings(leaves_folder=name == "dir")
+        self._apply(name)
+
+    def _apply(self, name: str) -> None:
         host, options = self._host, self._host.options
         if name in ("loglevel", "log-format", "log-timestamp-format", "hide-user-data-from-log"):
             host.log.configure(options)

@@ -13,6 +13,7 @@ from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.lifecycle.handover import Handover, HandoverHost
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
+from starling.cluster.node.persistence.data_proof import DataProof
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.service import Service
@@ -39,6 +40,7 @@ class ShutdownHost(HandoverHost, Protocol):
     rdb: RdbPersistence
     aof: AofWriter
     aof_rewriter: AofRewriter
+    data_proof: DataProof | None
 
     @property
     def is_stopped(self) -> bool: ...
@@ -164,6 +166,8 @@ class Shutdown:
             node.log("warning", "Errors trying to shut down the server. Check the logs for more information.")
             self._cancel()
             return failure
+        if node.data_proof is not None:
+            node.data_proof.stop()
         node.aof.stop()
         node.stop(0)
         node.log("warning", "Redis is now ready to exit, bye bye...")

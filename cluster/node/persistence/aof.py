@@ -23,6 +23,7 @@ from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import AppendFile, World
 from starling.cluster.server.server import Server
 from starling.protocol.aof_manifest import Manifest
+from starling.protocol.position import Position
 
 OFF: Final = "off"
 WAITING: Final = "waiting"
@@ -67,6 +68,7 @@ class AofWriter:
         """Returns whether a forked child is writing a snapshot."""
         self.on_synced: Callable[[], None] = lambda: None
         """Called when a background fsync has succeeded."""
+        self.on_base_installed: Callable[[], None] = lambda: None
 
     # Switching files
 
@@ -215,6 +217,7 @@ class AofWriter:
         """Reports to waiting clients and to our primary that the first base file is in the manifest."""
         self.state = ON
         self.tick()
+        self.on_base_installed()
         self._server.replication.on_synced()
 
     def record_position(self) -> None:
@@ -329,6 +332,23 @@ class AofWriter:
         """Whether cluster-write-acks lets this node acknowledge only the writes that it has fsynced."""
         options = self._options
         return options.cluster_enabled and options.cluster_write_acks > 0 and options.appendfsync == "always"
+
+    @property
+    def syncs_every_write(self) -> bool:
+        options = self._options
+        return options.appendfsync == "always" and (
+            self.holds_up_acks or not options.no_appendfsync_on_rewrite
+        )
+
+    @property
+    def matches_memory(self) -> bool:
+        """Whether new writes go to files that a restart would load."""
+        return self.state == ON and not self.is_suspended and self._positions.is_same_data
+
+    def synced_position(self) -> Position:
+        """Returns the last position in the current file if all writes are fsynced, or else an empty one."""
+        is_behind = self._aof_buffer.pending or self._unsynced_bytes or self._syncing
+        return Position() if is_behind else self._positions.last
 
     def _skips_fsync(self) -> bool:
         return self._options.no_appendfsync_on_rewrite and self.is_rewriting and not self.holds_up_acks

@@ -20,7 +20,12 @@ class PositionAnnotations:
         self._replication = server.replication
         self._is_clustered = server.core is not None
         self._data_generation = 0
-        self._last = Position()
+        self.last = Position()
+
+    @property
+    def is_same_data(self) -> bool:
+        """False during and after a full sync, when the position describes other data than the files hold."""
+        return self._data_generation == self._replication.data_generation
 
     def files_match_memory(self) -> None:
         """Resumes recording replication offsets in the AOF. Called just before a new base file is written.
@@ -35,25 +40,23 @@ class PositionAnnotations:
         replication id, not just the offset. Otherwise the id would be lost when a rewrite deletes the earlier
         files.
         """
-        self._last = Position()
+        self.last = Position()
 
     def append(self) -> None:
         """Appends an annotation with the current replication id and offset, unless they are unchanged."""
         replication = self._replication
-        # During and after a full sync, the position describes different data than the old files hold.
-        is_ours = self._data_generation == replication.data_generation
-        if not (self._is_clustered and is_ours) or replication.backlog is None:
+        if not (self._is_clustered and self.is_same_data) or replication.backlog is None:
             return
-        position, last = replication.position(), self._last
+        position, last = replication.position(), self.last
         if position.id != last.id:
             self._aof_buffer.pending += position_line(position.encode())
         elif position.offset != last.offset:
             self._aof_buffer.pending += position_line(b"%d" % position.offset)
-        self._last = position
+        self.last = position
 
     def append_if_id_changed(self) -> None:
         """Records a changed replication id in the AOF even if no command is written. An offset that only
         PINGs have advanced is not recorded, so an idle node does not touch the disk.
         """
-        if self._replication.position().id != self._last.id:
+        if self._replication.position().id != self.last.id:
             self.append()

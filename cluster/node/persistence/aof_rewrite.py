@@ -64,6 +64,11 @@ class AofRewriter:
         """Whether a child is writing a base file."""
         return self._child is not None
 
+    @property
+    def has_gaps(self) -> bool:
+        """Whether the AOF may lack writes until it is rewritten."""
+        return self._aof.state == ON and self._server.aof_buffer.gaps != self._repaired_gaps
+
     # Startup
 
     def write_first_base(self) -> None:
@@ -291,11 +296,7 @@ class AofRewriter:
         if self.is_scheduled:
             self.start()
             return
-        if (
-            self._aof.state == ON
-            and self._aof.is_healthy
-            and self._server.aof_buffer.gaps != self._repaired_gaps
-        ):
+        if self.has_gaps and self._aof.is_healthy:
             self._log("notice", "Starting automatic rewriting of AOF, which may lack writes")
             self.start()
             return

@@ -21,7 +21,7 @@ Reports = Mapping[str, Mapping[str, str]]
 _LISTED_MAX = 4
 _OBSTACLES = {
     "no-failover": "has cluster-replica-no-failover set, or replica-priority 0",
-    "no-data": "has not synced since it started",
+    "no-data": "has not synced since it started, and its files may lack writes",
     "not-in-sync": "was not in sync",
     "data-too-old": "has data that is too old for cluster-replica-validity-factor",
     "apply-error": "failed to apply a command from its primary",
@@ -127,7 +127,7 @@ class Diagnosis:
         text = f"{primary.name} is down, and no replica can take over: {'; '.join(reasons) or 'it has none'}"
         away = self._down_replicas(primary)
         resume = Remedy(
-            f"Resume or reconnect {_names(away)}: an in-sync replica takes over unless it restarts"
+            f"Resume or reconnect {_names(away)}: an in-sync replica takes over unless it loses data"
         )
         remedies = _start([primary]), *([resume] if away else []), self._last_resort(primary)
         return Problem("no-successor", _ids([primary, *replicas]), text, remedies)

@@ -215,7 +215,7 @@ def test_a_late_replica_takes_over_if_nothing_was_written_meanwhile():
 
 
 def test_with_acks_a_restarted_primary_waits_for_its_replica_until_a_takeover():
-    shard = Shard(cluster_write_acks="1", **AOF)
+    shard = Shard(cluster_write_acks="1", appendonly="yes")
     shard.write()
     shard.replica.crash()
     shard.restart(shard.primary)

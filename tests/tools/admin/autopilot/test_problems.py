@@ -57,7 +57,7 @@ def test_no_operator_is_needed_during_an_ordinary_failover_and_restart(starling,
         shard.run(250)
         if index == 25:
             shard.primary.start()
-    assert core_of(shard.replicas[1]).me.owned
+    assert shard.owner() in shard.replicas
 
 
 def test_a_replica_that_may_not_fail_over(starling):
@@ -166,7 +166,7 @@ def test_the_minority_side_of_a_partition_advises_no_takeover(starling):
 
 
 def test_a_restarted_primary_that_waits_for_a_dead_replica(starling):
-    shard = Shard(cluster_write_acks="1", **AOF)
+    shard = Shard(cluster_write_acks="1", appendonly="yes")
     shard.write()
     shard.replica.crash()
     shard.restart(shard.primary)

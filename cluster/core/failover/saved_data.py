@@ -1,0 +1,50 @@
+"""What nodes.conf says about this node's data files, so that a restart can check them (`savedData`).
+
+The files cannot say it themselves: a truncated or restored AOF looks as valid as a complete one. Older
+releases drop the variable, so it never describes files that they have written.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from starling.protocol.position import Position, parse_position
+from starling.protocol.values import value
+
+
+class Coverage(StrEnum):
+    """Which of the writes that this node has acknowledged are in its files."""
+
+    PARTIAL = "partial"
+    """The AOF is a copy of the shard's data, but may lack the latest writes."""
+    GROWING = "growing"
+    """All, if the files reach `position` and the last position in the ack log."""
+    FINAL = "final"
+    """All, if the files reach `position`. The node has acknowledged nothing since."""
+
+
+@value
+class SavedData:
+    """`source` is `State.data_source` for the data in the files, which can be older than that in memory."""
+
+    coverage: Coverage
+    position: Position
+    source: tuple[str, int] | None = None
+
+    @property
+    def is_complete(self) -> bool:
+        return self.coverage is not Coverage.PARTIAL
+
+    def to_text(self) -> str:
+        return "/".join((self.coverage, self.position.encode().decode(), *map(str, self.source or ())))
+
+
+def from_text(text: str) -> SavedData | None:
+    """Returns None for text that this release cannot read, which proves nothing."""
+    try:
+        coverage, encoded, *rest = text.split("/")
+        source = (rest[0], int(rest[1])) if rest else None
+        position = parse_position(encoded.encode())
+        return SavedData(Coverage(coverage), position, source) if position.id else None
+    except (ValueError, IndexError):
+        return None

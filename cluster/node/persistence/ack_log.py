@@ -1,0 +1,70 @@
+"""The ack log, `nodes.conf.acked`: the replication positions up to which the AOF has been fsynced.
+
+It shows after a restart whether the AOF has lost its end, as by a repair or a restored backup. An offset is
+appended after each fsync of the AOF, and is itself fsynced only once a second. So a power cut can leave the
+log a little behind the AOF, but never ahead of it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import replace
+
+from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
+from starling.cluster.node.world import AppendFile, World
+from starling.protocol.position import Position, parse_position
+
+BYTES_MAX = 256 * 1024
+SYNC_INTERVAL_MS = 1000
+
+
+class AckLog:
+    """The first line of the file is a whole position, and each further line a later offset."""
+
+    def __init__(self, world: World, config_file: str) -> None:
+        self._world = world
+        self.name = f"{config_file}.acked"
+        self.last = Position()
+        self._file: AppendFile | None = None
+        self._synced = self.last
+        self._sync_due_ms: int | None = 0
+
+    def read(self) -> Position:
+        """Returns the last position in the file, which is empty if the file is missing or unreadable."""
+        try:
+            first, *offsets = (self._world.files.read(self.name) or b"").split(b"\n")
+        except RESOURCE_ERRORS:
+            return Position()
+        position = parse_position(first)
+        intact = (int(each) for each in offsets if each.isdigit() and len(each) < 20)
+        return replace(position, offset=max((position.offset, *intact)))
+
+    def append(self, position: Position) -> None:
+        """Raises OSError."""
+        file = self._file
+        if file is None or position.id != self.last.id or file.size_bytes > BYTES_MAX:
+            self._close()
+            self._world.files.write_atomically(self.name, position.encode() + b"\n")
+            self._file = self._world.open_append(self.name)
+        elif position.offset != self.last.offset:
+            file.write(b"%d\n" % position.offset)
+        self.last = position
+
+    def tick(self) -> None:
+        is_due = self._sync_due_ms is not None and self._world.now_ms() >= self._sync_due_ms
+        if is_due and self._file is not None and self._synced != self.last:
+            self._synced, self._sync_due_ms = self.last, None
+            self._file.sync_soon(self._sync_ended)
+
+    def _sync_ended(self, _failure: str) -> None:
+        self._sync_due_ms = self._world.now_ms() + SYNC_INTERVAL_MS
+
+    def remove(self) -> None:
+        self._close()
+        with contextlib.suppress(*RESOURCE_ERRORS):
+            self._world.files.remove(self.name)
+
+    def _close(self) -> None:
+        if self._file is not None:
+            self._file.close()
+        self._file = None

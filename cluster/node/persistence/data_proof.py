@@ -1,0 +1,172 @@
+"""Records which of a cluster node's acknowledged writes its files hold, and checks the files after a restart.
+
+The record (core/failover/saved_data.py) is withdrawn before the node acknowledges a write that it has not
+fsynced. The settings after a restart therefore do not matter.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Protocol
+
+from starling.cluster.core.core import Core
+from starling.cluster.core.failover.obstacles import is_too_old
+from starling.cluster.core.failover.saved_data import Coverage, SavedData
+from starling.cluster.core.server_reports import DataSaved
+from starling.cluster.node.persistence.ack_log import AckLog
+from starling.cluster.node.persistence.aof import AofWriter
+from starling.cluster.node.persistence.aof_rewrite import AofRewriter
+from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
+from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.world import World
+from starling.cluster.server.server import Server
+from starling.protocol.position import Content, DataReport, Position, Relation, relation
+
+RETRY_MS = 5000
+
+
+class NodesConfWriter(Protocol):
+    """The part of CoreDriver that saves nodes.conf."""
+
+    save_error: str
+
+    def settle(self) -> None: ...
+
+
+class DataProof:
+    """Keeps `Core.saved_data` and the ack log true."""
+
+    def __init__(
+        self,
+        world: World,
+        log: Log,
+        server: Server,
+        aof: AofWriter,
+        rewriter: AofRewriter,
+        writer: NodesConfWriter,
+    ) -> None:
+        assert server.core is not None
+        self._world = world
+        self._log = log
+        self._core: Core = server.core
+        self._options = server.options
+        self._replication = server.replication
+        self._aof = aof
+        self._rewriter = rewriter
+        self._writer = writer
+        self._acks = AckLog(world, server.options.cluster_config_file)
+        self._is_running = False
+        self._may_have_proof = False
+        """Whether the last version of nodes.conf that was written may call the files complete."""
+        self._retry_ms = 0
+        aof.on_base_installed = self.update
+
+    def verify(self, loaded: DataReport) -> SavedData | None:
+        """Returns what is true of the data that was loaded at startup."""
+        saved, position = self._core.saved_data, loaded.position
+        self._is_running = True
+        if saved is None:
+            return None
+        is_reached = relation(position, saved.position) is Relation.INCLUDES
+        if saved.is_complete:
+            self._may_have_proof = True
+            last = self._acks.read() if saved.coverage is Coverage.GROWING else saved.position
+            if is_reached and relation(position, last) is Relation.INCLUDES:
+                self._log("notice", "The loaded data has every write that this node has acknowledged.")
+                return SavedData(Coverage.FINAL, position, saved.source)
+            self._log("warning", "The loaded data may lack writes that this node has acknowledged.")
+        # An empty node must not replace a primary that may return with the keys.
+        is_copy = (is_reached and not saved.is_complete) or (position.id and loaded.content is Content.KEYS)
+        return SavedData(Coverage.PARTIAL, position) if is_copy and self._options.appendonly else None
+
+    def update(self) -> None:
+        """Called between an AOF write and its acks, and when the role or the data changes."""
+        if self._is_running:
+            self._save(self._describe())
+
+    def tick(self) -> None:
+        self.update()
+        self._acks.tick()
+
+    def apply_settings(self, *, leaves_folder: bool = False) -> None:
+        """Called at startup, and before a changed setting takes effect. Raises OSError if the files would
+        become outdated while nodes.conf still calls them complete.
+        """
+        if leaves_folder:
+            self._save(None)
+        else:
+            self.update()
+        is_kept_true = self._options.appendonly and self._aof.syncs_every_write and not leaves_folder
+        if self._may_have_proof and self._writer.save_error and not is_kept_true:
+            raise OSError(f"can't update cluster config file: {self._writer.save_error}")
+
+    def stop(self) -> None:
+        """Records the last position at a clean shutdown, which a final save or fsync has reached."""
+        replication = self._replication
+        is_counted = replication.backlog is not None and not replication.awaits_aof
+        if self._is_running and is_counted and self._has_all_writes() and not self._is_unfit():
+            self._save(SavedData(Coverage.FINAL, replication.position(), self._core.data_source))
+        self._is_running = False
+
+    def _has_all_writes(self) -> bool:
+        """Returns whether the data in memory has every write that this node has acknowledged."""
+        core = self._core
+        if core.me.is_replica:
+            return core.synced and not self._replication.data_discarded
+        return core.can_be_failed_over() and (core.has_proven_data or not core.is_comparing_data)
+
+    def _is_unfit(self) -> bool:
+        """Returns whether the data has a defect that a restart would hide."""
+        core = self._core
+        is_old = core.me.is_replica and not core.settings.write_acks and is_too_old(core)
+        return is_old or bool(self._replication.divergence.error) or self._rewriter.has_gaps
+
+    def _describe(self) -> SavedData | None:
+        core, aof, saved = self._core, self._aof, self._core.saved_data
+        if not self._options.appendonly or self._is_unfit():
+            return None
+        # Without a backlog, writes do not advance the position. With write acks there are then none.
+        is_counted = self._replication.backlog is not None or aof.holds_up_acks
+        if not (aof.syncs_every_write and is_counted) or self._world.now_ms() < self._retry_ms:
+            return self._partial()
+        if not aof.matches_memory:
+            # In a full sync, a replica keeps its old AOF, and its acks do not count until the new one exists.
+            if saved is not None and saved.coverage is Coverage.GROWING:
+                saved = replace(saved, coverage=Coverage.FINAL, position=self._acks.last)
+            return saved if core.me.is_replica else None
+        if not self._has_all_writes():
+            return self._partial()
+        position = aof.synced_position()
+        return self._growing(position) if position.id else saved
+
+    def _growing(self, position: Position) -> SavedData | None:
+        saved, source = self._core.saved_data, self._core.data_source
+        try:
+            self._acks.append(position)
+        except RESOURCE_ERRORS as error:
+            self._log("warning", f"Could not write {self._acks.name}: {error_text(error)}")
+            self._retry_ms = self._world.now_ms() + RETRY_MS
+            return self._partial()
+        if saved is not None and (saved.coverage, saved.source) == (Coverage.GROWING, source):
+            return saved if saved.position.id == position.id else replace(saved, position=position)
+        return SavedData(Coverage.GROWING, position, source)
+
+    def _partial(self) -> SavedData | None:
+        core, saved = self._core, self._core.saved_data
+        if not core.me.is_replica:
+            return None
+        if core.synced and self._aof.matches_memory:
+            position = self._replication.position()
+            if saved is None or saved.position.id != position.id:
+                return SavedData(Coverage.PARTIAL, position)
+        return saved and SavedData(Coverage.PARTIAL, saved.position)
+
+    def _save(self, saved: SavedData | None) -> None:
+        before = self._core.saved_data
+        is_complete = saved is not None and saved.is_complete
+        if saved is not before and saved != before:
+            self._core.execute(self._world.now_ms(), DataSaved(saved))
+            self._writer.settle()
+            if self._may_have_proof and not is_complete:
+                self._acks.remove()
+        self._may_have_proof = is_complete or (self._may_have_proof and bool(self._writer.save_error))
