@@ -20,6 +20,7 @@ from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.position import Content, DataReport, Position, Relation, relation
 
 RETRY_MS = 5000
@@ -122,7 +123,7 @@ class DataProof:
         return is_old or bool(self._replication.divergence.error) or self._rewriter.has_gaps
 
     def _describe(self) -> SavedData | None:
-        core, aof, saved = self._core, self._aof, self._core.saved_data
+        aof, saved = self._aof, self._core.saved_data
         if not self._options.appendonly or self._is_unfit():
             return None
         # Without a backlog, writes do not advance the position. With write acks there are then none.
@@ -130,14 +131,22 @@ class DataProof:
         if not (aof.syncs_every_write and is_counted) or self._world.now_ms() < self._retry_ms:
             return self._partial()
         if not aof.matches_memory:
-            # In a full sync, a replica keeps its old AOF, and its acks do not count until the new one exists.
-            if saved is not None and saved.coverage is Coverage.GROWING:
-                saved = replace(saved, coverage=Coverage.FINAL, position=self._acks.last)
-            return saved if core.me.is_replica else None
+            return self._old_aof()
         if not self._has_all_writes():
             return self._partial()
         position = aof.synced_position()
         return self._growing(position) if position.id else saved
+
+    def _old_aof(self) -> SavedData | None:
+        """Describes the AOF from before a full sync. It stays complete, because a replica's acks do not count
+        until it has a new one. Primaries of older releases count them, however.
+        """
+        saved, primary = self._core.saved_data, self._core.primary()
+        if primary is None or not primary.supports(Capability.AGREED_VOTERS):
+            return self._partial()
+        if saved is not None and saved.coverage is Coverage.GROWING:
+            return replace(saved, coverage=Coverage.FINAL, position=self._acks.last)
+        return saved
 
     def _growing(self, position: Position) -> SavedData | None:
         saved, source = self._core.saved_data, self._core.data_source

@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from starling.protocol.gossip.capabilities import Capability
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.test_liveness import obstacle
 from tests.cluster.node.replication.test_restart import shut_down
@@ -153,6 +154,19 @@ def test_a_shard_loses_power_during_a_slot_migration(victim, after_ms):
     shard.until(lambda: not any(host.node.core.migrations for host in shard.alive()), 10_000)
     shard.write()
     assert shard.ask("LRANGE", KEY, "0", "-1") == shard.written
+
+
+def test_an_old_aof_proves_nothing_beside_a_primary_that_counts_unsaved_acks():
+    shard = Unsharded(**DURABLE)
+    shard.write()
+    for host in shard.replicas:
+        host.node.core.primary().capabilities &= ~Capability.AGREED_VOTERS
+        host.disk.rewrite_ms, host.node.replication.link.wants_full_sync = 1000, True
+        host.call("CLIENT", "KILL", "TYPE", "master")
+    shard.run(300)
+    cut_power(shard)
+    start(*shard.replicas)
+    assert_waits_for_the_primary(shard)
 
 
 def aof_of(host):
