@@ -134,7 +134,18 @@ class Eviction:
             server.statistics.exceeds_memory(over > 0, server.clock.now_ms)
         self._headroom_bytes = min(-over, ESTIMATED_BYTES_MIN)
         self._headroom_until_ns, self._headroom_maxmemory = memory.cached_until_ns, limit_bytes
-        return over <= 0 or self.has_more or is_paused
+        return over <= 0 or self.has_more or is_paused or self._awaits_hand_over()
+
+    def _held_slots(self) -> int:
+        core = self._server.core
+        return 0 if core is None else core.held_slots
+
+    def _awaits_hand_over(self) -> bool:
+        """Returns whether the keys to evict may all be in slots that are about to leave this node."""
+        server = self._server
+        if server.options.maxmemory_policy == "noeviction" or not self._held_slots():
+            return False
+        return not server.host.migrations.is_hand_over_overdue
 
     def _confirm(self, between_requests: bool) -> int:
         """Returns the bytes over `maxmemory` before eviction starts, ruling out merely apparent growth."""
@@ -181,6 +192,8 @@ class Eviction:
         propagates = server.propagates()
         freed = size = count = 0
         self._evictor.begin(server.clock.now_ms)
+        # The target of a hand-over gets no more deletions, so an evicted key would come back there.
+        self._evictor.spared_slots = self._held_slots() if server.slot_state.holds_writes else 0
         while (freed < over or freed + size <= wanted) and count < limit:
             victim = self._evictor.choose()
             if victim is None:

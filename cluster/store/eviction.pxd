@@ -11,6 +11,7 @@ cdef class Evictor:
     cdef str _policy, _order
     cdef bint _volatile_only
     cdef list _pool
+    cdef public object spared_slots
     cdef Py_ssize_t _next_database, _choices_left
     cdef long long _now_ms
 

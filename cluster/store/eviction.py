@@ -22,6 +22,7 @@ from starling.cluster.store.frequency import FREQUENCY_MAX, frequency
 from starling.cluster.store.key_entry import KeyEntry, access_of, expiry_of
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.slot_tables import END_OF_TIME_MS
+from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
 
 ROUND_KEYS = 120
@@ -49,6 +50,8 @@ class Evictor:
         self._volatile_only = False
         self._pool: list[tuple[float, int, bytes]] = []
         self._next_database = 0
+        self.spared_slots = 0
+        """The bitmap of the slots whose keys must not be chosen."""
         self._now_ms = self._choices_left = 0
 
     def begin(self, now_ms: int) -> None:
@@ -78,6 +81,8 @@ class Evictor:
                 continue
             if database.hidden_slots and key_slot(key) in database.hidden_slots:
                 continue
+            if self.spared_slots and slotset.contains(self.spared_slots, key_slot(key)):
+                continue
             if self._score(entry) >= score:
                 return database, key
             insort(self._pool, (self._score(entry), index, key), key=_SCORE)
@@ -89,7 +94,7 @@ class Evictor:
             self._next_database = (self._next_database + 1) % len(self._databases)
             database = self._databases[self._next_database]
             if database.may_have_keys():
-                for key, _ in self._sample(database, 1, END_OF_TIME_MS):
+                for key, _ in self._sample(database, ROUND_KEYS if self.spared_slots else 1, END_OF_TIME_MS):
                     return database, key
         return None
 
@@ -126,5 +131,9 @@ class Evictor:
     def _sample(self, database: Keyspace, count: int, before_ms: int) -> list[tuple[bytes, KeyEntry]]:
         # The limit keeps duplicates of a few keys from filling the pool.
         if self._volatile_only:
-            return database.sample_expiring(self._random, min(count, 2 * database.expiry.count), before_ms)
-        return database.sample(self._random, min(count, 2 * len(database)), before_ms)
+            found = database.sample_expiring(self._random, min(count, 2 * database.expiry.count), before_ms)
+        else:
+            found = database.sample(self._random, min(count, 2 * len(database)), before_ms)
+        if self.spared_slots:
+            return [pair for pair in found if not slotset.contains(self.spared_slots, key_slot(pair[0]))]
+        return found

@@ -243,7 +243,7 @@ class Export(Job):
         if self._progress is None or self._is_stopped:
             return
         if self.task.state not in (TaskState.SNAPSHOT, TaskState.STREAMING):
-            # Expiry and eviction go on during the hand-over, and the target can do without them. Anything
+            # Expiry goes on during the hand-over, and the target expires the same keys itself. Anything
             # else comes from custom code that writes to keys that it has not declared.
             if any(argv[0] not in (b"DEL", b"UNLINK", b"HDEL") for argv in commands):
                 self.abort("A command wrote to an undeclared key during the hand-over")

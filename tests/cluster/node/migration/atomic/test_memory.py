@@ -7,7 +7,7 @@ from starling.cluster.node.os.cgroup import cgroup_memory
 from starling.cluster.server.memory_accounting import Allocated
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.nodes.world import SimChild
-from tests.cluster.node.migration.moving import BANDWIDTH, TAG, Moving
+from tests.cluster.node.migration.moving import BANDWIDTH, OTHER_SLOT, TAG, Moving
 
 MB = 1 << 20
 V1, V2 = "/sys/fs/cgroup/memory", "/sys/fs/cgroup"
@@ -165,3 +165,21 @@ def test_the_target_buffers_the_writes_during_the_snapshot_up_to_its_limit(monke
     else:
         assert "client-output-buffer-limit" in moving.fail()
     assert moving.target.node.server.waiting_bytes() == 0
+
+
+@pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-random"])
+def test_no_key_is_evicted_from_a_slot_that_is_being_handed_over(policy):
+    """The target would not learn of it, so the key would come back."""
+    moving = Moving()
+    moving.fill(20)
+    moving.source.call("SET", OTHER_SLOT, "1")
+    moving.hold()
+    moving.source.world.allocated = lambda force=False: Allocated(0, 100 * MB)
+    moving.configure(moving.source, "maxmemory-policy", policy)
+    moving.configure(moving.source, "maxmemory", MB)
+    moving.until(lambda: moving.source.node.server.statistics.evicted_keys)
+    assert moving.source.call("DBSIZE") == moving.stored(moving.source) == 20
+    assert moving.source.call("SET", OTHER_SLOT, "2") == b"OK"
+    moving.target.world.resume()
+    moving.complete()
+    assert moving.stored(moving.target) == 20
