@@ -452,8 +452,8 @@ class Engine:
         self._server.exports_slots = observer is not None
 
     def slot_of(self, argv: list[bytes]) -> int:
-        """Returns the slot of a command's keys, SEVERAL_SLOTS, or NO_KEYS if it has none or is invalid."""
-        entry = self._table.find(argv)
+        """Returns a propagated command's slot, SEVERAL_SLOTS, or NO_KEYS if it has none or is invalid."""
+        entry = self._table.find_propagated(argv)
         return entry.slot(argv) if entry is not None and entry.can_run(len(argv)) else NO_KEYS
 
     # Writes that do not come from clients

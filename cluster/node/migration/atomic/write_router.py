@@ -51,9 +51,9 @@ class WriteRouter:
             self._abort_all("OOM The source ran out of memory for the buffered writes")
 
     def _without_keys(self, argv: list[bytes]) -> None:
-        spec = self._engine.lookup(argv)
+        spec = self._engine.lookup_propagated(argv)
         if spec is None:
-            self._abort_all("A write is propagated as a command that rename-command has removed")
+            self._abort_all("A write is propagated as an unknown command")
         elif spec.name in ("flushall", "flushdb"):
             self._abort_all("The data was flushed")
         elif spec.name.startswith("function|"):
@@ -62,7 +62,7 @@ class WriteRouter:
                     job.libraries_changed()
 
     def _across_slots(self, argv: list[bytes]) -> None:
-        spec = self._engine.lookup(argv)
+        spec = self._engine.lookup_propagated(argv)
         for key in spec.keys(argv) if spec is not None else ():
             if (job := self._by_slot.get(key_slot(key))) is not None:
                 job.abort("A command wrote to keys in several slots")

@@ -5,7 +5,7 @@ import pytest
 from starling.cluster.node.migration.atomic import exporting
 from starling.cluster.spec.command import COMMANDS
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.nodes.cluster import PORT
+from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from tests.cluster.node.migrating import node_id
 from tests.cluster.node.migration.moving import TAG, Moving
 
@@ -53,6 +53,23 @@ def test_a_renamed_flushall_fails_the_move_too(monkeypatch):
     moving.start_slowly()
     assert moving.target.call("WIPE") == b"OK"
     assert moving.fail() == "The data was flushed"
+
+
+def test_a_write_that_is_propagated_as_a_disabled_command_does_not_fail_the_move(monkeypatch):
+    build = SimCluster.options
+
+    def options(self, **overrides):
+        built = build(self, **overrides)
+        built.set("rename-command", ["DEL", ""])
+        return built
+
+    monkeypatch.setattr(SimCluster, "options", options)
+    moving = Moving()
+    moving.start_slowly()
+    assert moving.source.call("PEXPIREAT", f"{TAG}0", "1") == 1
+    moving.speed_up()
+    moving.complete()
+    assert moving.stored(moving.target) == 99
 
 
 def test_flushing_an_imported_slot_on_the_target_cannot_lose_keys():
