@@ -152,4 +152,8 @@ class Mover:
 def _explained(error: str) -> str:
     if error.startswith(_LOGIN_ERRORS):
         return f"The primaries cannot log in to each other; check masteruser and masterauth on both: {error}"
+    if "max number of clients" in error:
+        return f"The primaries cannot connect to each other; raise maxclients: {error}"
+    if error.startswith("unknown command"):
+        return "The primaries need AUTH and REPLCONF; check rename-command on both"
     return error
