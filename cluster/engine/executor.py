@@ -140,7 +140,7 @@ class Executor:
         """Runs one queued command of a transaction during EXEC, and returns its reply. Only the ACL is
         checked again; the command passed the other pre-execution checks when it was queued.
         """
-        entry = self._table.find(argv)
+        entry = self._table.find_propagated(argv)  # An import runs its commands this way too.
         assert entry is not None  # it was found when it was queued
         outer_command = session.last_command
         denied, user = None, session.restricted_user

@@ -10,20 +10,22 @@ from __future__ import annotations
 from starling.cluster.commands.arguments import integer_between
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.context import Context
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.protocol.resp.types import OK, Reply
 
 COPYING, COMPLETE = "copying", "complete"
+_DISCARD = [[b"FLUSHALL", b"ASYNC"], [b"FUNCTION", b"FLUSH"]]
 _NOT_DATA_COMMANDS = ("eval", "fcall", "migrate", "cluster")
 
 
-@command("CLUSTER IMPORT", "step={START | COMPLETE | end={END [FORCE]}}", arity=-3, group="cluster",
+@command("CLUSTER IMPORT", "step={START | ABORT | COMPLETE | end={END [FORCE]}}", arity=-3, group="cluster",
          since="0.1.0", flags="WRITE ADMIN NOSCRIPT NO_MULTI", acl="-WRITE",
          complexity="O(N) for the N keys of an unfinished import")  # fmt: skip
 def cluster_import(ctx: Context, *args: bytes) -> Reply:
-    """Starts, completes or ends the import of another server's data into an unsharded cluster."""
+    """Starts, aborts, completes or ends the import of another server's data into an unsharded cluster."""
     server, state = ctx.server, ctx.server.slot_state
     _require_primary(ctx)
     match [arg.upper() for arg in args]:
@@ -32,7 +34,12 @@ def cluster_import(ctx: Context, *args: bytes) -> Reply:
                 raise CommandError("ERR The cluster has keys or functions")
             state.importer = ctx.session.id, server.replication.id
             state.publish_import_stage(COPYING)
-            _apply(ctx, 0, [[b"FLUSHALL", b"ASYNC"], [b"FUNCTION", b"FLUSH"]])
+            _apply(ctx, 0, _DISCARD)
+        case [b"ABORT"]:
+            _require_importer(ctx)
+            _apply(ctx, 0, _DISCARD)
+            # A replica that took over between the two must not accept writes with part of the data.
+            server.runner.after_request(lambda: _end(server))
         case [b"COMPLETE"]:
             if state.import_stage != COMPLETE:
                 _require_importer(ctx)
@@ -64,6 +71,11 @@ def cluster_importapply(ctx: Context, database: bytes, *args: bytes) -> Reply:
     return _apply(ctx, index, commands)
 
 
+def _end(server: Server) -> None:
+    server.slot_state.publish_import_stage("")
+    server.refresh()
+
+
 def _require_primary(ctx: Context) -> None:
     core = ctx.server.core
     if core is None or ctx.server.is_sharded:
@@ -74,7 +86,7 @@ def _require_primary(ctx: Context) -> None:
 
 def _require_importer(ctx: Context) -> None:
     state = ctx.server.slot_state
-    if state.import_stage != COPYING or state.importer[0] != ctx.session.id:
+    if state.import_stage != COPYING or not state.is_importer(ctx.session.id):
         raise CommandError("ERR This connection has no import in progress; another one may have taken over")
     if state.importer[1] != ctx.server.replication.id:
         # This node may have been a replica meanwhile, and lost some of the commands.
@@ -82,7 +94,7 @@ def _require_importer(ctx: Context) -> None:
 
 
 def _permitted(ctx: Context, argv: list[bytes]) -> list[bytes]:
-    spec = ctx.server.runner.lookup(argv)
+    spec = ctx.server.runner.lookup_propagated(argv)
     if (
         spec is None
         or not (spec.writes or "readonly" in spec.flags)

@@ -112,6 +112,10 @@ class ReplicatedSlotState:
         self._write(SlotRecord(claim=core.me.claim_fact(), migrations=text, owners=claims))
         return True
 
+    def is_importer(self, session_id: int) -> bool:
+        """Returns whether a client has started the unfinished import."""
+        return bool(self.import_stage) and self.importer[0] == session_id
+
     def publish_import_stage(self, stage: str) -> None:
         """The caller must then call Server.refresh()."""
         self._write_for_acks(SlotRecord(import_stage=stage))

@@ -68,6 +68,15 @@ def test_a_new_import_discards_the_old_one(local):
     assert apply(local, "SET b 1", session=other).startswith(b"TRYAGAIN")
 
 
+def test_only_the_importer_can_abort_and_the_keys_go_first(local):
+    apply(local, "SET a 1")
+    assert b"taken over" in local.call("CLUSTER", "IMPORT", "ABORT", session=local.connect())
+    assert local.call("CLUSTER", "IMPORT", "ABORT") == b"OK"
+    assert b" ".join(argv[0] for argv in local.written).endswith(b"FLUSHALL FUNCTION EXEC REPLCONF")
+    assert local.call("INCR", "a") == 1
+    assert b"no import" in local.call("CLUSTER", "IMPORT", "ABORT")
+
+
 def test_the_stage_is_saved(local):
     restarted = Local(unsharded=True)
     restarted.server.restore_slot_state(local.server.slot_state.rdb_fields())
