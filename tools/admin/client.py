@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import socket
 import ssl
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple, TypeAlias
 
 import hiredis
 
 Arg: TypeAlias = str | bytes | int
 Address: TypeAlias = tuple[str, int]
+
+_IDLE_S = 0.9
+"""A server's `timeout` closes no connection sooner than this."""
+_LAST_REPLIES = ("ERR max number of clients", "ERR Protocol error", "DENIED")
+"""The errors after which a server closes the connection."""
 
 
 class AdminError(Exception):
@@ -84,7 +90,11 @@ NO_AUTH = Access()
 
 
 class Client:
-    """A connection to one node. It connects on the first call, and reconnects after a connection error."""
+    """A connection to one node. It connects on the first call, and reconnects after a connection error.
+
+    It also replaces a connection that the node has closed while it was idle. `setup` holds the requests that
+    give each new connection its state.
+    """
 
     def __init__(self, address: Address, access: Access = NO_AUTH, *, timeout_s: float = 5.0) -> None:
         self.address = address
@@ -92,7 +102,19 @@ class Client:
         self._timeout_s = timeout_s
         self._socket: socket.socket | None = None
         self._reader = hiredis.Reader()
-        self._has_replied = False
+        self._has_replied = self._is_pinned = False
+        self._sent_s = 0.0
+        self._close_reason = ""
+        self.setup: Sequence[Sequence[Arg]] = ()
+
+    @contextmanager
+    def pinned(self) -> Iterator[None]:
+        """Makes a closed connection an error, for requests that depend on an earlier one, such as SELECT."""
+        was_pinned, self._is_pinned = self._is_pinned, True
+        try:
+            yield
+        finally:
+            self._is_pinned = was_pinned
 
     def call(self, *args: Arg, timeout_s: float | None = None) -> Any:
         """Sends one command and returns its reply: bytes, an int, None or a list.
@@ -110,17 +132,20 @@ class Client:
         """Pipelines the commands and returns their replies. An error reply is returned as a ServerError."""
         if not requests:
             return []
+        data = b"".join(_pack(args) for args in requests)
         try:
+            self._drop_if_closed()
             connection = self._connected()
+            self._sent_s = time.monotonic()
             connection.settimeout(self._timeout_s if timeout_s is None else timeout_s)
-            connection.sendall(b"".join(_pack(args) for args in requests))
+            connection.sendall(data)
             return [self._reply(connection) for _ in requests]
         except TimeoutError as error:
             self.close()
             raise UnreachableError(f"{show(self.address)} does not answer") from error
         except OSError as error:
             self.close()
-            reason = str(error.strerror or error)
+            reason = self._close_reason or str(error.strerror or error)
             # A TLS port closes a plain connection without a reply.
             if isinstance(error, ConnectionResetError) and self._access.tls is None and not self._has_replied:
                 reason += " (if this is a TLS port, pass --tls)"
@@ -164,9 +189,22 @@ class Client:
             self._socket.close()
             self._socket = None
 
+    def _drop_if_closed(self) -> None:
+        """Looks before sending, because a request that has been sent may not be safe to repeat."""
+        if self._socket is None or self._is_pinned or time.monotonic() - self._sent_s < _IDLE_S:
+            return
+        self._socket.settimeout(0)
+        try:
+            while data := self._socket.recv(65536):
+                self._reader.feed(data)
+        except OSError as error:
+            if isinstance(error, BlockingIOError | TimeoutError | ssl.SSLWantReadError):
+                return
+        self.close()
+
     def _connected(self) -> socket.socket:
         if self._socket is None:
-            self._reader = hiredis.Reader()
+            self._reader, self._close_reason = hiredis.Reader(), ""
             self._socket = socket.create_connection(self.address, timeout=self._timeout_s)
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if self._access.tls is not None:
@@ -174,6 +212,9 @@ class Client:
             if self._access.login:
                 self._socket.sendall(_pack(("AUTH", *self._access.login)))
                 self._check_login(self._reply(self._socket))
+            for args in self.setup:
+                self._socket.sendall(_pack(args))
+                self._reply(self._socket)
         return self._socket
 
     def _check_login(self, reply: Any) -> None:
@@ -193,6 +234,8 @@ class Client:
         if not isinstance(reply, hiredis.ReplyError):
             return reply
         text = str(reply)
+        if text.startswith(_LAST_REPLIES):
+            self._close_reason = text
         return LoadingError(self, text) if text.startswith("LOADING ") else ServerError(self.address, text)
 
 

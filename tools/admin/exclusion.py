@@ -48,6 +48,7 @@ def exclusive_operation(cluster: Cluster, operation: Operation) -> Iterator[None
 
 def _set_name(clients: list[Client], name: str) -> None:
     for client in clients:
+        client.setup = [("CLIENT", "SETNAME", name)] if name else []
         with suppress(AdminError):
             client.call("CLIENT", "SETNAME", name)
 

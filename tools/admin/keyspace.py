@@ -36,7 +36,8 @@ def in_database(
         return client.pipeline(requests, timeout_s=timeout_s)
     # Not pipelined: if SELECT failed, the requests would run in the wrong database.
     client.call("SELECT", database)
-    return client.pipeline([*requests, ("SELECT", 0)], timeout_s=timeout_s)[:-1]
+    with client.pinned():
+        return client.pipeline([*requests, ("SELECT", 0)], timeout_s=timeout_s)[:-1]
 
 
 def count_in_slots(client: Client, slots: Sequence[int]) -> list[int]:
