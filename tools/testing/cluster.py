@@ -13,8 +13,10 @@ from typing import Any, Self
 
 from starling.tools.admin.client import Access, AdminError, ServerError, show
 from starling.tools.admin.form import form, own_view, view
+from starling.tools.admin.keyspace import database_sizes
 from starling.tools.admin.membership import add_node, del_node
 from starling.tools.admin.plan import Assignment, assign_roles
+from starling.tools.admin.refusals import Refusal
 from starling.tools.testing.health import refusal
 from starling.tools.testing.network import Network, has_own_addresses, own_address
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node
@@ -344,7 +346,10 @@ class Cluster(RunningCluster):
             try:
                 node.admin.call_all([("FLUSHALL",), ("FUNCTION", "FLUSH")])
             except ServerError as error:
-                return refusal(node.admin, error)
+                if not Refusal.UNKNOWN_COMMAND.matches(error):
+                    return refusal(node.admin, error)
+                if database_sizes(node.admin):  # Without FLUSHALL, reset() must recreate the cluster.
+                    raise
             if node.admin.call("WAIT", self.options.replicas, 1000) < self.options.replicas:
                 return f"{node} is waiting for its replicas"
         for node in self.nodes:

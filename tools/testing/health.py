@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from starling.tools.admin.client import Client, ServerError, UnreachableError
+from starling.tools.admin.refusals import Refusal
 from starling.tools.admin.replicas import missing
 from starling.tools.admin.slots import SLOT_COUNT, ranges, show_ranges
 from starling.tools.admin.topology import Member, parse_nodes
@@ -62,7 +63,12 @@ def write(client: Client, key: str) -> None:
     DEL alone is not enough: deleting a missing key changes nothing, so it succeeds even on a primary that
     rejects writes with NOREPLICAS.
     """
-    client.call_all([("SET", key, ""), ("DEL", key)])
+    try:
+        client.call_all([("SET", key, ""), ("DEL", key)])
+    except ServerError as error:
+        if not Refusal.UNKNOWN_COMMAND.matches(error):
+            raise
+        client.call("GETDEL", key)  # Hardening guides disable DEL.
 
 
 def unserved(clients: Iterable[Client], key: str) -> str:
