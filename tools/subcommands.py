@@ -13,6 +13,7 @@ from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
 from starling.hot_path import IS_COMPILED
 from starling.tools.admin.autopilot.subcommands import app as autopilot_app
 from starling.tools.admin.client import AdminError
+from starling.tools.admin.preflight import with_directive
 from starling.tools.admin.subcommands import app as admin_app
 from starling.tools.admin.urls import redacted
 from starling.tools.backup.subcommands import app as backup_app
@@ -108,6 +109,6 @@ def run(args: list[str]) -> int:
     except KeyboardInterrupt:
         return 130
     except (AdminError, OSError) as error:
-        print_error(redacted(f"starling: {error}"))
+        print_error(redacted(with_directive(f"starling: {error}")))
         return 1
     return 0

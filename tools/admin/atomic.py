@@ -40,6 +40,7 @@ _CANNOT_MIGRATE = {
     "WRONGPASS": _LOGIN_HINT,
     "AUTH": _LOGIN_HINT,
     "NOPERM": "",
+    "unknown command": " (rename-command has disabled it)",
 }
 """Parts of the errors that no retry cures, but that key-by-key migration avoids, each with a hint for the
 user. For example, masterauth may be unset, whereas MIGRATE carries this process's credentials.

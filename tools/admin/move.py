@@ -26,6 +26,7 @@ from starling.tools.admin.keyspace import count_in_slots
 from starling.tools.admin.migrations import Dialect, dialect_of
 from starling.tools.admin.plan import Move
 from starling.tools.admin.progress import MoveProgress
+from starling.tools.admin.rehearsal import rehearse, require_memory
 from starling.tools.admin.retry import UnstableClusterError, retry
 from starling.tools.admin.slot_usage import Volume, rough_volumes, total
 from starling.tools.admin.slots import SLOT_COUNT, show_ranges
@@ -154,6 +155,7 @@ class _Mover:
                 if method is Method.ATOMIC:
                     raise MoveError(f"cannot migrate atomically: {error}. {self._summary()}") from error
                 report(f"Moving slots key by key: {error}")
+                self._rehearse(slots, source_id, target_id)
                 self._opened.difference_update(group)
                 is_atomic = False
                 continue
@@ -163,6 +165,19 @@ class _Mover:
                 continue
             slots = slots[len(group) :]
             self._next_start_s = started_s + size / rate
+
+    def _rehearse(self, slots: list[int], source_id: str, target_id: str) -> None:
+        volumes = {slot: self._pace.volumes.get(slot, Volume()) for slot in slots}
+
+        def attempt() -> None:
+            target = self._primary(target_id)
+            require_memory(self._cluster, target, total(volumes.values()).size)
+            rehearse(self._cluster, self._primary(source_id), target, volumes)
+
+        try:
+            retry(self._cluster, attempt, lambda: 0)
+        except AdminError as error:
+            raise MoveError(f"{str(error).rstrip('.')}. {self._summary()}") from error
 
     def _next_group(self, slots: list[int], target_id: str, is_atomic: bool, rate: float) -> list[int]:
         """Returns the first of these slots, as many as should move together."""

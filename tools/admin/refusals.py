@@ -24,6 +24,7 @@ class Refusal(Enum):
     NO_MIGRATIONS = "No migrations ongoing"
     NO_SUCH_KEY = "no such key"
     NO_DATA_CHECK = "Unrecognized REPLCONF option|syntax error"
+    INVALID_WRITE = "syntax error|unknown command|permissions to run"
     ALREADY_RUNNING = "already in progress"
 
     def matches(self, error: ServerError) -> bool:

@@ -47,7 +47,8 @@ def _limits(primary: Client) -> dict[str, int]:
     try:
         pairs = primary.call_all([("CONFIG", "GET", name) for name in _LIMITS])
     except ServerError:
-        return {}  # Some hosted services disable CONFIG.
+        # Without CONFIG, INFO shows only that at least one replica is needed.
+        return {_LIMITS[1]: 1} if "min_slaves_good_slaves" in primary.text("INFO", "replication") else {}
     # Redis has only min-replicas-to-write.
     found = {pair[0].decode(): int(pair[1]) for pair in pairs if pair}
     return {name: value for name, value in found.items() if value}

@@ -18,10 +18,11 @@ from starling.tools.admin.migrations import cluster_migrations, common_dialect
 from starling.tools.admin.move import Method, MoveStoppedError, Pace, estimate_volumes, move_slots
 from starling.tools.admin.plan import Move, balance, balance_by_cost
 from starling.tools.admin.progress import progress
+from starling.tools.admin.rehearsal import rehearse, require_memory
 from starling.tools.admin.replicas import missing, shortage
 from starling.tools.admin.slot_usage import Volume, key_counts, memory_bytes, total
 from starling.tools.admin.slots import SLOT_COUNT, show_ranges
-from starling.tools.admin.topology import Cluster
+from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.units import show_bytes
 from starling.tools.admin.waiting import WaitTimeoutError, wait_until
 from starling.tools.output import out, print_error, say
@@ -115,11 +116,16 @@ def run_moves(
     """Shows the plan and, unless this is a dry run, moves the slots once `confirm` has returned."""
     _require_no_migration(cluster, {move.slot for move in moves})
     volumes = estimate_volumes(cluster, moves)
-    _show_plan(cluster, moves, volumes, options.method)
+    by_keys = _show_plan(cluster, moves, volumes, options.method)
     targets = [cluster.find(target_id) for target_id in sorted({move.target_id for move in moves})]
     for target in targets:
         if reason := shortage(cluster.client(target), len(cluster.replicas_of(target))):
             raise AdminError(f"cannot give slots to {target.title}: {reason}")
+        routes = [(source, slots) for source, to, slots in by_keys if to.id == target.id]
+        if size := sum(volumes[slot].size for _, slots in routes for slot in slots):
+            require_memory(cluster, target, size)
+        for source, slots in routes:
+            rehearse(cluster, source, target, {slot: volumes[slot] for slot in slots})
     if options.is_dry_run:
         say(f"[OK] Dry run: {len(moves)} slots would move. Nothing was changed")
         return
@@ -145,8 +151,11 @@ def run_moves(
 
 def _show_plan(
     cluster: Cluster, moves: Sequence[Move], volumes: Mapping[int, Volume], method: Method
-) -> None:
-    """Prints what moves between each pair of primaries. Raises AdminError if `method` is impossible."""
+) -> list[tuple[Member, Member, list[int]]]:
+    """Prints what moves between each pair of primaries, and returns the source, target and slots of the
+    key-by-key moves. Raises AdminError if `method` is impossible.
+    """
+    by_keys = []
     routes: dict[tuple[str, str], list[int]] = {}
     for move in moves:
         routes.setdefault((move.source_id, move.target_id), []).append(move.slot)
@@ -161,6 +170,9 @@ def _show_plan(
         keys, size = total([volumes[slot] for slot in slots])
         say(f"{len(slots)} slots from {source.title} to {target.title}: {show_ranges(slots)}")
         say(f"  {keys} keys, about {show_bytes(size)}, {'atomically' if is_atomic else 'key by key'}")
+        if not is_atomic:
+            by_keys.append((source, target, slots))
+    return by_keys
 
 
 def _require_owned(cluster: Cluster, slots: set[int]) -> None:

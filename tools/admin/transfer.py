@@ -27,12 +27,22 @@ SLOTS_AT_ONCE = 32
 """The number of slots migrated together. They share round trips and the nodes' writes to nodes.conf."""
 SLOTS_AT_ONCE_MAX = 256
 TIMEOUT_MS = 60_000
-_REPLY_TIMEOUT_S = TIMEOUT_MS / 1000 + 5
+REPLY_TIMEOUT_S = TIMEOUT_MS / 1000 + 5
 
 
 def set_slots(client: Client, slots: Sequence[int], *arguments: str) -> None:
     """Sends CLUSTER SETSLOT for each slot. Raises ServerError or UnreachableError."""
     client.call_all([("CLUSTER", "SETSLOT", slot, *arguments) for slot in slots])
+
+
+def migrate_command(cluster: Cluster, database: int, source: Member, target: Member) -> list[Arg]:
+    """Returns a MIGRATE command without its keys."""
+    # Use the target's address as the source knows it; `localhost` means a different host there.
+    members = cluster.views[source.id]
+    known = [one.address for one in members if one.id == target.id and one.address[0]]
+    login = cluster.access.login
+    auth = (("AUTH", "AUTH2")[len(login) - 1], *login) if login else ()
+    return ["MIGRATE", *(known or [target.address])[0], "", database, TIMEOUT_MS, *auth]
 
 
 class Transfer:
@@ -144,11 +154,11 @@ class Transfer:
         if database:
             # Check that the target has this database. If not, MIGRATE would restore the keys into database 0.
             in_database(self._cluster.client(target), database, [])
-        head = self._migrate_command(database, source, target)
+        head = migrate_command(self._cluster, database, source, target)
         requests = [[*head, *options, "KEYS", *keys] for keys in batches]
         sent = [{(database, key) for key in keys} - self._in_doubt for keys in batches]
         self._in_doubt.update(*sent)
-        replies = in_database(self._cluster.client(source), database, requests, timeout_s=_REPLY_TIMEOUT_S)
+        replies = in_database(self._cluster.client(source), database, requests, timeout_s=REPLY_TIMEOUT_S)
         busy = [isinstance(reply, ServerError) and "BUSYKEY" in reply.reply for reply in replies]
         for keys, names, reply, is_busy in zip(batches, sent, replies, busy, strict=True):
             if is_busy:
@@ -159,14 +169,6 @@ class Transfer:
                 self._progress.add(keys=len(keys))
         checked([reply for reply, is_busy in zip(replies, busy, strict=True) if not is_busy])
         return busy
-
-    def _migrate_command(self, database: int, source: Member, target: Member) -> list[Arg]:
-        # Use the target's address as the source knows it; `localhost` means a different host there.
-        members = self._cluster.views[source.id]
-        known = [one.address for one in members if one.id == target.id and one.address[0]]
-        login = self._cluster.access.login
-        auth = (("AUTH", "AUTH2")[len(login) - 1], *login) if login else ()
-        return ["MIGRATE", *(known or [target.address])[0], "", database, TIMEOUT_MS, *auth]
 
     def _migrate_singly(
         self, slot: int, database: int, keys: Sequence[bytes], source: Member, target: Member

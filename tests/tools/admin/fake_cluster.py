@@ -131,6 +131,10 @@ class FakeClient(Client):
 
     def _one(self, args: list[str]) -> Any:
         port, line = self.address[1], " ".join(args)
+        if args[-1] in ("-", "MIGRATE"):  # These requests only check that a command is allowed.
+            return self._error("ERR syntax error")
+        if args[0] == "MIGRATE" and "COPY" in args:
+            return self._error(f"ERR Target instance replied with error: MOVED 0 {HOST}:{port}")
         self._fake.log.append((port, line))
         self._fake.before(port, line)
         node = self._fake.nodes.get(port)
