@@ -32,6 +32,8 @@ from starling.tools.backup.target import Target
 
 _T = TypeVar("_T")
 
+LARGE_BYTES = 512 << 10
+"""Heavier values are sent in pieces. It is half of the smallest proto-max-bulk-len."""
 _ELEMENTS_PER_REQUEST = 1000
 _BYTES_PER_REQUEST = 256 << 10
 _ATTEMPTS = 5
@@ -40,6 +42,14 @@ _TYPES = {bytes: b"string", ListRecord: b"list", SetRecord: b"set", HashRecord: 
 _TYPES |= {SortedSetRecord: b"zset", StreamRecord: b"stream"}
 _LENGTH_COMMANDS = {bytes: b"STRLEN", ListRecord: b"LLEN", SetRecord: b"SCARD", HashRecord: b"HLEN"}
 _LENGTH_COMMANDS |= {SortedSetRecord: b"ZCARD", StreamRecord: b"XLEN"}
+_PIECE_COMMANDS = {
+    bytes: "APPEND GETRANGE",
+    ListRecord: "RPUSH LRANGE",
+    SetRecord: "SADD SMISMEMBER",
+    HashRecord: "HSET HMGET",
+    SortedSetRecord: "ZADD ZMSCORE",
+    StreamRecord: "RESTORE XADD XSETID XRANGE XINFO",
+}
 
 
 class LargeValue(NamedTuple):
@@ -49,6 +59,12 @@ class LargeValue(NamedTuple):
     key: bytes
     expire_ms: int
     pieces: Callable[[], Iterator[Record]]
+
+
+def piece_commands(piece: Record) -> list[str]:
+    """Returns the commands that write and compare a large value of this type, except its final rename."""
+    own = (*_PIECE_COMMANDS[type(piece)].split(), _LENGTH_COMMANDS[type(piece)].decode())
+    return [*own, "UNLINK", "EXISTS", "TYPE", "PEXPIRETIME"]
 
 
 def temporary_name(key: bytes) -> bytes:
@@ -161,7 +177,7 @@ class LargeTransfer:
     def _has_piece(self, name: bytes, piece: Record, position: int) -> bool:
         if isinstance(piece, HashRecord):
             return all(
-                self._has_fields(name, piece, some) for some in _slices(self._lasting(piece), _pair_bytes)
+                self._has_fields(name, piece, some) for some in slices(self._lasting(piece), _pair_bytes)
             )
         for request, expected in _lookups(name, piece, position):
             (found,) = self._run(request)
@@ -203,16 +219,17 @@ def _pair_bytes(pair: tuple[bytes, bytes]) -> int:
     return len(pair[0]) + len(pair[1])
 
 
-def _slices(items: Iterable[_T], size: Callable[[_T], int]) -> Iterator[list[_T]]:
+def slices(items: Iterable[_T], size: Callable[[_T], int]) -> Iterator[list[_T]]:
     """Splits the items into lists that each suit one request."""
     some: list[_T] = []
     total = 0
     for item in items:
-        some.append(item)
-        total += size(item)
-        if total >= _BYTES_PER_REQUEST or len(some) == _ELEMENTS_PER_REQUEST:
+        item_bytes = size(item)
+        if some and (total + item_bytes > _BYTES_PER_REQUEST or len(some) == _ELEMENTS_PER_REQUEST):
             yield some
             some, total = [], 0
+        some.append(item)
+        total += item_bytes
     if some:
         yield some
 
@@ -226,13 +243,13 @@ def _appends(name: bytes, piece: Record, position: int) -> Iterator[list[Request
             for at in range(0, len(piece), _BYTES_PER_REQUEST):
                 yield [(b"APPEND", name, piece[at : at + _BYTES_PER_REQUEST])]
         case ListRecord(items) | SetRecord(items):
-            for some in _slices(items, len):
+            for some in slices(items, len):
                 yield [(b"RPUSH" if isinstance(piece, ListRecord) else b"SADD", name, *some)]
         case SortedSetRecord(members):
-            for scored in _slices(members, lambda pair: len(pair[0])):
+            for scored in slices(members, lambda pair: len(pair[0])):
                 yield [(b"ZADD", name, *(arg for member, score in scored for arg in (repr(score), member)))]
         case HashRecord(fields, _, expiries):
-            for pairs in _slices(fields.items(), _pair_bytes):
+            for pairs in slices(fields.items(), _pair_bytes):
                 timed = (
                     [(field, expiries[field]) for field, _ in pairs if field in expiries] if expiries else []
                 )
@@ -253,14 +270,14 @@ def _lookups(name: bytes, piece: Record, position: int) -> Iterator[tuple[Reques
                 text = piece[at : at + _BYTES_PER_REQUEST]
                 yield (b"GETRANGE", name, position + at, position + at + len(text) - 1), text
         case ListRecord(items):
-            for some in _slices(items, len):
+            for some in slices(items, len):
                 yield (b"LRANGE", name, position, position + len(some) - 1), some
                 position += len(some)
         case SetRecord(items):
-            for some in _slices(items, len):
+            for some in slices(items, len):
                 yield (b"SMISMEMBER", name, *some), [1] * len(some)
         case SortedSetRecord(members):
-            for scored in _slices(members, lambda pair: len(pair[0])):
+            for scored in slices(members, lambda pair: len(pair[0])):
                 yield (b"ZMSCORE", name, *(member for member, _ in scored)), [score for _, score in scored]
         case StreamRecord():
             for node in piece.nodes:

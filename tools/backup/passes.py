@@ -19,7 +19,7 @@ from starling.tools.admin.client import AdminError, ServerError
 from starling.tools.backup import values
 from starling.tools.backup.inputs import Inputs
 from starling.tools.backup.large_key import LargeKey
-from starling.tools.backup.large_values import LargeTransfer, LargeValue
+from starling.tools.backup.large_values import LARGE_BYTES, LargeTransfer, LargeValue
 from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.router import Request, Sender
 from starling.tools.backup.survey import Survey
@@ -27,8 +27,6 @@ from starling.tools.backup.target import Target
 
 BATCH_KEYS = 4000
 _BATCH_BYTES = 2 << 20
-_LARGE_BYTES = 512 << 10
-"""Heavier values are sent in pieces. It is half of the smallest proto-max-bulk-len."""
 
 
 class _Exchange(NamedTuple):
@@ -131,6 +129,7 @@ class Passes:
 
     def _work(self) -> Iterator[_Batch | LargeValue]:
         batch, batch_bytes, now_ms = _Batch(0), 0, self._target.now_ms()
+        room = min(_BATCH_BYTES, self._target.reply_limit.size_bytes // 4)
         for slot, key in self._inputs.selected_keys(self._survey.skipped()):
             if isinstance(key, UnsupportedKey) or (key.expire_ms and key.expire_ms <= now_ms):
                 continue
@@ -144,10 +143,10 @@ class Passes:
                 if not record.fields:
                     continue
             size = len(record) if type(record) is bytes else values.weight(record)
-            if size > _LARGE_BYTES:
+            if size > LARGE_BYTES:
                 yield LargeValue(key.database, key.key, key.expire_ms, partial(_one_piece, record))
                 continue
-            if key.database != batch.database or batch_bytes > _BATCH_BYTES or len(batch.keys) >= BATCH_KEYS:
+            if key.database != batch.database or batch_bytes + size > room or len(batch.keys) >= BATCH_KEYS:
                 if batch.keys:
                     yield batch
                 batch, batch_bytes, now_ms = _Batch(key.database), 0, self._target.now_ms()

@@ -18,6 +18,7 @@ from rich.console import Console
 from starling.protocol.rdb.errors import quote_key
 from starling.tools.admin import retry
 from starling.tools.admin.client import AdminError, show
+from starling.tools.admin.preflight import require_commands, require_size
 from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.units import counted
 from starling.tools.admin.waiting import wait_until
@@ -64,6 +65,7 @@ class Restore:
             self._patiently(self._check_target)
             with closing(self._patiently(partial(Router, self._nodes, self._say))) as router:
                 passes = Passes(self._inputs, self._survey, self._target, router)
+                router.require_writable(self._survey.slot_keys)
                 confirm(self._question(passes))
                 self.has_written = True
                 keys = self._write_and_verify(passes)
@@ -134,7 +136,7 @@ class Restore:
 
     def _check_target(self) -> None:
         layout = self._nodes.layout()
-        if layout.uncovered & self._survey.slots:
+        if layout.uncovered.intersection(self._survey.slot_keys):
             # A primary that has just failed may soon be replaced.
             kind = retry.UnstableClusterError if layout.unreachable else AdminError
             raise kind(layout.describe_uncovered())
@@ -142,8 +144,17 @@ class Restore:
             if not self._target.has_database(database):
                 raise AdminError(
                     f"the files have {counted(keys, 'key')} in database {database}, which the target lacks. "
-                    "Pass --database N to restore one database into database 0"
+                    "Raise its `databases` unless it is sharded. Pass --database N to "
+                    "restore one database into database 0"
                 )
+        survey = self._survey
+        rename = ["RENAME" if self._options.replace else "RENAMENX"] * survey.has_large_values
+        for shard in layout.serving:
+            primary = self._nodes.client(shard.primary)
+            require_commands(primary, [*sorted(survey.commands), *rename])
+            require_size(primary, survey.largest_bytes)
+        if not survey.superseded:
+            self._target.require_memory(layout, survey.slot_bytes)
         conflicts = functions.conflicts(self._target.primaries(layout), self._survey.libraries)
         if conflicts and not self._options.replace:
             raise AdminError(

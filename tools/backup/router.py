@@ -5,13 +5,15 @@ from __future__ import annotations
 import time
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeAlias
 
 from starling.tools.admin import retry
 from starling.tools.admin.client import Address, AdminError, Arg, Clients, ServerError, checked
 from starling.tools.admin.keyspace import in_database
+from starling.tools.admin.preflight import with_directive
+from starling.tools.admin.refusals import Refusal, ignoring
 from starling.tools.admin.slots import SLOT_COUNT
 from starling.tools.backup.layout import Nodes
 
@@ -69,6 +71,14 @@ class Router(Sender):
         sent = self._send(database, slots, requests, range(len(requests)), {})
         return lambda: self._finish(database, slots, requests, sent)
 
+    def require_writable(self, slot_keys: Mapping[int, bytes]) -> None:
+        """Sends each owner an invalid SET, which gets as far as its syntax error only where a write would."""
+        slots = [*{self._owners[slot]: slot for slot in slot_keys}.values()]
+        requests: list[Request] = [(b"SET", slot_keys[slot], b"", b"-") for slot in slots]
+        for reply in self._finish(0, slots, requests, self._send(0, slots, requests, range(len(slots)), {})):
+            with ignoring(Refusal.INVALID_WRITE):
+                checked([reply])
+
     def _send(
         self,
         database: int,
@@ -122,7 +132,7 @@ class Router(Sender):
                 raise AdminError(f"gave up after retrying for {retry.RETRY_S:.0f} s: {reason}")
             if waited_s > 1 and not reported:
                 reported = True
-                self._report(f"retrying: {reason}")
+                self._report(with_directive(f"retrying: {reason}"))
             asks = self._follow_redirects(failed, replies)
             if errors or rounds > _REDIRECTS_WITHOUT_PAUSE:
                 self._pause_and_reload()

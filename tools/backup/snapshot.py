@@ -13,12 +13,17 @@ from typing import NamedTuple
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.client import Client, ServerError, UnreachableError, info, show
 
+EXPORT_ADVICE = "export an RDB file (BGSAVE, or the service's export) and run `starling restore TARGET FILE`"
 _POLL_S = 0.02
 _ACK_PERIOD_S = 0.25
 _SILENCE_S_MAX = 60.0
 """The default of repl-timeout. A node that is preparing a snapshot sends a newline every second."""
 _LINE_BYTES_MAX = 4096
 _CHUNK_BYTES = 256 << 10
+_CLOSED = (
+    "the node closed the connection; see its log, and check its client-output-buffer-limit for replicas, "
+    "repl-timeout and repl-diskless-sync"
+)
 
 
 class Position(NamedTuple):
@@ -50,7 +55,8 @@ class SnapshotConnection(Client):
         if name == "valkey":
             # Valkey 9 sends an older RDB format, without field TTLs, to a replica of unknown version.
             options.append(("version", version))
-        for reply in self.pipeline([("REPLCONF", *option) for option in options]):
+        self.setup = [("REPLCONF", *option) for option in options]
+        for reply in self.pipeline(self.setup):
             # Old releases answer ERR to the options that they lack, and work without them.
             if isinstance(reply, ServerError) and reply.code != "ERR":
                 raise reply
@@ -97,6 +103,8 @@ class SnapshotConnection(Client):
     def _send(self, *argv: bytes) -> None:
         try:
             self._connected().sendall(encode_command(argv))
+        except (BrokenPipeError, ConnectionResetError) as error:
+            raise self._broken(_CLOSED) from error
         except OSError as error:
             raise self._broken(error.strerror or str(error)) from error
 
@@ -121,10 +129,12 @@ class SnapshotConnection(Client):
                 data = connection.recv(_CHUNK_BYTES)
             except TimeoutError:
                 continue
+            except ConnectionResetError:
+                data = b""
             except OSError as error:
                 raise self._broken(error.strerror or str(error)) from error
             if not data:
-                raise self._broken("the node closed the connection; see its log")
+                raise self._broken(_CLOSED)
             return data
         raise self._broken(f"the node sent nothing for {_SILENCE_S_MAX:.0f} s")
 

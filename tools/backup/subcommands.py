@@ -18,6 +18,7 @@ import typer
 
 from starling.tools.admin.access import other_server, with_access
 from starling.tools.admin.client import Access, AdminError, ServerError, parse_address
+from starling.tools.admin.preflight import DeniedError, with_directive
 from starling.tools.admin.subcommands import Yes, confirm
 from starling.tools.backup.layout import Nodes
 from starling.tools.output import out, print_error, say
@@ -61,12 +62,14 @@ def backup(
 ) -> None:
     """Back up a Starling, Redis or Valkey cluster or server: one RDB file per shard, and a manifest."""
     from starling.tools.backup.backup import Backup, BackupOptions
+    from starling.tools.backup.snapshot import EXPORT_ADVICE
 
     try:
         with _sigterm_as_interrupt(), closing(Nodes(parse_address(where), access, say)) as nodes:
             Backup(nodes, BackupOptions(consistent, allow_partial, timeout), out).run(folder)
     except ServerError as error:
-        raise AdminError(_explain(error, BACKUP_RULES)) from error
+        advice = f". Without PSYNC, {EXPORT_ADVICE}" if "'psync'" in error.reply.lower() else ""
+        raise AdminError(_explain(error, BACKUP_RULES) + advice) from error
 
 
 @app.command()
@@ -108,7 +111,7 @@ def restore(
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)
-        reason = "interrupted" if is_interrupt else _explain(error, RESTORE_RULES)
+        reason = "interrupted" if is_interrupt else with_directive(_explain(error, RESTORE_RULES))
         has_written = run is not None and run.has_written
         outcome = "The restore is incomplete; it can be run again" if has_written else "Nothing was changed"
         print_error(f"starling: {reason}" + ("" if outcome.lower() in reason else f". {outcome}"))
@@ -168,7 +171,7 @@ def import_(
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)
-        reason = "interrupted" if is_interrupt else _explain(error, IMPORT_RULES)
+        reason = "interrupted" if is_interrupt else with_directive(_explain(error, IMPORT_RULES))
         outcome = run.outcome() if run is not None else ""
         print_error(f"starling: {reason}" + (f". {outcome}" if outcome else ""))
         raise typer.Exit(130 if is_interrupt else INCOMPLETE if outcome else 1) from error
@@ -176,11 +179,12 @@ def import_(
 
 def _explain(error: BaseException, acl_rules: str) -> str:
     """Returns an error's message, with advice for the error replies that the user can do something about."""
+    is_denied = isinstance(error, DeniedError) and error.denial.by_acl
     advice = {
         "NOPERM": f"The user needs the ACL rules `{acl_rules}`",
         "NOAUTH": "Pass --password or set REDISCLI_AUTH",
         "OOM": "Raise the target's maxmemory, or add shards",
-    }.get(error.code if isinstance(error, ServerError) else "")
+    }.get(error.code if isinstance(error, ServerError) else "NOPERM" if is_denied else "")
     return str(error).rstrip(".") + (f". {advice}" if advice else "")
 
 

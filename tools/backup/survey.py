@@ -7,17 +7,22 @@ from collections.abc import Iterator
 
 from starling.protocol.rdb.errors import CorruptPayload, UnsupportedKey
 from starling.protocol.rdb.file_records import KeyRecord
-from starling.protocol.rdb.records import HashRecord, Record, StreamRecord
+from starling.protocol.rdb.records import HashRecord, ListRecord, Record, StreamRecord
 from starling.tools.admin.client import AdminError
 from starling.tools.backup import values
 from starling.tools.backup.duplicates import Duplicates
 from starling.tools.backup.functions import Libraries, library_name
 from starling.tools.backup.inputs import InputFile, Inputs
 from starling.tools.backup.large_key import LargeKey
-from starling.tools.backup.large_values import stream_frame
+from starling.tools.backup.large_values import LARGE_BYTES, piece_commands, stream_frame
 from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.rdb_file import UnreadableFileError
 from starling.tools.backup.target import Target
+
+_KEY_BYTES = 24
+"""No server stores a key with less overhead."""
+_INTEGER_BYTES = 20
+"""A string of up to this length may be stored as an integer."""
 
 
 class Survey:
@@ -29,7 +34,15 @@ class Survey:
         self.expired = 0
         self.superseded = 0
         """The number of keys that occur again in a later file."""
-        self.slots: set[int] = set()
+        self.slot_keys: dict[int, bytes] = {}
+        """One key of each slot that has any."""
+        self.slot_bytes: dict[int, int] = defaultdict(int)
+        """The least memory that each slot needs on any server."""
+        self.commands: set[str] = set()
+        """The commands that write and compare the keys."""
+        self.has_large_values = False
+        self.largest_bytes = 0
+        """The size of the longest string or element."""
         self.libraries: Libraries = {}
         self.ambiguous_libraries: set[str] = set()
         self.unsupported = Findings()
@@ -64,7 +77,8 @@ class Survey:
             self.superseded = self._duplicates.finish()
 
     def _read(self, file: InputFile, stage: Stage) -> None:
-        selected, now_ms, limit = self._inputs.database, self._target.now_ms(), self._target.bulk_bytes_max
+        selected, now_ms = self._inputs.database, self._target.now_ms()
+        limit = min(LARGE_BYTES, self._target.reply_limit.size_bytes)
         for slot, key in self._inputs.keys(file, self._add_library):
             self._number += 1
             stage.keys += 1
@@ -77,16 +91,19 @@ class Survey:
                 self.expired += 1
                 continue
             self.keys[key.database if selected is None else 0] += 1
-            self.slots.add(slot)
+            self.slot_keys[slot] = key.key
+            self.slot_bytes[slot] += len(key.key) + _KEY_BYTES
             if self._duplicates is not None:
                 self._duplicates.add(self._number, key.database, key.key)
             if (
                 type(key) is KeyRecord
                 and type(key.record) is bytes
                 and len(key.record) + len(key.key) < limit
+                and "SET" in self.commands
             ):
-                continue
-            if problem := self._problem(key):
+                if len(key.record) > _INTEGER_BYTES:
+                    self.slot_bytes[slot] += len(key.record)
+            elif problem := self._examine(slot, key):
                 self.unfit.add(key.database, key.key, problem)
 
     def _add_library(self, code: bytes) -> None:
@@ -95,19 +112,42 @@ class Survey:
             self.ambiguous_libraries.add(name)
         self.libraries[name] = code
 
-    def _problem(self, key: KeyRecord | LargeKey) -> str:
-        """Returns why the target cannot hold the key, or ""."""
-        limit = self._target.bulk_bytes_max
-        string_bytes, largest = 0, len(key.key)
+    def _examine(self, slot: int, key: KeyRecord | LargeKey) -> str:
+        """Records what the key needs. Returns why the target cannot hold it, or ""."""
+        target = self._target
+        string_bytes, total_bytes, largest = 0, 0, len(key.key)
         for index, piece in enumerate([key.record] if isinstance(key, KeyRecord) else key.pieces()):
             if self._needs_field_expiry(piece):
                 return "the target does not support hash field TTLs"
+            if not index:
+                self._add_commands(key, piece)
+            sizes = [*map(len, values.elements(piece))]
+            total_bytes += sum(sizes)
             if isinstance(piece, bytes):
                 string_bytes += len(piece)
-            elif isinstance(piece, StreamRecord) and piece.groups and not index:
-                largest = max(largest, len(stream_frame(piece, self._target)))
-            largest = max(largest, string_bytes, *map(len, values.elements(piece)))
-        return f"needs a proto-max-bulk-len of {largest:,} bytes" if largest > limit else ""
+            else:
+                largest = max([largest, *sizes])
+            if isinstance(piece, StreamRecord):  # Its entries share their field names in memory.
+                if piece.groups and not index:
+                    largest = max(largest, len(stream_frame(piece, target)))
+            elif not (isinstance(piece, ListRecord) and target.may_compress_lists):
+                self.slot_bytes[slot] += sum([size if size > _INTEGER_BYTES else 1 for size in sizes])
+        self.largest_bytes = max(self.largest_bytes, largest, string_bytes)
+        for size, limit in (
+            (string_bytes, target.string_limit),
+            (largest, target.request_limit),
+            (max(largest, min(total_bytes, LARGE_BYTES)), target.reply_limit),
+        ):
+            if size > limit.size_bytes:
+                return f"needs a {limit.directive} of {size:,} bytes"
+        return ""
+
+    def _add_commands(self, key: KeyRecord | LargeKey, piece: Record) -> None:
+        if isinstance(key, KeyRecord) and values.weight(piece) <= LARGE_BYTES:
+            self.commands.update(values.commands(key))
+        else:
+            self.has_large_values = True
+            self.commands.update(piece_commands(piece), ["PEXPIREAT"] if key.expire_ms else [])
 
     def _needs_field_expiry(self, piece: Record) -> bool:
         if self._target.has_field_expiry or not isinstance(piece, HashRecord) or not piece.expiries:

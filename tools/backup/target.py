@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import re
 import time
+from collections.abc import Mapping
 from contextlib import suppress
 
 from starling.protocol.rdb import versions
 from starling.tools.admin.client import AdminError, Client, ServerError, config, info, show
 from starling.tools.admin.keyspace import database_sizes
+from starling.tools.admin.preflight import reply_limit, request_limit
+from starling.tools.admin.refusals import Refusal
 from starling.tools.admin.retry import UnstableClusterError
+from starling.tools.admin.units import show_bytes
 from starling.tools.backup.layout import Layout, Nodes
 
-_BULK_BYTES_DEFAULT = 512 << 20
 _REDIS_VERSIONS = (
     ((8, 8), versions.REDIS_8_8),
     ((8, 6), versions.REDIS_8_6),
@@ -25,7 +28,7 @@ _REDIS_VERSIONS = (
 class Target:
     """The cluster or standalone server that is restored into. Limits are those of its weakest primary.
 
-    `rdb_version` selects the encoding of RESTORE payloads, and `bulk_bytes_max` is proto-max-bulk-len.
+    `rdb_version` selects the encoding of RESTORE payloads.
     """
 
     def __init__(self, nodes: Nodes) -> None:
@@ -40,8 +43,9 @@ class Target:
         self.rdb_version = min(map(_rdb_version, servers))
         is_starling = all("starling_version" in fields for fields in servers)
         self.has_field_expiry = is_starling or versions.has_field_expiry(self.rdb_version)
-        limits = (config(client, "proto-max-bulk-len") for client in clients)
-        self.bulk_bytes_max = min(int(limit or _BULK_BYTES_DEFAULT) for limit in limits)
+        self.string_limit = request_limit(clients, ["proto-max-bulk-len"])
+        self.request_limit, self.reply_limit = request_limit(clients), reply_limit(clients)
+        self.may_compress_lists = any(config(client, "list-compress-depth") != "0" for client in clients)
         self._clock_ahead_ms = 0
         with suppress(ServerError):
             seconds, microseconds = map(int, clients[0].call("TIME"))
@@ -74,11 +78,22 @@ class Target:
     def count_evictions(self) -> int:
         return sum(int(info(client, "stats").get("evicted_keys", 0)) for client in self.primaries())
 
+    def require_memory(self, layout: Layout, slot_bytes: Mapping[int, int]) -> None:
+        """Raises AdminError if a shard could not hold its part of the data even if it were empty."""
+        for shard in layout.serving:
+            needed = sum(size for slot, size in slot_bytes.items() if slot in shard.slots)
+            maxmemory = int(info(self._nodes.client(shard.primary), "memory").get("maxmemory", 0))
+            if 0 < maxmemory < needed:
+                raise AdminError(
+                    f"the keys need at least {show_bytes(needed)} on {show(shard.primary)}, "
+                    f"but its maxmemory is {show_bytes(maxmemory)}"
+                )
+
     def has_database(self, database: int) -> bool:
         for client in self.primaries() if database else ():
             selected, _ = client.pipeline([("SELECT", database), ("SELECT", 0)])
             if isinstance(selected, ServerError):
-                if selected.code != "ERR":
+                if selected.code != "ERR" or Refusal.UNKNOWN_COMMAND.matches(selected):
                     raise selected
                 return False
         return True

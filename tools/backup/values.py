@@ -94,6 +94,12 @@ def read_requests(key: KeyRecord) -> tuple[Request, ...]:
     return (b"DUMP", name), expiry
 
 
+def commands(key: KeyRecord) -> list[str]:
+    """Returns the names of the commands in write_request() and read_requests()."""
+    reads = (name.decode() for name, *_ in read_requests(key) if isinstance(name, bytes))
+    return ["SET" if type(key.record) is bytes else "RESTORE", *reads]
+
+
 def has_wrong_type(replies: Sequence[Any]) -> bool:
     """Whether a reply is WRONGTYPE. Raises any other error reply."""
     for reply in replies:

@@ -1,6 +1,7 @@
 """The steps of `starling import`, in an order in which the two sides never both accept writes.
 
-1. The target starts an import, and so refuses writes. It gets the source's snapshot, and then its stream.
+1. If the source's snapshot suits the target, the target starts an import, and so refuses writes. It gets the
+   snapshot, and then the stream.
 2. The source is *fenced*: it becomes a read-only replica of the target. The pause before that only spares its
    clients errors while neither side accepts writes, so nothing depends on how long it lasts.
 3. The target gets the rest of the stream, and its import is marked complete on all its nodes.
@@ -14,20 +15,22 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 
 from rich.console import Console
 
 from starling.tools.admin import retry
 from starling.tools.admin.client import Address, AdminError, config, info, key_count, numeric, show
+from starling.tools.admin.preflight import DeniedError, denials, require_commands, require_size
 from starling.tools.admin.refusals import hidden_cluster, sentinel_port
+from starling.tools.admin.replicas import shortage
 from starling.tools.admin.units import counted
 from starling.tools.admin.waiting import wait_until
 from starling.tools.backup import functions
 from starling.tools.backup.inputs import Inputs
-from starling.tools.backup.layout import Nodes, Shard
+from starling.tools.backup.layout import ALL_SLOTS, Nodes, Shard
 from starling.tools.backup.passes import Passes
 from starling.tools.backup.progress import Stage
 from starling.tools.backup.snapshot import SnapshotConnection
@@ -53,7 +56,7 @@ class Import:
         self._nodes = nodes
         self._upstream = upstream
         self._console = console
-        self._has_begun = self._has_ended = False
+        self._has_begun = self._has_ended = self._is_undone = False
 
     def outcome(self) -> str:
         """Describes the state after a failure, or returns "" if nothing was changed."""
@@ -61,7 +64,14 @@ class Import:
             return "The target has all the data and accepts writes"
         if self._source.is_fenced and self._has_begun:
             return "The source refuses writes, and the target may too. Run the import again to finish"
-        return "The source remains the primary, and the import can be run again" if self._has_begun else ""
+        if not self._has_begun:
+            return ""
+        target = (
+            "is empty again"
+            if self._is_undone
+            else "refuses writes until then, or `CLUSTER IMPORT END FORCE`"
+        )
+        return f"The source remains the primary, and the import can be run again. The target {target}"
 
     def run(self, confirm: Callable[[str], None]) -> None:
         """Raises AdminError unless the target ends up as the only side that accepts writes."""
@@ -111,7 +121,7 @@ class Import:
         entry = nodes.client(nodes.entry)
         if not nodes.is_cluster and (wrong_port := hidden_cluster(entry) or sentinel_port(entry)):
             raise AdminError(wrong_port)
-        if not nodes.is_cluster or config(entry, "cluster-unsharded") == "no":
+        if not nodes.is_cluster or self._is_sharded():
             raise AdminError(
                 f"{show(nodes.entry)} is not the cluster port of an unsharded cluster. "
                 "Use `starling backup` and `starling restore` for other targets"
@@ -119,6 +129,7 @@ class Import:
         old, shard = source.inspect(), self._shard()
         primary = nodes.client(shard.primary)
         new = info(primary)
+        require_commands(primary, ["CLUSTER IMPORT", "CLUSTER IMPORTAPPLY", "WAIT", "FUNCTION LIST"])
         if old["role"] != "master":
             if not self._replicates_target(old):
                 raise AdminError(f"the source is a replica; import its primary, {show(_primary_of(old))}")
@@ -128,37 +139,77 @@ class Import:
         elif "import_stage" not in new and (key_count(new) or functions.installed(primary)):
             what = counted(key_count(new), "key") if key_count(new) else "function libraries"
             raise AdminError(f"the target is not empty: it has {what}")
+        if reason := shortage(primary, len(nodes.addresses) - 1):
+            raise AdminError(f"cannot import into {show(shard.primary)}: {reason}")
         if not self._upstream and _is_loopback(shard.primary) and not _is_loopback(source.client.address):
             raise AdminError(f"{show(shard.primary)} is another host for the source. Pass --replicate-from")
         with source.blamed():
             source.sentinels.discover(source.client)
         if not old.get("config_file"):
             self._say("warning: the source has no config file, so it will accept writes again if it restarts")
+        if source.pause_denial is not None:
+            self._say(f"warning: writes will fail during the switch, as the source {source.pause_denial}")
         unfinished = f", discarding the {counted(key_count(new), 'key')} of an unfinished import,"
         confirm(
             f"Import {counted(key_count(old), 'key')} from {show(source.client.address)} into "
             f"{show(nodes.entry)}{unfinished if 'import_stage' in new else ''} and make the source read-only?"
         )
 
+    def _is_sharded(self) -> bool:
+        if unsharded := config(self._nodes.client(self._nodes.entry), "cluster-unsharded"):
+            return unsharded == "no"
+        return any(shard.slots != ALL_SLOTS for shard in self._nodes.layout().serving)
+
     def _replicates_target(self, fields: dict[str, str]) -> bool:
         return _primary_of(fields) in (self._upstream, *self._nodes.addresses)
 
     def _attempt(self) -> None:
-        source, shard = self._source, self._shard()
-        with closing(Writer(shard, self._nodes.access)) as writer:
-            if source.is_fenced and info(writer.client, "cluster").get("import_stage") != "copying":
-                source.save_role(self._say)
-                self._end(writer)
-                return
-            self._start(writer)
-            with closing(Feed(SnapshotConnection(source.client.address, source.access))) as feed:
-                evictions = info(writer.client, "stats")["evicted_keys"]
-                self._copy(feed, writer)
-                self._catch_up(feed, writer)
-                with source.blamed():
-                    source.sentinels.disarm(source.client)
-                self._catch_up(feed, writer)
-                self._switch(feed, writer, evictions)
+        source = self._source
+        if source.is_fenced:
+            with self._writer() as writer:
+                if info(writer.client, "cluster").get("import_stage") != "copying":
+                    source.save_role(self._say)
+                    self._end(writer)
+                    return
+                self._start(writer)
+        with closing(Feed(SnapshotConnection(source.client.address, source.access))) as feed:
+            with Stage(self._console, "receiving the snapshot") as stage, source.blamed():
+                inputs = Inputs([feed.receive_snapshot(stage)], None)
+            self._shard()
+            target = FrozenTarget(self._nodes)
+            with closing(Survey(inputs, target)) as survey:
+                self._check_data(inputs, survey, target)
+                with self._writer() as writer:
+                    with self._started(feed, writer):
+                        evictions = info(writer.client, "stats")["evicted_keys"]
+                        self._copy(inputs, survey, target, writer)
+                        self._catch_up(feed, writer)
+                        with source.blamed():
+                            source.sentinels.disarm(source.client)
+                        self._catch_up(feed, writer)
+                        _require_no_evictions(info(writer.client, "stats"), evictions)
+                    self._switch(feed, writer, evictions)
+
+    @contextmanager
+    def _writer(self) -> Iterator[Writer]:
+        with closing(Writer(self._shard(), self._nodes.access)) as writer, writer.client.pinned():
+            yield writer
+
+    @contextmanager
+    def _started(self, feed: Feed, writer: Writer) -> Iterator[None]:
+        """Starts the import, and leaves the target as it was if the block fails."""
+        # The run that began an earlier import could still fence the source, which would sync an empty target.
+        is_first = "import_stage" not in info(writer.client, "cluster")
+        self._start(writer)
+        try:
+            yield
+        except BaseException as error:
+            if is_first and not (isinstance(error, AdminError) and retry.is_transient(error)):
+                with suppress(AdminError):
+                    self._source.offset(feed.id)  # If the source has died, the target may hold the only copy.
+                    writer.step("ABORT")
+                    self._is_undone = True
+            raise
 
     def _start(self, writer: Writer) -> None:
         """Empties the target, so that no other run can end its import. Only then is unfencing safe."""
@@ -167,31 +218,34 @@ class Import:
         if self._source.is_fenced:
             self._source.unfence(self._say)
 
-    def _copy(self, feed: Feed, writer: Writer) -> None:
+    def _pass(self, name: str, inputs: Inputs) -> Stage:
+        stage = Stage(self._console, name, inputs.total_bytes)
+        stage.done_bytes = lambda: inputs.done_bytes
+        return stage
+
+    def _check_data(self, inputs: Inputs, survey: Survey, target: FrozenTarget) -> None:
+        with self._pass("checking", inputs) as stage:
+            survey.run(stage)
+        for keys in (survey.unsupported, survey.unfit):
+            if keys.count:
+                raise AdminError(f"the target cannot hold {counted(keys.count, 'key')}: {keys}")
+        if not target.has_database(last := max(survey.keys, default=0)):
+            raise AdminError(f"the source uses database {last}; raise the target's `databases`")
+        target.require_memory(target.layout, survey.slot_bytes)
+        for primary in target.primaries(target.layout):
+            require_size(primary, survey.largest_bytes)
+            for denial in denials(primary, sorted(survey.commands)):
+                if denial.by_acl:  # CLUSTER IMPORTAPPLY ignores rename-command.
+                    raise DeniedError(primary, denial)
+
+    def _copy(self, inputs: Inputs, survey: Survey, target: FrozenTarget, writer: Writer) -> None:
         """Writes the source's snapshot to the target, and reads every key back."""
-        with Stage(self._console, "receiving the snapshot") as stage, self._source.blamed():
-            inputs = Inputs([feed.receive_snapshot(stage)], None)
-
-        def pass_(name: str) -> Stage:
-            stage = Stage(self._console, name, inputs.total_bytes)
-            stage.done_bytes = lambda: inputs.done_bytes
-            return stage
-
-        target = FrozenTarget(self._nodes)
-        with closing(Survey(inputs, target)) as survey:
-            with pass_("checking") as stage:
-                survey.run(stage)
-            for keys in (survey.unsupported, survey.unfit):
-                if keys.count:
-                    raise AdminError(f"the target cannot hold {counted(keys.count, 'key')}: {keys}")
-            if not target.has_database(last := max(survey.keys, default=0)):
-                raise AdminError(f"the source uses database {last}; raise the target's `databases`")
-            writer.replay([(0, [(b"FUNCTION", b"LOAD", code) for code in survey.libraries.values()])])
-            passes = Passes(inputs, survey, target, writer)
-            with pass_("copying") as stage:
-                passes.write(stage, replace=True)
-            with pass_("verifying") as stage:
-                found = passes.compare(stage)
+        writer.replay([(0, [(b"FUNCTION", b"LOAD", code) for code in survey.libraries.values()])])
+        passes = Passes(inputs, survey, target, writer)
+        with self._pass("copying", inputs) as stage:
+            passes.write(stage, replace=True)
+        with self._pass("verifying", inputs) as stage:
+            found = passes.compare(stage)
         for kind, keys in (("missing", found.missing), ("different", found.different)):
             if keys.count:
                 advice = "If the target is evicting keys, raise its maxmemory"
@@ -220,13 +274,19 @@ class Import:
     def _switch(self, feed: Feed, writer: Writer, evictions: str) -> None:
         source, began_s = self._source, time.monotonic()
         try:
-            source.call("CLIENT", "PAUSE", PAUSE_MS, "WRITE")
+            if source.pause_denial is None:
+                source.call("CLIENT", "PAUSE", PAUSE_MS, "WRITE")
             self._drain(feed, writer)
+            # With `replica-serve-stale-data no`, a fenced source does not list its libraries.
+            with source.blamed():
+                libraries = functions.installed(source.client)
             source.fence(self._upstream or writer.client.address, self._nodes.access)
             with source.blamed():
                 source.save_role(self._say)
             self._drain(feed, writer)
             keys = self._verify_totals(writer, evictions)
+            if libraries != functions.installed(writer.client):
+                raise AdminError("verification failed: the function libraries differ")
         except BaseException:
             with suppress(AdminError):
                 if source.is_fenced:
@@ -241,15 +301,10 @@ class Import:
     def _verify_totals(self, writer: Writer, evictions: str) -> int:
         """Compares what can be compared in constant time. Returns the number of keys."""
         source, new = self._source, info(writer.client, "stats", "keyspace")
-        if new["evicted_keys"] != evictions:
-            raise AdminError("the target has evicted keys; raise its maxmemory")
+        _require_no_evictions(new, evictions)
         wanted, found = _totals(source.info("keyspace")), _totals(new)
         if wanted != found:
             raise AdminError(f"verification failed: the source has {wanted}, but the target has {found}")
-        with source.blamed():
-            libraries = functions.installed(source.client)
-        if libraries != functions.installed(writer.client):
-            raise AdminError("verification failed: the function libraries differ")
         return key_count(new)
 
     def _end(self, writer: Writer) -> None:
@@ -270,6 +325,11 @@ class Import:
             self._say(f"warning: there is no way back yet: {error}. See the source's log")
         else:
             self._say("The source replicates from the target.")
+
+
+def _require_no_evictions(fields: dict[str, str], before: str) -> None:
+    if fields["evicted_keys"] != before:
+        raise AdminError("the target has evicted keys; raise its maxmemory")
 
 
 def _primary_of(fields: dict[str, str]) -> Address:

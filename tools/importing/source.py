@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -19,6 +18,8 @@ from starling.tools.admin.client import (
     parse_fields,
     show,
 )
+from starling.tools.admin.preflight import Denial, denials
+from starling.tools.backup.snapshot import EXPORT_ADVICE
 from starling.tools.importing.sentinels import Sentinels
 
 RULES = (
@@ -29,6 +30,7 @@ _ADVICE = {
     "NOPERM": f"The source's user needs the ACL rules `{RULES}`",
     **dict.fromkeys(("NOAUTH", "WRONGPASS"), "Give SOURCE as redis://[USER]:PASSWORD@HOST:PORT"),
 }
+_COMMANDS = ("REPLICAOF", "CONFIG SET", "PSYNC", "REPLCONF", "FUNCTION LIST", "PUBSUB NUMSUB")
 _SETTINGS = ("replica-read-only", "masteruser", "masterauth", "tls-replication")
 
 
@@ -40,6 +42,7 @@ class Source:
         self.client = Client(address, access)
         self.sentinels = Sentinels(access, sentinel_password)
         self.is_fenced = False
+        self.pause_denial: Denial | None = None
         self._old_settings: dict[str, str | None] = {}
 
     def close(self) -> None:
@@ -81,11 +84,26 @@ class Source:
                 "the source must be Redis 7.0 or later, or Valkey, without cluster mode. "
                 "Use `starling backup` and `starling restore` for other servers"
             )
-        # Hosted services disable these. With invalid arguments they fail anyway, but with another error.
-        for probe in (("REPLICAOF", "-", "-"), ("CONFIG", "SET", "-", "-")):
-            if re.search("unknown command|NOPERM", str(self.client.pipeline([probe])[0])):
-                raise AdminError(f"the source does not allow {probe[0]}. {_ADVICE['NOPERM']}")
+        self._check_commands()
         return fields
+
+    def _check_commands(self) -> None:
+        with self.blamed():
+            denied = denials(self.client, [*_COMMANDS, "CLIENT PAUSE"])
+        if denied and denied[-1].command not in _COMMANDS:
+            self.pause_denial = denied.pop()
+        if not denied:
+            return
+        way = f"run `starling backup {show(self.client.address)} DIR` and `starling restore TARGET DIR`"
+        if any(each.command == "PSYNC" or each == Denial("REPLCONF", by_acl=True) for each in denied):
+            way = EXPORT_ADVICE
+        acl = (
+            f". Or, if you can change its ACL, grant `{RULES}`" if all(each.by_acl for each in denied) else ""
+        )
+        raise AdminError(
+            f"the source {' and '.join(map(str, denied))}. "
+            f"To move its data anyway, stop the application's writes, then {way}{acl}"
+        )
 
     def offset(self, replication_id: str) -> int:
         """Returns the replication offset. Raises AdminError if the server has another history by now."""

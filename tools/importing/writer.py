@@ -10,13 +10,14 @@ import hiredis
 
 from starling.tools.admin.client import Access, AdminError, Arg, Client, ServerError, checked, show
 from starling.tools.admin.retry import UnstableClusterError
+from starling.tools.backup.large_values import slices
 from starling.tools.backup.layout import Shard
 from starling.tools.backup.router import Request, Sender
 from starling.tools.backup.target import Target
 
 _TIMEOUT_S = 30.0
 _WAIT_MS = 5000
-_COMMANDS_PER_REQUEST = 500
+_ARGUMENT_BYTES = 16
 _Batch = tuple[int, Sequence[Sequence[Arg]]]
 
 
@@ -40,7 +41,8 @@ class Writer(Sender):
         self.client.close()
 
     def step(self, name: str) -> None:
-        self.client.call("CLUSTER", "IMPORT", name)
+        # After an interruption, the pool's thread may still be using the connection.
+        self._pool.submit(self.client.call, "CLUSTER", "IMPORT", name).result()
 
     def wait_for_replicas(self) -> None:
         """Returns once any node that could take over has everything, whatever `cluster-write-acks` is."""
@@ -59,9 +61,9 @@ class Writer(Sender):
     def _exchange(self, batches: Iterable[_Batch]) -> list[Any]:
         pipeline = []
         for database, commands in batches:
-            for at in range(0, len(commands), _COMMANDS_PER_REQUEST):
+            for some in slices(commands, _request_bytes):
                 request: list[Arg] = ["CLUSTER", "IMPORTAPPLY", database]
-                for argv in commands[at : at + _COMMANDS_PER_REQUEST]:
+                for argv in some:
                     request += (len(argv), *argv)
                 pipeline.append(request)
         return [
@@ -69,3 +71,7 @@ class Writer(Sender):
             for replies in checked(self.client.pipeline(pipeline))
             for reply in replies
         ]
+
+
+def _request_bytes(argv: Sequence[Arg]) -> int:
+    return sum([len(arg) for arg in argv if type(arg) is bytes]) + _ARGUMENT_BYTES * len(argv)

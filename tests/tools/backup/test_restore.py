@@ -140,6 +140,8 @@ def test_verification_finds_missing_and_changed_keys(source, server, starling, m
 def test_a_target_without_enough_memory(policy, advice, server, starling, tmp_path):
     target = server("--maxmemory", "3mb", "--maxmemory-policy", policy)
     path = write_rdb(tmp_path / "a.rdb", *((0, b"%d" % each, os.urandom(10_000)) for each in range(400)))
+    assert "its maxmemory is" in starling("restore", at(target.port), path, "--yes", code=1)
+    target.call("CONFIG", "SET", "maxmemory", "4mb")  # Only the server's overhead exceeds this.
     output = starling("restore", at(target.port), path, "--yes", code=3)
     assert advice in output
     assert "maxmemory" in output
