@@ -406,7 +406,11 @@ class WriteAcks:
         # Our predecessor's replicas have yet to learn of us, and a set without them makes them unelectable.
         if any(not replica.failing for replica in core.replicas_of(core.predecessor_id)):
             return False
-        return all(replica.failed for replica in core.replicas_of(core.me.node_id))
+        # Some may not have heard of our promotion yet. If we failed, a set without them would elect nobody.
+        shard_id = core.shard_id(core.me)
+        return all(
+            each.failed for each in core.members if each.is_replica and core.shard_id(each) == shard_id
+        )
 
     def _must_leave(self, node_id: str, now_ms: int) -> bool:
         """Returns whether a stalled replica should leave the in-sync set although too few would remain.

@@ -107,3 +107,15 @@ def test_a_replica_that_has_reported_one_crash_reports_that_of_the_winner_too():
     assert shard.owner() is winner
     winner.crash()
     assert time_to_write(shard, winner) < 1000
+
+
+def test_the_first_record_of_a_winner_waits_for_the_replicas_of_its_predecessor():
+    shard = five_voters(is_sharded=False, acks=1, seed=2, cluster_node_timeout="3000")
+    shard.primary.world.pause()
+    shard.until(lambda: shard.owner() is not shard.primary, 6000)
+    winner = shard.owner()
+    shard.until(lambda: winner.node.core.agreed_in_sync, 1000)
+    assert winner.node.core.agreed_in_sync != (winner.node.core.me.node_id,)
+    winner.crash()
+    shard.primary.crash()
+    assert time_to_write(shard, winner) < 4000
