@@ -60,6 +60,19 @@ def test_the_replica_takes_over_with_all_keys(cluster):
         assert client.mget(KEYS) == [key.encode() for key in KEYS]
 
 
+@pytest.mark.parametrize("cluster", [{"appendonly": "yes", "appendfsync": "always"}], indirect=True)
+def test_the_replica_of_a_killed_shard_serves_from_its_aof(cluster):
+    primary, replica = fill_first_shard(cluster)
+    config = cluster.node_dir(replica).folder / "nodes.conf"
+    until("the replica's first AOF", lambda: "savedData growing" in config.read_text())
+    cluster.kill(replica)
+    cluster.kill(primary)
+    cluster.restart(replica)
+    until("the replica to take over", lambda: is_primary(cluster, replica))
+    with cluster.redis_to(replica) as client:
+        assert client.dbsize() == len(KEYS)
+
+
 @pytest.mark.parametrize("cluster", [{}], indirect=True)
 def test_a_node_with_a_new_id_at_the_same_address_is_not_synced_from(cluster):
     primary, replica = fill_first_shard(cluster)

@@ -206,7 +206,7 @@ def test_a_spare_is_not_ready_while_a_shard_needs_it():
 
 @pytest.mark.parametrize("hostname", ["pod-3", ""])
 def test_a_restarted_primary_stops_waiting_for_a_replica_whose_disk_is_lost(hostname):
-    cluster = Managed(cluster_replace_after_ms="8000", appendfsync="always")
+    cluster = Managed(cluster_replace_after_ms="8000")
     primary, replica = cluster.hosts[0], cluster.hosts[3]
     cluster.configure("cluster-announce-hostname", hostname, [replica])
     cluster.run(500)

@@ -68,7 +68,7 @@ def test_other_shards_are_repaired_while_a_committed_move_waits_for_its_dead_tar
 
 
 def test_a_hostname_that_all_nodes_share_does_not_mark_a_replica_as_replaced():
-    cluster = Managed(1, appendfsync="always", cluster_announce_hostname="cache.example")
+    cluster = Managed(1, cluster_announce_hostname="cache.example")
     assert why_not_ready(cluster.hosts[6].node.server) == ""
     assert cluster.change(ChangeKind.PAUSE) == ""
     primary, replica = cluster.hosts[0], cluster.hosts[3]
@@ -77,6 +77,19 @@ def test_a_hostname_that_all_nodes_share_does_not_mark_a_replica_as_replaced():
     primary.start()
     cluster.run(5000)
     assert primary.node.core.is_comparing_data
+
+
+@pytest.mark.parametrize("lost", [0, 3], ids=["primary", "replica"])
+def test_a_node_that_does_not_return_from_a_power_cut_is_replaced(lost):
+    cluster = Managed(1, appendfsync="always")
+    for host in cluster.hosts:
+        host.crash()
+    for host in cluster.hosts:
+        if host is not cluster.hosts[lost]:
+            host.start()
+    cluster.until(lambda: cluster.layout() == [1, 1, 1], 30_000)
+    cluster.until(lambda: "complete again" in cluster.hosts[6].node.core.autopilot.reason, 10_000)
+    cluster.assert_keys_kept()
 
 
 @pytest.mark.parametrize("victim", range(6))
