@@ -87,7 +87,6 @@ class State:
       holds only with `has_proven_data`.
     - `linked_to`: the primary with which this replica last had such a link, or "" after a change of primary.
     - `data_source`: the id and config epoch of that primary, until the next such link or a promotion.
-    - `predecessor_id`: the primary that this node replaced at its last promotion.
     - `saved_data`: what this node's files hold (failover/saved_data.py).
     - `has_proven_data`: the data loaded at startup had every write that this node had acknowledged.
     - `restored_ms`: when this replica loaded its shard's data, until it syncs (failover/restored.py).
@@ -184,7 +183,7 @@ class State:
         self.saved_data: SavedData | None = None
         self.has_proven_data = False
         self.restored_ms: int | None = None
-        self.served_id = self.predecessor_id = ""
+        self.served_id = ""
         self.last_in_sync: tuple[str, ...] = ()
         self.is_comparing_data = self.primary_is_comparing = False
 

@@ -403,9 +403,6 @@ class WriteAcks:
         assert core is not None
         if now_ms - self._term_since_ms > core.settings.node_timeout_ms:
             return True
-        # Our predecessor's replicas have yet to learn of us, and a set without them makes them unelectable.
-        if any(not replica.failing for replica in core.replicas_of(core.predecessor_id)):
-            return False
         # Some may not have heard of our promotion yet. If we failed, a set without them would elect nobody.
         shard_id = core.shard_id(core.me)
         return all(

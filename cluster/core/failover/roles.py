@@ -81,7 +81,7 @@ class Roles:
         `claims`. The caller updates the table of slot owners.
         """
         me = self._state.me
-        me.shard_id, self._state.predecessor_id = self._state.shard_id(me), me.primary_id or ""
+        me.shard_id = self._state.shard_id(me)
         self._state.set_primary(me, None)
         me.is_loading, self._state.data_source, self._state.restored_ms = False, None, None
         me.claims = claims
