@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
+from starling.cluster.core.failover.step_down import PROBATION_MAX_MS
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import Shape
+from starling.protocol.gossip.health import NodeHealth
 from starling.tools.sim.autopilot.invariants import Invariants
 from starling.tools.sim.autopilot.machines import Machine
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.autopilot.survival import is_in_sync
+from starling.tools.sim.history.sickness import unwell
 
 LIMIT_MS = 45_000
 _POLL_MS = 100
@@ -38,8 +41,10 @@ class Convergence:
     def wait(self, problem: Callable[[], str]) -> None:
         """Runs the simulation until `problem` returns "". Raises GaveUp if that takes too long."""
         state = self._state
-        end_ms = state.now_ms + LIMIT_MS
+        end_ms, probation_ends_ms = state.now_ms + LIMIT_MS, state.now_ms + PROBATION_MAX_MS
         while text := problem():
+            if state.now_ms < probation_ends_ms and self._has_probation():
+                end_ms += _POLL_MS
             if state.now_ms > end_ms:
                 state.violated(11, f"{text}; the autopilot says {self._status()}")
             if state.failures:
@@ -48,6 +53,9 @@ class Convergence:
             if state.config().is_paused:
                 state.resume_autopilot()
             state.fleet.simulation.run_for(_POLL_MS)
+
+    def _has_probation(self) -> bool:
+        return any(each.core.me.health is NodeHealth.RECOVERING for each in self._state.running())
 
     def _status(self) -> str:
         machine = self._state.coordinator() or self._state.machines()[0]
@@ -78,6 +86,8 @@ class Convergence:
         coordinator, running = state.coordinator(), state.running()
         if coordinator is None:
             return "there is no coordinator"
+        if problem := unwell(state):
+            return problem
         core = coordinator.core
         for machine in state.machines():
             if not (machine.is_up and machine.is_member and machine.node_id in core.member_ids):

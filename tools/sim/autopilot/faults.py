@@ -7,7 +7,8 @@ from functools import partial
 
 from starling.tools.sim.autopilot.machines import Machine
 from starling.tools.sim.autopilot.state import OTHER, SETTLE_MS, ManagedState
-from starling.tools.sim.autopilot.survival import may_crash, may_disturb, may_lose, may_restart
+from starling.tools.sim.autopilot.survival import may_crash, may_disturb, may_lose
+from starling.tools.sim.history import sickness
 from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.network import Conditions
 
@@ -29,6 +30,7 @@ class Faults:
         self._random = state.random("faults")
         self._down: dict[Machine, Callable[[], None]] = {}
         """Maps each stopped machine to the callback that restarts it."""
+        self._sick: set[Machine] = set()
         self._borrowed: list[Machine] = []
         self._of_one = self._enabled(
             {
@@ -39,6 +41,8 @@ class Faults:
                 "firewall": (2, self._reject),
                 "pause": (3, self._pause),
                 "new-address": (1, self._change_address),
+                "sick-disk": (3, self._break_disk),
+                "stuck-script": (1, self._loop),
             }
         )
         self._of_many = self._enabled(
@@ -46,6 +50,7 @@ class Faults:
                 "zone-loss": (3, self._lose_zone),
                 "sigterm": (2, self._terminate_many),
                 "stale-dns": (1, self._hide_name),
+                "hanging-resolver": (1, self._hang_resolver),
                 "bad-network": (2, self._degrade_network),
             }
         )
@@ -78,8 +83,10 @@ class Faults:
         self._return_borrowed()
         self._state.partitions.heal()
         self._fleet.stale.clear()
+        self._fleet.network.lookup_ms = 0
         self._fleet.network.conditions = Conditions()
         for machine in self._state.machines():
+            self._repair(machine, machine.world)
             self._resume(machine)
         for restart in list(self._down.values()):
             restart()
@@ -119,6 +126,8 @@ class Faults:
             machine.load_ms = rng.choice((100, 1000, 3000))
         load_ms = machine.load_ms
         state.note("FAULT", f"{machine.name} starts at {machine.host}, and loads for {load_ms} ms")
+        self._sick.discard(machine)
+        sickness.repair_disk(machine)
         machine.start()
         state.failing.add(machine.host)
         self._watch_load(machine, machine.world)
@@ -181,7 +190,7 @@ class Faults:
         state = self._state
         # Founding needs every seed, and new machines need one through which to join.
         seeds = [each for each in state.machines() if each.ordinal in state.setup.seeds]
-        is_founded = all(each.is_member for each in state.machines())
+        is_founded = any(each.is_member for each in state.machines())
         if (is_founded or not set(seeds) & set(machines)) and may_lose(state, machines):
             self._note("lost for good:", machines)
             for machine in machines:
@@ -196,15 +205,40 @@ class Faults:
         self._restart_after(machine, downtime_ms)
 
     def _terminate_many(self, _: Machine) -> None:
-        running, rng = (
-            [each for each in self._state.running() if may_restart(self._state, each)],
-            self._random,
-        )
+        running, rng = [each for each in self._state.running() if each not in self._sick], self._random
         machines = rng.sample(running, min(len(running), rng.choice((2, 3, len(running)))))
         self._note("SIGTERM", machines)
         downtime_ms = rng.choice((100, 600, 1500))
         for machine in machines:
             self.terminate(machine, downtime_ms + rng.uniform(0, 500))
+
+    # Sick nodes
+
+    def _break_disk(self, machine: Machine) -> None:
+        state = self._state
+        if machine.host not in state.failing and may_crash(state, machine):
+            self._sick.add(machine)
+            state.failing.add(machine.host)
+            sickness.break_disk(state, machine, self._random)
+            state.later(
+                self._random.choice(sickness.DURATIONS_MS), partial(self._repair, machine, machine.world)
+            )
+
+    def _repair(self, machine: Machine, process: object) -> None:
+        if machine in self._sick and machine.world is process:
+            self._sick.remove(machine)
+            sickness.repair_disk(machine)
+            if machine in self.exited():
+                self._restart_after(machine, 0)
+            self._watch_load(machine, process)
+
+    def _loop(self, machine: Machine) -> None:
+        sickness.start_stuck_script(self._state, machine, self._random.choice(sickness.DURATIONS_MS))
+
+    def _hang_resolver(self, _: Machine) -> None:
+        network = self._fleet.network
+        network.lookup_ms = self._random.choice(sickness.DURATIONS_MS)
+        self._note(f"lookups take {network.lookup_ms} ms")
 
     # Partitions and pauses
 

@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from starling.tools.sim.history import kinds
 from starling.tools.sim.history.kinds import AIMED, VARIATIONS, expand
 
+OUTAGES = kinds.OUTAGES | {
+    "hanging-resolver": "DNS lookups take 20 s",
+    "founder-loss": "a primary is killed or suspended within a second of the first acknowledged write",
+}
 OPERATIONS = {
     "scale": "starling scale to one shard more or fewer",
     "scale-nodes": "starling scale --nodes --wait-drained, after which the surplus machines stop",
@@ -39,12 +44,14 @@ FAULTS = {
     "founding": "faults also strike while the cluster is founded",
     "transitions": "faults are aimed at the coordinator and the participants at each transition of a step",
     **AIMED,
+    **OUTAGES,
 }
 GROUPS = {
     "all": (*OPERATIONS, *FAULTS),
     "operations": tuple(OPERATIONS),
     "faults": tuple(FAULTS),
     "aimed": tuple(AIMED),
+    "outages": tuple(OUTAGES),
 }
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS)
 DEFAULT = frozenset(GROUPS["all"])

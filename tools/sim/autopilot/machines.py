@@ -117,11 +117,12 @@ class _World(SimWorld):
     def run(self, action: Callable[[], None]) -> None:
         self._is_built = True
         super().run(action)
-        if self.alive:
+        if self.alive and not self.is_blocked:
             self._fleet.on_event(self._machine)
 
     def resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
-        self.later(self.network.delay_us(), "resolved", partial(done, self._fleet.lookup(name)))
+        delay_us = self.network.delay_us() + self.network.lookup_ms * 1000
+        self.later(delay_us, "resolved", partial(done, self._fleet.lookup(name)))
 
     def allocated(self, *, force: bool = False) -> Allocated:
         now_ns = self.stopwatch_ns()

@@ -13,17 +13,18 @@ from functools import partial
 from starling.protocol.gossip.autopilot_state import Shape, StepKind
 from starling.tools.sim.autopilot.aiming import ManagedAiming
 from starling.tools.sim.autopilot.ballast import FULLEST_BYTES, Ballast
-from starling.tools.sim.autopilot.convergence import Convergence, GaveUp
+from starling.tools.sim.autopilot.convergence import LIMIT_MS, Convergence, GaveUp
 from starling.tools.sim.autopilot.faults import Faults
 from starling.tools.sim.autopilot.invariants import Invariants
-from starling.tools.sim.autopilot.kinds import DEFAULT, SHARDED_ONLY
+from starling.tools.sim.autopilot.kinds import DEFAULT, OUTAGES, SHARDED_ONLY
 from starling.tools.sim.autopilot.machines import Fleet
 from starling.tools.sim.autopilot.operations import Administrator
 from starling.tools.sim.autopilot.state import REPLACE_AFTER_MS, SETTLE_MS, ManagedState, Setup
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
 from starling.tools.sim.history.copies import differing_copy
 from starling.tools.sim.history.events import LOG_LEVEL
-from starling.tools.sim.history.kinds import is_drawn
+from starling.tools.sim.history.kinds import draw_outage, is_drawn
+from starling.tools.sim.history.outages import Outage
 from starling.tools.sim.history.run import Outcome, evaluate, without_gc
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS
 from starling.tools.sim.nodes.process import SimProcess
@@ -69,6 +70,11 @@ def _new_state(seed: int, kinds: frozenset[str], *, unsharded: bool) -> ManagedS
     shape = Shape(*rng.choice(((3, 1), (3, 1), (3, 1), (3, 1), (4, 1), (4, 1), (3, 2 * acks))))
     if unsharded:
         acks, shape, kinds = 1, Shape(1, rng.choice((2, 2, 4))), kinds - SHARDED_ONLY
+    outage = draw_outage(seed, kinds, OUTAGES)
+    if outage == "dead-candidate" or (outage and not unsharded and rng.random() < 0.5):
+        shape = Shape(1, 4) if unsharded else Shape(3, 2)
+    if outage and rng.random() < 0.2:
+        acks = 0
     spares = rng.choice((0, 1, 1, 2) if shape.size < 8 else (0, 0, 1))
     has_memory = "memory" in kinds and acks and (rng.random() < 0.15 or len(kinds) == 1)
     setup = Setup(
@@ -90,11 +96,14 @@ def _new_state(seed: int, kinds: frozenset[str], *, unsharded: bool) -> ManagedS
     fsync = rng.choice(("", "", "everysec", "always"))
     if is_drawn(seed, kinds, "blackout", 0.2):
         fsync = "always"
+    if outage == "majority-returns":
+        fsync = "always" if acks else fsync or "everysec"
     if fsync:
         settings |= {"appendonly": "yes", "appendfsync": fsync}
     if unsharded:
         settings["cluster_fast_failover"] = rng.choice(("yes", "no"))
     state = ManagedState(Fleet(seed, **settings), kinds, setup, any_crash=fsync == "always")
+    state.outage = outage
     state.log.append(f"{setup}, {settings}")
     return state
 
@@ -105,7 +114,7 @@ class _Run:
         self._duration_ms = duration_ms
         self._random = state.random("run")
         self._faults = Faults(state)
-        self._strikes_founding = self._draws("founding", 0.35)
+        self._strikes_founding = self._draws("founding", 0.35) and state.outage != "founder-loss"
         self._aiming = ManagedAiming(state, self._faults, strikes_founding=self._strikes_founding)
         self._invariants = Invariants(state, self._aiming.reached)
         self._convergence = Convergence(state, self._invariants)
@@ -131,6 +140,9 @@ class _Run:
             else:
                 self._disturb()
             self._recover()
+            if state.outage not in ("", "founder-loss") and not state.failures:
+                Outage(state).run()
+                self._recover()
         except GaveUp:
             state.detail("CHECK", "the run ends early")
         except Exception as error:
@@ -157,11 +169,29 @@ class _Run:
             SimProcess(state.fleet, CLIENT_HOST, work)
         for _ in range(rng.choice((0, 1, 2)) * self._strikes_founding):
             state.later(rng.uniform(0, _FOUNDING_FAULTS_MS), self._faults.inject)
+        if state.outage == "founder-loss":
+            self._lose_founder()
         self._convergence.wait(self._convergence.not_founded)
         if state.setup.maxmemory:
             self._calm_down()
             self._ballast.write()
             state.is_protected = False
+
+    def _lose_founder(self) -> None:
+        state = self._state
+        client = HistoryClient(next(state.client_numbers), state)
+
+        def write(process: SimProcess) -> None:
+            while not client.write(process, keys_of(state.slots[0])[2]):
+                process.sleep(0.005)
+
+        state.is_protected = True
+        writer = SimProcess(state.fleet, CLIENT_HOST, write)
+        state.fleet.until(lambda: not writer.alive, LIMIT_MS)
+        state.fleet.simulation.run_for(self._random.randint(0, self._random.choice((0, 0, 20, 1000))))
+        Outage(state).run()
+        self._calm_down()
+        state.is_protected = False
 
     def _calm_down(self) -> None:
         self._state.is_protected = True

@@ -23,16 +23,16 @@ def may_disturb(state: ManagedState) -> bool:
 
 def may_crash(state: ManagedState, machine: Machine) -> bool:
     """Returns whether the node may lose the data that it has only in memory."""
-    if not machine.is_up or not may_restart(state, machine):
-        return False
-    return state.any_crash or _holds_nothing(state, machine) or is_redundant(state, machine)
+    if not machine.is_up or state.any_crash:
+        return machine.is_up
+    return _may_restart(state, machine) and (_holds_nothing(state, machine) or is_redundant(state, machine))
 
 
-def may_restart(state: ManagedState, machine: Machine) -> bool:
-    """Returns False for a primary that would wait for a lost in-sync replica after a restart.
+def _may_restart(state: ManagedState, machine: Machine) -> bool:
+    """Returns False for a primary that would wait for a lost in-sync replica after a crash.
 
-    It cannot know that its own files are complete, so it waits until that replica is back or another node has
-    taken over its hostname or address.
+    Without `appendfsync always`, it cannot know that its own files are complete. So it waits until that
+    replica is back or another node has taken over its hostname or address.
     """
     core = machine.core
     holders = {*core.last_in_sync, *(core.agreed_in_sync or ()), *(core.proposed_in_sync or ())}
@@ -114,6 +114,7 @@ def _is_calm(state: ManagedState) -> bool:
     return len(views) <= 1 and all(
         each is not None
         and each.is_up
+        and each.host not in state.failing
         and (state.setup.shape.is_unsharded or not each.core.me.is_replica)
         and not (each.core.voters.failing_ids or each.core.is_comparing_data or each.core.is_failing_over)
         for each in voters

@@ -7,6 +7,7 @@ from __future__ import annotations
 import itertools
 import random
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import cache, partial
 from typing import Any
 
@@ -54,7 +55,12 @@ _COMMANDS = {
     APPEND: "RPUSH", READ_LIST: "LRANGE",
 }  # fmt: skip
 _OPTIONS = {ACQUIRE: ("NX",), READ_LIST: ("0", "-1")}
-_REFUSALS = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS")
+_LOOP = """local length, began = redis.call('RPUSH', KEYS[1], ARGV[1]), os.clock()
+repeat for _ = 1, 200 do end until os.clock() - began > ARGV[2] / 1000
+return length"""
+_REFUSALS = (
+    "MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS", "BUSY",
+)  # fmt: skip
 """Errors that mean the command was not executed, unless the message says "may have been applied"."""
 
 
@@ -119,6 +125,17 @@ class HistoryClient:
             for key in keys_of(slot)[2:4]:
                 self._start_readers(host, key)
                 self._run_at(host, self.write, key, process)
+
+    def write_and_loop(self, host: SimHost, slot: int, duration_ms: int) -> None:
+        """Appends to a list in a script that then loops, and waits for its reply."""
+        simulation, key, value = self._state.cluster.simulation, keys_of(slot)[2], next(self._values)
+        operation = Operation(self._number, APPEND, key, value, simulation.now_us)
+        operation.node = host.host
+        self._operations.append(operation)
+        client = Client((host.host, PORT), timeout_s=duration_ms / 1000 + REPLY_S)
+        with suppress(ServerError, UnreachableError):
+            operation.result = client.call("EVAL", _LOOP, 1, key, value, duration_ms)
+            operation.returned_us = simulation.now_us
 
     def read_behind_successor(self, old: SimHost, process: SimProcess) -> None:
         """Waits for a failover of `old`, then writes a key on its successor and has it read on `old`.
@@ -214,6 +231,11 @@ class HistoryClient:
         if first.kind == ACQUIRE:
             self._tokens[first.key] = first.value or ""
 
+    def _any_host(self) -> str:
+        """Avoids the victims of an outage, so that the time without service does not depend on luck."""
+        hosts = self._state.cluster.hosts
+        return self._random.choice([each for each in hosts if each not in self._state.victims] or hosts).host
+
     def _request(
         self, process: SimProcess, keys: Sequence[str], form: Form, args: list[Arg]
     ) -> tuple[str, Any]:
@@ -221,7 +243,7 @@ class HistoryClient:
         node's reply or the exception.
         """
         slot, requests = key_slot(keys[0].encode()), form.requests(args, keys)
-        host = self._owners.get(slot) or self._random.choice(self._state.cluster.hosts).host
+        host = self._owners.get(slot) or self._any_host()
         asking: list[list[Arg]] = []
         for attempt in range(1, _ATTEMPTS + 1):
             if host not in self._connections:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from starling.cluster.node.clients.ports import StartError
-from starling.tools.sim.history import liveness
+from starling.tools.sim.history import liveness, sickness
 from starling.tools.sim.history.clients import CLIENT_HOST, watch_for_successor
 from starling.tools.sim.history.overlaps import Overlap
 from starling.tools.sim.history.redundancy import is_redundant, is_replaceable
@@ -46,6 +46,8 @@ class Faults:
             "one-way-reject": (1, partial(self._partition, cut=self._reject_one_way)),
             "pause": (1, self._pause),
             "syscall-errors": (1, self._fail_system_calls),
+            "sick-disk": (2, self._break_disk),
+            "stuck-script": (1, self._loop),
         }
         self._choices = [
             fault for kind, (weight, fault) in weighted.items() if kind in state.kinds for _ in range(weight)
@@ -72,9 +74,12 @@ class Faults:
         self._heal()
         self._cluster.network.conditions = Conditions()
         for host in self._cluster.hosts:
-            host.disk.errors.clear()
+            sickness.repair_disk(host)
             host.world.resume()
         down = [host for host in self._cluster.hosts if host.host in self._down]
+        for host in [host for host in down if not core_of(host).me.owned]:
+            down.remove(host)
+            self._down[host.host]()
         dead = next((host for host in down if core_of(host).me.owned and liveness.holders(state, host)), None)
         for host in down:
             if host is not dead:
@@ -194,7 +199,7 @@ class Faults:
 
     def _start(self, host: SimHost) -> None:
         self._note(f"{host.host} starts")
-        host.disk.errors.clear()
+        sickness.repair_disk(host)
         try:
             host.start()
         except StartError as error:
@@ -205,7 +210,7 @@ class Faults:
     def _supervise(self) -> None:
         """Restarts nodes that have exited by themselves, as an init system would."""
         for host in self._cluster.hosts:
-            if not host.world.alive and host.host not in self._down:
+            if not host.world.alive and host.host not in self._down and host not in self._state.victims:
                 if host.host not in self._state.failing:
                     self._state.failures.append(f"node exited: {host.host}: {host.world.lines[-1]}")
                 self._start(host)
@@ -231,15 +236,31 @@ class Faults:
         The node may exit as a result, so this is skipped if a crash of the node could lose acknowledged
         writes.
         """
-        state, rng = self._state, self._random
-        if host.host in state.failing or not (state.any_crash or is_redundant(state, host)):
+        rng = self._random
+        if not self._may_fail(host):
             return
         error, probability = rng.choice(_ERRORS), rng.choice((0.1, 0.5, 1.0))
         duration_ms = rng.choice((200, 1000, 3000))
         self._note(f"{error} at {host.host} for {duration_ms} ms, with probability {probability}")
-        state.failing.add(host.host)
         host.disk.errors.fail(error, probability=probability, seed=rng.getrandbits(32))
-        state.later(duration_ms, host.disk.errors.clear)
+        self._repair_after(host, duration_ms)
+
+    def _break_disk(self, host: SimHost) -> None:
+        if self._may_fail(host):
+            sickness.break_disk(self._state, host, self._random)
+            self._repair_after(host, self._random.choice(sickness.DURATIONS_MS))
+
+    def _loop(self, host: SimHost) -> None:
+        sickness.start_stuck_script(self._state, host, self._random.choice(sickness.DURATIONS_MS))
+
+    def _may_fail(self, host: SimHost) -> bool:
+        state = self._state
+        return host.host not in state.failing and (state.any_crash or is_redundant(state, host))
+
+    def _repair_after(self, host: SimHost, duration_ms: int) -> None:
+        state = self._state
+        state.failing.add(host.host)
+        state.later(duration_ms, lambda: None if state.is_over else sickness.repair_disk(host))
         state.later(duration_ms + 2 * _SUPERVISOR_MS, partial(state.failing.discard, host.host))
 
     # Network faults and pauses

@@ -19,6 +19,15 @@ AIMED = {
     "blackout": "at an event, all nodes are killed, if they have appendfsync always",
 }
 """Like VARIATIONS, these are also kinds of `starling sim autopilot`."""
+OUTAGES = {
+    "sick-disk": "a disk is full, read-only, slow or hanging, or fails at fsync or at BGSAVE",
+    "all-sick": "BGSAVE fails on every node, and primaries must not flap",
+    "stuck-script": "a script writes and then loops",
+    "majority-returns": "all nodes or a whole shard lose power, and some stay down",
+    "dead-candidate": "a primary is killed, and then the candidate that gets the first vote",
+}
+"""The faults that last until the cluster serves in spite of them (outages.py)."""
+_OUTAGE_SHARE = 0.4
 _FEW_KINDS = 8
 
 OPERATIONS = {
@@ -53,6 +62,7 @@ FAULTS = {
     "kill-tool": "the tool that moves slots is killed midway",
     "migrate-timeout": "redis-cli gives MIGRATE a timeout of a few milliseconds",
     **AIMED,
+    **OUTAGES,
 }
 NOT_PROMISED = {
     "wipe-overlap": "a primary is wiped while other faults and failovers are under way",
@@ -70,6 +80,7 @@ GROUPS = {
     "operations": tuple(OPERATIONS),
     "faults": tuple(FAULTS),
     "aimed": tuple(AIMED),
+    "outages": tuple(OUTAGES),
     "key-by-key": tuple(sorted(KEY_BY_KEY)),
 }
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)
@@ -88,6 +99,14 @@ def is_drawn(seed: int, kinds: frozenset[str], kind: str, share: float) -> bool:
     run has them.
     """
     return kind in kinds and (len(kinds) <= _FEW_KINDS or random.Random(f"{kind} {seed}").random() < share)
+
+
+def draw_outage(seed: int, kinds: frozenset[str], outages: Iterable[str]) -> str:
+    """Returns the kind of a run's outage, or "" if it has none."""
+    rng = random.Random(f"kind of outage {seed}")
+    # These two have the most variants.
+    choices = [kind for kind in (*outages, *("sick-disk", "majority-returns") * 2) if kind in kinds]
+    return rng.choice(choices) if choices and is_drawn(seed, kinds, choices[0], _OUTAGE_SHARE) else ""
 
 
 def expand(names: Iterable[str], groups: Mapping[str, Iterable[str]]) -> frozenset[str]:

@@ -1,8 +1,8 @@
 """The liveness rule of `starling sim history`: a shard replaces a dead primary without an operator, whenever
 a majority of the voters and a node with every acknowledged write are alive.
 
-Such a node counts only if it has not restarted, because it cannot know what a restart has lost. A voter does
-not count if a node that is gone may have won the election to replace it.
+A node that has restarted counts if its files prove that it lost nothing, as with `appendfsync always`. A
+voter does not count if a node that is gone may have won the election to replace it.
 """
 
 from __future__ import annotations

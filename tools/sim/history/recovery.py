@@ -6,6 +6,7 @@ import itertools
 from collections.abc import Callable
 from functools import partial
 
+from starling.cluster.core.failover.step_down import PROBATION_MAX_MS
 from starling.cluster.core.membership.members import FORGET_BAN_MS
 from starling.tools.sim.history import liveness, migrations
 from starling.tools.sim.history.admin import Admin
@@ -13,6 +14,8 @@ from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_
 from starling.tools.sim.history.copies import differing_copy
 from starling.tools.sim.history.kinds import KEY_BY_KEY
 from starling.tools.sim.history.operator import HOSTS_MAX
+from starling.tools.sim.history.outages import Outage
+from starling.tools.sim.history.sickness import unwell
 from starling.tools.sim.history.state import RunState, core_of, id_of, open_slots
 from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.process import SimProcess
@@ -70,6 +73,17 @@ class Recovery:
         else:
             self._until("needs fix", lambda: open_slots(state) or migrations.stray_keys(state), RECOVERY_MS)
             self.use_every_key("unreachable at the end", writes=False)
+        self._until("copies differ", partial(differing_copy, state), RECOVERY_MS)
+
+    def run_outage(self) -> None:
+        """Subjects the recovered cluster to the run's outage, and checks that it recovers again."""
+        state = self._state
+        self._until(
+            "did not recover", lambda: unwell(state) or self._unhealthy(), RECOVERY_MS + PROBATION_MAX_MS
+        )
+        Outage(state).run()
+        self.use_every_key("unreachable after the outage", writes=False)
+        self._until("did not recover", self._unhealthy, RECOVERY_MS)
         self._until("copies differ", partial(differing_copy, state), RECOVERY_MS)
 
     def _repair(self) -> None:
@@ -136,7 +150,7 @@ class Recovery:
         writes.
         """
         state = self._state
-        if self._admin.is_idle and len(state.cluster.hosts) < 2 * HOSTS_MAX:
+        if self._admin.is_idle and not state.victims and len(state.cluster.hosts) < 2 * HOSTS_MAX:
             for host in state.members():
                 if self._serves(host) and len(state.replicas_of(host)) < state.cluster.write_acks:
                     self._admin.spawn("add-replica", partial(self._add_replica, id_of(host)))

@@ -21,7 +21,7 @@ from starling.tools.sim.history.aiming import Aiming
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient
 from starling.tools.sim.history.events import LOG_LEVEL
 from starling.tools.sim.history.faults import Faults
-from starling.tools.sim.history.kinds import DEFAULT, is_drawn
+from starling.tools.sim.history.kinds import DEFAULT, OUTAGES, draw_outage, is_drawn
 from starling.tools.sim.history.overlaps import SHORT_VALIDITY
 from starling.tools.sim.history.recovery import NotRecovered, Recovery
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of, id_of
@@ -132,24 +132,28 @@ def without_gc() -> Iterator[None]:
 def _new_state(seed: int, acks: int, kinds: frozenset[str], rng: random.Random) -> RunState:
     settings = {"cluster_node_timeout": str(NODE_TIMEOUT_MS), "cluster_write_acks": str(acks)}
     settings["loglevel"] = LOG_LEVEL
+    outage = draw_outage(seed, kinds, OUTAGES)
     fsync = rng.choice(("", "", "", "everysec", "always", "always"))
     any_crash = fsync == "always" and rng.random() < 0.6
-    if is_drawn(seed, kinds, "blackout", 0.1):
+    if is_drawn(seed, kinds, "blackout", 0.1) or outage == "majority-returns":
         fsync, any_crash = "always", True
     if fsync:
         settings |= {"appendonly": "yes", "appendfsync": fsync}
     if random.Random(f"fast failover {seed}").random() < _FAST_FAILOVER_SHARE:
         settings["cluster_fast_failover"] = "yes"
+    if outage or random.Random(f"sick failover {seed}").random() < 0.5:
+        settings["cluster_sick_failover"] = "yes"
     if acks and "overlap" in kinds:
         settings |= SHORT_VALIDITY
     state = RunState(SimCluster(seed, 0, **settings), kinds, list(_SLOTS), any_crash)
+    state.outage = outage
     state.log.append(f"{settings}, any_crash={any_crash}")
     return state
 
 
 def _add_hosts(state: RunState, shards: int | None, rng: random.Random) -> int:
     """Starts the nodes, and returns the number of shards."""
-    drawn, replicas = rng.choice(_AIMED_SHAPES if state.is_aimed else _SHAPES)
+    drawn, replicas = rng.choice(_AIMED_SHAPES if state.is_aimed or state.outage else _SHAPES)
     shards, least = shards or drawn, min(max(state.cluster.write_acks, 1), 2)
     count = shards * (1 + least) + 3 * (replicas > least)
     state.note("SETUP", f"{shards} shards on {count} nodes")
@@ -193,6 +197,8 @@ def _run(
             recovery.await_replacement(dead)
         faults.restart_all()
         recovery.run()
+        if state.outage and not state.failures:
+            recovery.run_outage()
     except NotRecovered as error:
         state.failures.append(str(error))
     except Exception as error:

@@ -67,6 +67,10 @@ class RunState:
     """By the IP address of a killed primary, the suspended or cut-off nodes that have all its acknowledged
     writes, whatever its in-sync record says.
     """
+    outage: str = ""
+    """The kind of this run's outage, if it has one."""
+    victims: list[SimHost] = field(default_factory=list)
+    """The nodes that an outage keeps sick or down."""
     checked_liveness: bool = False
     operations: list[Operation] = field(default_factory=list)
     """The clients' operations, which must be linearizable."""

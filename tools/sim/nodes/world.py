@@ -13,6 +13,7 @@ from greenlet import getcurrent, greenlet
 
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.world import STOPPED, Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind
+from starling.cluster.scripting.time_slices import SLICE_NS, TimeSlicer
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
@@ -28,6 +29,9 @@ _FORK_CHUNK_US = 1000
 _SLOW_CHILD_US = 20_000
 _FAILED_CONNECT_US = 100
 _DISK_US = 20_000
+_LOOP_READINGS = 1000
+"""A script that has read the clock this often at one instant is looping. Its time slices then take time."""
+_SCRIPT_SLICE_MS = 50
 
 __all__ = ["NO_ALLOCATIONS", "ProcessEnded", "SimAppendFile", "SimChild", "SimDisk", "SimWorld"]
 
@@ -224,6 +228,7 @@ class SimWorld:
         self._blockable: greenlet | None = None
         """The callback in progress, if it began while the disk had a fault."""
         self.is_blocked = False
+        self._script_readings = 0
         self._paused = False
         self._held: deque[Callable[[], None]] = deque()
 
@@ -267,9 +272,11 @@ class SimWorld:
             self._held.append(action)
             return
         if self.disk.fault is not None and not self._blockable:
-            self._blockable = greenlet(self.run)
-            self._blockable.switch(action)
+            self._blockable = greenlet(partial(self.run, action))
+            self._continue(self._blockable)
             return
+        if self._script_readings < _LOOP_READINGS:
+            self._script_readings = 0
         try:
             action()
         except ProcessEnded:
@@ -277,22 +284,30 @@ class SimWorld:
         except Exception as error:
             self.report_error("a callback", error)
 
+    def _continue(self, where: greenlet) -> None:
+        """Runs the callback in progress until it ends or blocks."""
+        callback = self._blockable
+        assert callback is not None
+        result = where.switch()
+        while not (callback.dead or self.is_blocked):
+            # A script's greenlet has returned to the one that created it, instead of to this callback.
+            result = callback.switch(result)
+
     def _block(self, call: str) -> None:
         """Suspends the running callback in a system call, while the rest of the simulation continues."""
-        blocked, simulation = getcurrent(), self.simulation
-        if blocked is not self._blockable:
+        blocked, callback, simulation = getcurrent(), self._blockable, self.simulation
+        if not callback or callback.parent is None:
             return
 
         def wake() -> None:
-            blocked.parent = getcurrent()
-            blocked.switch()
+            self._continue(blocked)
             self._run_held()
 
         began_ms = self.now_ms()
         self.is_blocked = True
         while self.alive and (self._paused or self.disk.delays(call, self.now_ms() - began_ms)):
             simulation.at(simulation.now_us + _DISK_US, self.host, "disk", wake)
-            blocked.parent.switch()
+            callback.parent.switch()
         self.is_blocked = False
         if not self.alive:
             raise ProcessEnded
@@ -347,12 +362,18 @@ class SimWorld:
         return self.simulation.now_us
 
     def stopwatch_ns(self) -> int:
+        if (current := getcurrent()).parent is not None and current is not self._blockable:
+            self._script_readings += 1
+            if self._script_readings >= _LOOP_READINGS:
+                return self.simulation.now_us * 1000 + SLICE_NS
         return self.simulation.now_us * 1000
 
     def secret(self, size_bytes: int) -> bytes:
         return self.random.randbytes(size_bytes)
 
     def call_at(self, when_ms: int, callback: Callable[[], None]) -> ScheduledEvent:
+        if self._script_readings and isinstance(getattr(callback, "__self__", None), TimeSlicer):
+            when_ms += _SCRIPT_SLICE_MS
         return self.later(max(0, when_ms * 1000 - self.simulation.now_us), "timer", callback)
 
     def use_tls(self, options: ServerOptions) -> bytes:

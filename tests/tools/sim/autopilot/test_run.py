@@ -40,7 +40,7 @@ def test_the_invariants_hold_in_an_unsharded_cluster(seed):
 
 def test_votes_of_a_lost_election_do_not_block_a_change_of_voters():
     """Two of five voters vote in later epochs than the winner's, and then the cluster shrinks."""
-    kinds = select(without=["aimed", *VARIATIONS])
+    kinds = select(without=["aimed", "outages", *VARIATIONS])
     assert try_autopilot(1712, kinds, unsharded=True, duration_ms=3000).reason == ""
 
 

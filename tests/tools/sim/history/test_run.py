@@ -37,9 +37,13 @@ def test_writes_are_lost_without_write_acks():
 
 
 @pytest.mark.parametrize(
-    ("component", "safeguard"), [(SlotFailover, "_open_marked_slots"), (Restart, "data_loaded")]
+    ("component", "safeguard", "kinds"),
+    [
+        (SlotFailover, "_open_marked_slots", ["cli-reshard", "failover", "kill-tool"]),
+        (Restart, "data_loaded", ["quick-restart", "lost-files"]),
+    ],
 )
-def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, safeguard):
+def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, safeguard, kinds):
     """Disables one safeguard against data loss, and checks that the simulator finds a lost write or a
     non-linearizable history.
 
@@ -47,8 +51,9 @@ def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, s
     restarted primary from serving stale data.
     """
     monkeypatch.setattr(component, safeguard, lambda *_: 0)
-    kinds = select(without=["migrate-slots", "atomic-reshard", "change-voters", "aimed"])
-    outcomes = (try_history(seed, kinds=kinds) for seed in range(1, 41))
+    # A fast failover would replace the primary before it restarts.
+    monkeypatch.setattr("starling.tools.sim.history.run._FAST_FAILOVER_SHARE", 0)
+    outcomes = (try_history(seed, kinds=select(kinds), duration_ms=3000) for seed in range(1, 41))
     assert any(outcome.appends.lost or outcome.wrong for outcome in outcomes)
 
 
@@ -64,7 +69,7 @@ def test_a_stale_read_is_found_when_the_successor_does_not_wait_for_the_lease(mo
 
 
 def test_atomic_migrations_need_no_fix():
-    kinds = select(without=["key-by-key"])
+    kinds = select(without=["key-by-key", "outages"])
     outcomes = [try_history(seed, kinds=kinds, duration_ms=3000) for seed in range(1, 6)]
     assert [(each.seed, each.reason) for each in outcomes if each.is_broken] == []
     assert any(each.struck_steps for each in outcomes)

@@ -1,0 +1,41 @@
+"""Tests that clusters serve during an outage, and that the simulator notices if they do not."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from starling.cluster.core.failover.step_down import StepDown
+from starling.protocol.gossip.health import NodeHealth
+from starling.tools.sim.autopilot.kinds import OUTAGES
+from starling.tools.sim.autopilot.run import try_autopilot
+from starling.tools.sim.history.run import try_history
+
+pytestmark = pytest.mark.slow
+
+unsharded = partial(try_autopilot, unsharded=True)
+
+
+def outcomes(run, kind):
+    return (run(seed, kinds=frozenset([kind]), duration_ms=500) for seed in range(1, 21))
+
+
+@pytest.mark.parametrize(
+    ("run", "kind"), [*((unsharded, kind) for kind in OUTAGES), (try_history, "majority-returns")]
+)
+def test_the_cluster_survives_the_outage(run, kind):
+    assert next(each for each in outcomes(run, kind) if each.is_broken or kind in each.hits).reason == ""
+
+
+@pytest.mark.parametrize("kind", ["sick-disk", "stuck-script"])
+def test_a_sick_primary_that_stays_is_found(monkeypatch, kind):
+    monkeypatch.setattr(StepDown, "_is_unfit", lambda _: False)
+    assert any("no service" in each.reason for each in outcomes(unsharded, kind))
+
+
+def test_flapping_is_found_when_a_sick_replica_may_take_over(monkeypatch):
+    monkeypatch.setattr(NodeHealth, "is_sick", False)
+    monkeypatch.setattr(StepDown, "_is_unfit", lambda self: self._state.me.health is NodeHealth.SAVE_FAILED)
+    monkeypatch.setattr(StepDown, "_is_better", lambda *_: True)
+    assert any("primaries flap" in each.reason for each in outcomes(unsharded, "all-sick"))

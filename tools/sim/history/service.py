@@ -1,0 +1,67 @@
+"""The liveness rule during an outage: clients are served while a minority stays sick or dead."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from functools import partial
+
+from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
+from starling.tools.sim.history.state import RunState, core_of
+from starling.tools.sim.nodes.cluster import SimHost
+from starling.tools.sim.nodes.process import SimProcess
+
+_POLL_MS = 100
+_ONSET_MS = 3500
+"""A failing disk may take this long to affect its node, so earlier writes with its help prove nothing."""
+
+
+class Service:
+    """Has a client write to each shard throughout an outage. Create it while all nodes are well."""
+
+    def __init__(self, state: RunState) -> None:
+        self.shards = {
+            slots[0]: state.shard_of(host) for host in state.primaries() if (slots := state.slots_of(host))
+        }
+        """The nodes of each shard that has test keys, by one of its slots."""
+        self._state = state
+        self._simulation = state.cluster.simulation
+        self._clients = {slot: HistoryClient(next(state.client_numbers), state) for slot in self.shards}
+        self._written_ms = dict.fromkeys(self.shards, 0)
+        """When the last acknowledged write was sent."""
+        self._is_over = False
+        for slot in self.shards:
+            SimProcess(state.cluster, CLIENT_HOST, partial(self._write, slot))
+
+    def _write(self, slot: int, process: SimProcess) -> None:
+        rng = self._state.random(f"service {slot}")
+        while not self._is_over:
+            sent_ms = self._simulation.now_ms
+            if self._clients[slot].write(process, keys_of(slot)[2]):
+                self._written_ms[slot] = sent_ms
+            process.sleep(rng.uniform(0, 0.2))
+
+    def stop(self) -> None:
+        self._is_over = True
+
+    def require(self, victims: Collection[SimHost], bound_ms: int) -> None:
+        """Fails the run unless every shard serves within `bound_ms`, with no help from an operator."""
+        state, simulation = self._state, self._simulation
+        began_ms = simulation.now_ms
+        while problem := next(filter(None, (self._problem(it, victims, began_ms) for it in self.shards)), ""):
+            if simulation.now_ms > began_ms + bound_ms:
+                state.failures.append(f"no service after {bound_ms} ms: {problem}")
+                return
+            simulation.run_for(_POLL_MS)
+        state.note("CHECK", f"served after {simulation.now_ms - began_ms} ms")
+
+    def _problem(self, slot: int, victims: Collection[SimHost], began_ms: int) -> str:
+        shard = self.shards[slot]
+        is_sick = any(host in victims and host.world.alive for host in shard)
+        if self._written_ms[slot] > began_ms + is_sick * _ONSET_MS:
+            return ""
+        healthy = [host for host in shard if host not in victims]
+        if len(healthy) > self._state.cluster.write_acks:
+            return f"slot {slot}: {self._clients[slot].error}"
+        # Too few nodes are left to acknowledge a write.
+        has_primary = any(core.serving[slot] and not core.is_comparing_data for core in map(core_of, healthy))
+        return "" if has_primary else f"slot {slot} has no healthy primary"

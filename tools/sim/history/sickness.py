@@ -1,0 +1,69 @@
+"""Faults that leave a node running, but unable to do its work."""
+
+from __future__ import annotations
+
+import random
+from typing import get_args
+
+from starling.tools.sim.history.clients import READER_HOST, HistoryClient
+from starling.tools.sim.history.state import RunState, core_of
+from starling.tools.sim.nodes.cluster import SimHost
+from starling.tools.sim.nodes.disk import DiskFault
+from starling.tools.sim.nodes.process import SimProcess
+
+LOOKUP_MS = 20_000
+DURATIONS_MS = (300, 1500, 3000)
+"""How long a node is sick among other faults."""
+
+
+def break_disk(state: RunState, host: SimHost, rng: random.Random) -> None:
+    """Gives a node's disk a random fault, until repair_disk()."""
+    disk = host.disk
+    disk.fault, disk.slow_ms = rng.choice((None, None, *get_args(DiskFault))), rng.choice((40, 200, 3000))
+    if disk.fault is None:
+        fail_snapshots(state, host)
+        return
+    state.note(
+        "FAULT", f"disk of {host.host}: {disk.fault}" + f" ({disk.slow_ms} ms)" * (disk.fault == "slow")
+    )
+    if rng.random() < 0.5:
+        _save(state, host)
+
+
+def fail_snapshots(state: RunState, host: SimHost) -> None:
+    """Leaves space for the AOF and nodes.conf, but not for a snapshot."""
+    state.note("FAULT", f"BGSAVE fails at {host.host}")
+    host.disk.errors.fail("ENOSPC", ["child"])
+    _save(state, host)
+
+
+def _save(state: RunState, host: SimHost) -> None:
+    # Only a node with a save point refuses writes after a failed snapshot. As in Redis, that can last until
+    # an operator saves, unless cluster-sick-failover is set.
+    if host.node.options.cluster_sick_failover:
+        state.cluster.send(host.host, "CONFIG", "SET", "save", "3600 1")
+    state.cluster.send(host.host, "BGSAVE")
+
+
+def repair_disk(host: SimHost) -> None:
+    host.disk.fault = None
+    host.disk.errors.clear()
+
+
+def unwell(state: RunState) -> str:
+    """Describes a node that is still sick, or on probation, or returns ""."""
+    for host in state.members():
+        server = host.node.server
+        if server.save_failed or server.scripting.is_suspended or core_of(host).me.health:
+            return f"{host.host} has not recovered: {core_of(host).me.health.label}"
+    return ""
+
+
+def start_stuck_script(state: RunState, primary: SimHost, duration_ms: int) -> None:
+    """Has a client send a script that writes and then loops. Its write is checked like any other."""
+    if slots := state.slots_of(primary):
+        state.note("FAULT", f"a script loops for {duration_ms} ms at {primary.host}")
+        client = HistoryClient(next(state.client_numbers), state)
+        SimProcess(
+            state.cluster, READER_HOST, lambda _: client.write_and_loop(primary, slots[0], duration_ms)
+        )
