@@ -46,3 +46,15 @@ def test_a_long_job_yields_after_each_slice() -> None:
     assert iterations == 3
     assert loop.done == [3]
     assert loop.run(0) == 0
+
+
+def test_a_held_job_continues_only_when_it_is_released() -> None:
+    loop = Loop()
+    loop.run(1)
+    loop.slicer.hold(True)
+    loop.calls.pop()()
+    assert (loop.calls, loop.done) == ([], [])
+    for _ in range(2):
+        loop.slicer.hold(False)
+    loop.calls.pop()()
+    assert (loop.calls, loop.done) == ([], [1])
