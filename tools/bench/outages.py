@@ -9,8 +9,7 @@ from contextlib import closing, suppress
 from functools import partial
 from itertools import cycle, product
 
-import psutil
-
+from starling.cluster.node.os.system import limit_file_size
 from starling.tools.admin.client import AdminError, Arg, Client
 from starling.tools.bench.deployments import Machine, deployment
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
@@ -34,9 +33,8 @@ def _hang(machines: Sequence[Machine]) -> None:
 
 def _fill_disk(machines: Sequence[Machine]) -> None:
     """Makes every write to a file fail. Unlike a small file system, that needs no privileges."""
-    if not hasattr(psutil, "RLIMIT_FSIZE"):
+    if not limit_file_size(machines[0].processes[0].pid, 0):
         raise AdminError("remaining rows skipped: this system cannot limit another process's file size")
-    psutil.Process(machines[0].processes[0].pid).rlimit(psutil.RLIMIT_FSIZE, (0, 0))
     _send(machines[0], "SET", "unsaved", "value")
 
 

@@ -209,6 +209,14 @@ def pinned_to(core: int | None) -> Iterator[None]:
         yield
 
 
+def limit_file_size(pid: int, size_bytes: int) -> bool:
+    """Limits the size of the files that another process writes. Returns False if this system cannot."""
+    if not hasattr(resource, "prlimit"):
+        return False
+    resource.prlimit(pid, resource.RLIMIT_FSIZE, (size_bytes, size_bytes))
+    return True
+
+
 def processor_name() -> str:
     """Returns the CPU's model name, or "" if the system does not report it."""
     with suppress(OSError):

@@ -1,0 +1,30 @@
+from __future__ import annotations
+
+import resource
+
+import pytest
+
+from starling.tools.bench import outages
+from starling.tools.bench.servers import REFERENCE, STARLING, Program
+from tests.support.peers import peer_program
+
+pytestmark = pytest.mark.e2e
+
+
+@pytest.fixture(autouse=True)
+def _short_timeout(monkeypatch):
+    monkeypatch.setattr(outages, "TIMEOUT_MS", 2000)
+
+
+@pytest.mark.parametrize("fault", ["stuck script", "power cut", "full disk"])
+def test_a_replica_serves_the_right_data_after_a_fault(fault):
+    if fault == "full disk" and not hasattr(resource, "prlimit"):
+        pytest.skip("needs prlimit")
+    (reading,) = outages.read(STARLING, fault, is_durable=False)
+    assert reading.title == f"{fault}, everysec"
+
+
+def test_the_time_includes_the_timeout_of_the_sentinels():
+    redis = Program(REFERENCE, (str(peer_program("redis-8.8")),))
+    (reading,) = outages.read(redis, "hang", is_durable=True)
+    assert reading.value * 1000 >= outages.TIMEOUT_MS / 2
