@@ -24,6 +24,9 @@ from tests.support.shadow import shadowing
 settings.register_profile("starling", deadline=None, derandomize=True, database=None)
 settings.load_profile("starling")
 
+# With the default threshold, garbage collection takes a tenth of the CPU time of in-process tests.
+gc.set_threshold(50_000)
+
 # The tests start hundreds of nodes, which would each recompile the sources without a bytecode cache.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
