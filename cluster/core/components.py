@@ -287,8 +287,7 @@ class Components(Queries):
         announced a higher SWIM incarnation number.
         """
         self._capabilities.member_changed(peer)
-        if peer.pong_received_ms or self.restored_ms is not None:
-            peer.returned_ms = self.now_ms
+        self._restored.member_returned(peer)
         self._suspicion.came_back(peer)
 
     def _compare(self, peer: Peer, view: int) -> None:

@@ -55,6 +55,7 @@ class Peer:
       (failover/epoch_grants.py).
     - `demoted_ms`: when this node saw it change from a primary to a replica.
     - `returned_ms`: when this node last saw it raise its incarnation, as it does after a restart.
+    - `missed_ms`: how long its primary ran while it was FAIL. It is 0 again once it reaches `missed_offset`.
 
     `line` caches the member's line of CLUSTER NODES, and `line_key` holds the values it was built from.
     """
@@ -92,6 +93,8 @@ class Peer:
     granted_epoch: int = 0
     demoted_ms: int = 0
     returned_ms: int = 0
+    missed_ms: int = 0
+    missed_offset: int = 0
     wants_replicas: bool = False
     is_loading: bool = False
     health: NodeHealth = NodeHealth.OK

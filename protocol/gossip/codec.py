@@ -268,6 +268,7 @@ _LAYOUTS: dict[int, Layout] = {
             "open_votes": many(_OPEN_VOTE, _ITEMS_MAX),
             **_BY_VOTER,
             "shard_record": optional(_SYNC_RECORD),
+            "missed_ms": U64,
         },
     ),
     11: Layout(Update, {"claim": _CLAIM}),

@@ -540,6 +540,9 @@ class Vote(Message):
 
     In a self-managing cluster, the winner likewise inherits the voter's `coordinator_term` and
     `coordinator_record`.
+
+    `missed_ms` is how long the voter saw the primary run while the candidate was down, unless the candidate
+    has caught up since.
     """
 
     kind: ClassVar[str] = "auth-ack"
@@ -551,6 +554,7 @@ class Vote(Message):
     open_votes: tuple[OpenVote, ...] = ()
     voters_version: int = 0
     shard_record: SyncRecord | None = None
+    missed_ms: int = 0
 
 
 @value

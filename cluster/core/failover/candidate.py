@@ -467,6 +467,7 @@ class Candidate:
         self._votes[source.node_id] = message
         self._rivals.pop(source.node_id, None)
         self._is_left_out = False
+        state.me.missed_ms = max(state.me.missed_ms, message.missed_ms)
         if state.autopilot_saved.inherit(message.coordinator_term, message.coordinator_record):
             state.save(durable=True)
         primary = self._eligible_to_replace()

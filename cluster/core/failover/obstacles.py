@@ -44,5 +44,6 @@ def data_obstacle(state: State) -> Obstacle | None:
 def is_too_old(state: State) -> bool:
     """Returns whether this replica's data is older than cluster-replica-validity-factor allows."""
     timeout_ms, factor = state.settings.node_timeout_ms, state.settings.replica_validity_factor
+    age_ms = max(state.data_age_ms, 0 if state.restored_ms is None else state.me.missed_ms)
     # One more timeout allows for the time it took to detect the failure.
-    return bool(factor) and state.data_age_ms > timeout_ms * (factor + 1)
+    return bool(factor) and age_ms > timeout_ms * (factor + 1)

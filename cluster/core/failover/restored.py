@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from starling.cluster.core.failover.ranking import siblings
 from starling.cluster.core.failover.saved_data import SavedData
+from starling.cluster.core.failover.shards import current_primary
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
@@ -33,6 +34,16 @@ class RestoredReplica:
         if verified is not None and state.me.is_replica:
             state.restored_ms, state.data_source = state.now_ms, verified.source
             state.synced, self._must_probe = verified.is_complete, True
+
+    def member_returned(self, peer: Peer) -> None:
+        """Notes what a replica has missed. Its files cannot tell its own downtime from that of its shard."""
+        state = self._state
+        if peer.pong_received_ms or state.restored_ms is not None:
+            peer.returned_ms = state.now_ms
+        if peer.failed and (primary := state.member(peer.primary_id or "")) is not None:
+            primary = primary if primary.owned else current_primary(state, primary)
+            peer.missed_ms = max(peer.missed_ms, primary.pong_received_ms - peer.failed_since_ms)
+            peer.missed_offset = primary.replication_offset
 
     def deadline_ms(self) -> int | None:
         state, primary = self._state, self._state.primary()

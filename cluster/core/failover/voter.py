@@ -163,7 +163,13 @@ class Voter:
         if version or source.supports(Capability.EXTENSIBLE):
             primary = self._primary_to_replace(source)
             record = self._records.about(primary) if primary is not None else None
-            vote = replace(vote, open_votes=open_votes(state), voters_version=version, shard_record=record)
+            vote = replace(
+                vote,
+                open_votes=open_votes(state),
+                voters_version=version,
+                shard_record=record,
+                missed_ms=source.missed_ms,
+            )
         state.answer(source, vote)
 
     def _primary_to_replace(self, source: Peer) -> Peer | None:

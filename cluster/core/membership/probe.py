@@ -469,6 +469,8 @@ class Prober:
 
 def _note_status(source: Peer, message: Probe | Ack) -> None:
     source.replication_offset = message.offset
+    if message.offset >= source.missed_offset:
+        source.missed_ms = 0
     source.priority, source.link_down = message.priority, message.link_down
     if source.health != message.health:
         source.health = NodeHealth(message.health)

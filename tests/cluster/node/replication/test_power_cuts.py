@@ -352,3 +352,23 @@ def test_a_primary_with_complete_files_serves_reads_without_its_replica():
     shard.primary.start()
     shard.run(2 * TIMEOUT_MS)
     assert shard.primary.call("LRANGE", KEY, "0", "-1") == shard.written
+
+
+@pytest.mark.parametrize("has_caught_up", [False, True])
+def test_the_validity_factor_counts_the_time_for_which_a_replica_was_down(has_caught_up):
+    shard = Shard(cluster_replica_validity_factor="1", **ASYNC)
+    write_to_disk(shard)
+    cut_power(shard, shard.replica)
+    shard.run(5 * TIMEOUT_MS)
+    if has_caught_up:
+        shard.replica.start()
+        shard.run(2 * TIMEOUT_MS)
+        write_to_disk(shard)
+        cut_power(shard, shard.primary, shard.replica)
+        shard.replica.start()
+        assert_serves(shard, TIMEOUT_MS + 1000)
+    else:
+        write_to_disk(shard)
+        cut_power(shard, shard.primary)
+        shard.replica.start()
+        assert_waits_for_the_primary(shard)
