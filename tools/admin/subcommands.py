@@ -48,7 +48,7 @@ from starling.tools.admin.resharding import (
     wait_for_agreement,
 )
 from starling.tools.admin.settings import differences
-from starling.tools.admin.sickness import sick_members
+from starling.tools.admin.sickness import unfit_members
 from starling.tools.admin.slots import SLOT_COUNT, show_ranges
 from starling.tools.admin.timeline import EventFormatter, describe_event
 from starling.tools.admin.topology import Cluster, Member
@@ -147,7 +147,7 @@ def check(
 ) -> None:
     """Check that the nodes agree on the slots, and that all slots are covered and none is open.
 
-    Exits with code 1 if any of these fails, or if a primary is sick, as with a full disk. A sick replica or a
+    Exits with code 1 if any of these fails, or if a primary is sick or needs an operator. A sick replica or a
     node that is marked as failed causes only a warning, and so does a setting such as cluster-node-timeout or
     cluster-write-acks that differs between nodes. Running atomic migrations are listed, and are no error.
 
@@ -163,12 +163,12 @@ def check(
         health = _check(cluster)
         warnings = differences(map(cluster.client, cluster.members))
         lines = (*health.lines(), *autopilot.lines(), *warnings)
-        sick = list(sick_members(cluster))
+        unfit = list(unfit_members(cluster))
     for line in lines:
         say(line)
-    for member, cause in sick:
-        say(f"[{'ERR' if member.slots else 'WARNING'}] Node {member.title} is sick: {cause}.")
-    if not health.is_healthy or any(member.slots for member, _ in sick):
+    for member, text in unfit:
+        say(f"[{'ERR' if member.slots else 'WARNING'}] Node {member.title} {text}.")
+    if not health.is_healthy or any(member.slots for member, _ in unfit):
         raise typer.Exit(1)
 
 

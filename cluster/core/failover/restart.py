@@ -191,7 +191,7 @@ class Restart:
     def _ineligibility_reason(self, node_id: str) -> str:
         """Returns the reason why this replica must not be promoted automatically, or "" if it may be."""
         if self._state.peers[node_id].no_failover:
-            return "cluster-replica-no-failover is set"
+            return "cluster-replica-no-failover or replica-priority 0 is set"
         return "could not apply all of it" if self._data(node_id).is_diverged else ""
 
     def _drop_expired_reports(self, loaded: DataReport) -> None:

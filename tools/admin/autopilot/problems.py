@@ -138,7 +138,10 @@ class Diagnosis:
         if gone:
             reason = f"until it has compared its data with its replicas, but {_are_down(gone)}"
         else:
-            reason = "while a replica that may have newer data does not take over; see its log"
+            reason = (
+                "while a replica that may have newer data does not take over; see its log, and check "
+                "replica-priority and cluster-replica-no-failover"
+            )
         loss = "the writes that only the other nodes of its shard have, even acknowledged ones"
         remedies = (
             *([_start(gone)] if gone else []),

@@ -177,6 +177,9 @@ def test_a_restarted_primary_whose_replica_has_newer_data_but_may_not_fail_over(
     shard = Shard(cluster_replica_no_failover="yes")
     shard.write()
     shard.restart(shard.primary)
+    shard.run(3000)
+    checked = starling(shard, f"check {at(shard.primary)}")
+    assert (checked.code, "cannot serve (waiting-for-replica)" in checked.out) == (1, True)
     assert solve(starling, shard, "waiting-for-replica", "newer data") == takeover(shard.replica)
 
 
