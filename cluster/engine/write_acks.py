@@ -60,7 +60,9 @@ def is_unused(server: Server) -> bool:
     `redis-cli --cluster add-node` must be able to load the cluster's functions into it.
     """
     core = server.core
-    return core is not None and not (core.me.owned or core.importing or server.replication.replicas)
+    if core is None or core.me.owned or core.me.is_replica:
+        return False
+    return not (core.importing or server.replication.replicas)
 
 
 class WaitingConnection(Protocol):
@@ -103,6 +105,7 @@ class WriteAcks:
         self._must_report_writable = False
         self._owned_ms: int | None = None
         """The last time at which this node was seen to own slots."""
+        self._script_had_slots = False
         self._waiting: dict[WaitingConnection, None] = {}
         self._now_ms = 0
 
@@ -180,9 +183,11 @@ class WriteAcks:
         The read lease is the other primaries' promise that no replacement for this node can acknowledge
         writes before that time. Until then, reads on this node cannot be stale.
         """
+        if self._core is None or self._core.me.is_replica:
+            return 0  # A running script delays the demotion, but the successor is already serving.
         if self._has_no_successor():
             return self._now_ms + self._server.options.cluster_write_acks_timeout_ms
-        return self._core.read_lease_ends_ms() if self._core is not None else 0
+        return self._core.read_lease_ends_ms()
 
     def wait(self, connection: WaitingConnection) -> None:
         """Registers a connection whose replies wait for acknowledgements, so that release() notifies it."""
@@ -328,6 +333,11 @@ class WriteAcks:
             if self._was_without_slots():
                 self._term_since_ms = now_ms
             self._owned_ms = now_ms
+        else:
+            # A script can outlast the slots that it uses. Its reply must not pass as that of an empty node.
+            if self._script_had_slots:
+                self._owned_ms = now_ms
+            self._script_had_slots = self._server.scripting.is_suspended and not self._was_without_slots()
 
     def _was_without_slots(self) -> bool:
         """Returns whether this node has been without slots for longer than `cluster-write-acks-timeout-ms`.
