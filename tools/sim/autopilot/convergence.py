@@ -160,18 +160,22 @@ class Convergence:
         for machine in state.running():
             if set(invariants.latest.config.removed).intersection(machine.core.member_ids):
                 state.violated(8, f"{machine.name} lists a removed node")
-        self._check_quiet()
+        # The rumors of the last step may still be spreading in the first period.
+        if self._idle_traffic() and (problem := self._idle_traffic()):
+            state.violated(12, problem)
 
-    def _check_quiet(self) -> None:
+    def _idle_traffic(self) -> str:
+        """Checks that no step follows, and describes a node that sends too many messages meanwhile."""
         state, steps = self._state, self._invariants.steps
         count = len(steps)
         before = {each: Counter(each.core.messages_sent) for each in state.running()}
         state.fleet.simulation.run_for(_QUIET_MS)
         if len(steps) > count:
             state.violated(11, f"the settled cluster takes another step: {steps[count].reason}")
-            return
+            return ""
         for machine, earlier in before.items():
             sent = Counter(machine.core.messages_sent) - earlier
             others = {kind: number for kind, number in sent.items() if kind not in _FAILURE_DETECTION}
             if sum(others.values()) > _IDLE_MESSAGES_MAX and not machine.core.autopilot.is_coordinator:
-                state.violated(12, f"{machine.name} sends {others} in {_QUIET_MS} ms of idle time")
+                return f"{machine.name} sends {others} in {_QUIET_MS} ms of idle time"
+        return ""
