@@ -209,6 +209,7 @@ def _sync(name: str) -> None:
     sync_folder(Path(name).parent)
     if linked != name:
         Path(linked).rename(name + SYNCED)
+        Path(linked).unlink(missing_ok=True)  # rename() keeps both names if they are links to one file.
 
 
 def _relink(name: str, linked: str) -> None:

@@ -134,3 +134,17 @@ def test_a_file_can_be_replaced_on_a_disk_that_stays_full(small_disk: Path) -> N
             (small_disk / f"filler-{number}").write_bytes(bytes(100_000))
         files.replace(str(path), b"vote %d" % number, durable=durable)
         assert path.read_bytes() == b"vote %d" % number
+
+
+def test_a_background_fsync_of_a_synced_file_does_not_use_up_the_reserve(
+    small_disk: Path, monkeypatch
+) -> None:
+    monkeypatch.setattr("starling.cluster.node.os.files.run_in_thread", lambda fsync: fsync())
+    files, name = OsFiles(), str(small_disk / "nodes.conf")
+    files.replace(name, b"first", durable=True)
+    files.sync_soon(name)
+    for text in (b"second", b"third", b"fourth"):
+        with pytest.raises(OSError, match="No space"), (small_disk / "filler").open("ab") as filler:
+            filler.write(bytes(1 << 22))
+        files.replace(name, text, durable=True)
+        assert files.read(name) == text
