@@ -206,8 +206,11 @@ class Diagnosis:
 
 def _sick_primary(primary: MemberStatus) -> Problem:
     remedies = (
+        Remedy(
+            "With a healthy replica and cluster-sick-failover yes, wait for it to hand over, which for a "
+            "script takes cluster-script-timeout-ms"
+        ),
         Remedy("Repair its disk, or end its script with SCRIPT KILL or FUNCTION KILL"),
-        Remedy("Give it a healthy replica and cluster-sick-failover yes, so that it hands over"),
     )
     return Problem("sick-primary", (primary.id,), f"{primary.name} is sick: {primary.sickness}", remedies)
 
