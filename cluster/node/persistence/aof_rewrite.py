@@ -24,7 +24,7 @@ FAILURES_BEFORE_LIMIT = 3
 LIMIT_MS_MAX = 60 * 60_000
 MINUTE_MS = 60_000
 URGENT_RETRY_MS = 5000
-"""The longest wait for the next attempt at a first base file, if writes cannot be acknowledged without it."""
+"""The longest wait for the next attempt at a first base file, without which a cluster node is sick."""
 
 
 class AofRewriter:
@@ -271,7 +271,7 @@ class AofRewriter:
         self._failed_attempts += 1
         if self._failed_attempts < FAILURES_BEFORE_LIMIT:
             return
-        if self._aof.state == WAITING and self._aof.holds_up_acks:
+        if self._aof.state == WAITING and self._options.cluster_enabled:
             self._limited_until_ms = self._world.now_ms() + URGENT_RETRY_MS
         else:
             wait_ms = min(LIMIT_MS_MAX, MINUTE_MS << (self._failed_attempts - FAILURES_BEFORE_LIMIT))

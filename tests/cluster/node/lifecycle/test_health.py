@@ -224,3 +224,14 @@ def test_the_autopilot_drains_a_primary_only_to_a_healthy_replica():
     repair(cluster.replica)
     cluster.replica.call("BGSAVE")
     await_owner(cluster, [cluster.replica], 5000)
+
+
+def test_a_node_without_a_first_aof_recovers_soon_after_its_disk():
+    shard = Unsharded()
+    host = shard.replica
+    host.disk.errors.fail("ENOSPC", ["child"])
+    host.call("CONFIG", "SET", "appendonly", "yes")
+    shard.run(1000)
+    assert host.node.server.health.label == "aof-failed"
+    host.disk.errors.clear()
+    shard.until(lambda: host.node.server.health.label == "ok", 6000)
