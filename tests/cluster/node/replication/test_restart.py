@@ -285,11 +285,13 @@ def test_replica_does_not_sync_from_another_node_at_its_primarys_address(acks, s
     assert shard.replica.call("DBSIZE") == 1
 
 
-def test_a_restarted_primary_does_not_yield_to_the_branch_of_a_primary_that_it_has_replaced():
+def test_a_restarted_primary_does_not_yield_to_the_branch_of_a_primary_that_it_has_replaced(monkeypatch):
     shard = Shard(replicas=2, cluster_write_acks="1", cluster_fast_failover="yes", **AOF)
     shard.run(2000)
     shard.write()
     old = shard.primary
+    for host in shard.replicas:  # The winner is to be cut off before it has an in-sync record.
+        monkeypatch.setattr(host.node.core._in_sync, "_propose", lambda _members: None)
     shard.isolate(old)
     assert old.call("RPUSH", KEY, "read").startswith(b"NOREPLICAS")
     shard.until(lambda: shard.owner() is not old, 30_000)
@@ -297,6 +299,7 @@ def test_a_restarted_primary_does_not_yield_to_the_branch_of_a_primary_that_it_h
     shard.owner().node.replication.feed_control([b"PING"])
     shard.network.heal()
     shard.isolate(*shard.replicas)
+    monkeypatch.undo()
     shard.until(lambda: shard.owner() is old and old.node.core.agreed_in_sync, 30_000)
     shard.run(500)
     shard.written.append(b"read")
