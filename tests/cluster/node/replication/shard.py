@@ -88,7 +88,7 @@ class Shard(SimCluster):
 
 
 def data_files(host):
-    return {name: data for name, data in host.disk.contents.items() if name != "nodes.conf"}
+    return {name: data for name, data in host.disk.contents.items() if not name.startswith("nodes.conf")}
 
 
 def put_files(host, files):
