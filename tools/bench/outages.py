@@ -6,6 +6,7 @@ import signal
 import time
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
+from dataclasses import replace
 from functools import partial
 from itertools import cycle, product
 
@@ -61,9 +62,10 @@ FAULTS: dict[str, Callable[[Sequence[Machine]], None]] = {
 
 
 def run_outages(plan: Plan) -> Rows:
-    programs, _ = with_newest_redis(plan.programs, (7, 2))  # WAITAOF needs 7.2.
+    programs, version = with_newest_redis(plan.programs, (7, 2))  # WAITAOF needs 7.2.
     for fault, is_durable in product(FAULTS, (False, True)):
-        yield from run_rounds(plan, programs, partial(read, fault=fault, is_durable=is_durable))
+        (row,) = run_rounds(plan, programs, partial(read, fault=fault, is_durable=is_durable))
+        yield replace(row, title=f"{row.title} (Redis {version})", id=row.title)
 
 
 def read(program: Program, fault: str, *, is_durable: bool) -> list[Reading]:
