@@ -56,6 +56,10 @@ class SyncRecords:
     def __init__(self, state: State) -> None:
         self._state = state
         self._began_ms = state.now_ms
+        self._forwarded: SyncRecord | None = None
+        """The last record that a candidate has forwarded. It admits its members even if an old vote of ours
+        keeps it from being stored, and never counts toward its author's majority.
+        """
 
     def reset(self) -> None:
         """Forgets all votes and records, because this node has taken a new id. Epochs start again from 0, so
@@ -63,6 +67,7 @@ class SyncRecords:
         """
         state = self._state
         state.sync_records.clear()
+        self._forwarded = None
         state.last_in_sync = ()
         state.set_voters()
         state.me.voted_epoch = state.me.granted_epoch = state.inherited_epoch = 0
@@ -134,6 +139,14 @@ class SyncRecords:
         """
         record = self.about(primary)
         if record is None or not record.members:
+            return False
+        newer = self._forwarded
+        if (
+            newer is not None
+            and (newer.primary_id, newer.term) == (primary.node_id, primary.config_epoch)
+            and _recency(newer) > _recency(record)
+            and candidate.node_id in newer.members
+        ):
             return False
         has_won = candidate is primary and candidate.config_epoch > record.term
         return not has_won and candidate.node_id not in (record.primary_id, *record.members)
@@ -331,6 +344,7 @@ class SyncRecords:
         if is_stored and not is_known:
             self.store(replace(record, vote_fence=self._fence(author)))
         if author is not source:
+            self._forwarded = record
             return
         state.answer(
             source,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -372,3 +373,17 @@ def test_the_validity_factor_counts_the_time_for_which_a_replica_was_down(has_ca
         cut_power(shard, shard.primary)
         shard.replica.start()
         assert_waits_for_the_primary(shard)
+
+
+def test_a_voter_whose_old_vote_kept_the_record_out_still_elects_a_replica_in_it():
+    shard = Unsharded(**DURABLE)
+    shard.write()
+    voter, primary = shard.replica.node.core, shard.primary.node.core.me
+    shard.replica.call("CONFIG", "SET", "replica-priority", "0")
+    shard.run(100)
+    shard.primary.crash()
+    record = voter.sync_records[primary.node_id]
+    voter.sync_records[primary.node_id] = replace(
+        record, term=record.term - 1, vote_fence=record.term + 1, members=(voter.me.node_id,)
+    )
+    assert_serves(shard, 3 * TIMEOUT_MS)
