@@ -5,12 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
+from starling.cluster.core.autopilot.config_rules import completed
 from starling.cluster.core.autopilot.io import ChangeAnswered, ChangeConfig
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.autopilot.timing import REPEAT_MS
 from starling.cluster.core.autopilot.voters import Outbox
 from starling.cluster.core.state import State
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest
+from starling.protocol.gossip.autopilot_state import ChangeKind
 
 TIMEOUT_MS = 5000
 PENDING_MAX = 256
@@ -25,6 +27,7 @@ class _Pending:
     command: ChangeConfig
     due_ms: int
     expires_ms: int
+    first_revision: int
 
 
 class ChangeForwarder:
@@ -42,7 +45,8 @@ class ChangeForwarder:
             raise CommandRefused(NOT_MANAGED)
         if len(self.pending) >= PENDING_MAX:
             raise CommandRefused("TRYAGAIN Too many changes are waiting for the coordinator")
-        self.pending[state.rng.getrandbits(63)] = _Pending(command, state.now_ms, state.now_ms + TIMEOUT_MS)
+        pending = _Pending(command, state.now_ms, state.now_ms + TIMEOUT_MS, state.config.revision)
+        self.pending[state.rng.getrandbits(63)] = pending
 
     def receive(self, reply: ChangeReply) -> None:
         # Until the change has reached this node, the request is repeated. The client can then read it here.
@@ -57,13 +61,21 @@ class ChangeForwarder:
     def update(self) -> None:
         state = self._state
         for request_id, pending in list(self.pending.items()):
-            if state.now_ms >= pending.expires_ms:
+            if state.now_ms >= pending.expires_ms or self._may_be_overridden(pending):
                 self._answer(request_id, _NO_ANSWER, 0)
             elif state.now_ms >= pending.due_ms:
                 pending.due_ms = state.now_ms + REPEAT_MS
                 change, revision = pending.command.change, state.config.revision
                 request = ChangeRequest(*self._outbox.header(), request_id, revision, change)
                 self._outbox.send(self._reporter.coordinator_id, request)
+
+    def _may_be_overridden(self, pending: _Pending) -> bool:
+        """Returns whether a new shape may have been applied and replaced since, as after the client's retry
+        on another node. Repeating the request would then undo the later one.
+        """
+        config, change = self._state.config, pending.command.change
+        is_late = change.kind is ChangeKind.SHAPE and config.revision > pending.first_revision + 1
+        return is_late and completed(change, config).shape != config.shape
 
     def _answer(self, request_id: int, error: str, revision: int) -> None:
         self._state.emit(ChangeAnswered(self.pending.pop(request_id).command.request_id, error, revision))
