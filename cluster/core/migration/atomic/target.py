@@ -138,7 +138,7 @@ class Target:
         if (is_overdue or may_lose) and self._table.may_take_slots(task):
             # Voters refuse while they have allowed a rival a greater epoch than we had.
             task.epoch_floor = None
-            del task.waits_since_ms["unconfirmed"]
+            task.waits_since_ms.pop("unconfirmed", None)
         if state.now_ms >= task.confirm_ms:
             task.confirm_ms = state.now_ms + REPEAT_MS
             self._ask_voters(task, state.voters.settled(voters))
