@@ -37,6 +37,7 @@ class Convergence:
         self._state = state
         self._invariants = invariants
         self._waits_for_reason = state.random("convergence").random() < 0.3
+        self._replanned_ms = 0
 
     def wait(self, problem: Callable[[], str]) -> None:
         """Runs the simulation until `problem` returns "". Raises GaveUp if that takes too long."""
@@ -87,7 +88,10 @@ class Convergence:
         if coordinator is None:
             return "there is no coordinator"
         if problem := unwell(state):
+            self._replanned_ms = state.now_ms + _QUIET_MS
             return problem
+        if state.now_ms < self._replanned_ms:
+            return "the coordinator may still promote a node that has just recovered"
         core = coordinator.core
         for machine in state.machines():
             if not (machine.is_up and machine.is_member and machine.node_id in core.member_ids):
