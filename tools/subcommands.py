@@ -13,7 +13,7 @@ from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
 from starling.hot_path import IS_COMPILED
 from starling.tools.admin.autopilot.subcommands import app as autopilot_app
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.preflight import with_directive
+from starling.tools.admin.nodes.preflight import with_directive
 from starling.tools.admin.subcommands import app as admin_app
 from starling.tools.admin.urls import redacted
 from starling.tools.backup.subcommands import app as backup_app

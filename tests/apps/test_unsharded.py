@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.waiting import WaitTimeoutError
+from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.up.ports import free_port
 from tests.apps.test_apps import PROGRAMS, javascript_environment, run, run_javascript
 from tests.e2e.unsharded import UnshardedCluster

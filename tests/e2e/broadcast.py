@@ -6,8 +6,8 @@ import threading
 import time
 from dataclasses import dataclass, field
 
-from starling.tools.admin.form import cluster_info
-from starling.tools.admin.waiting import WaitTimeoutError
+from starling.tools.admin.common.waiting import WaitTimeoutError
+from starling.tools.admin.members.form import cluster_info
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 

@@ -16,11 +16,11 @@ from typing import Any
 from redis import Redis
 from redis.cluster import RedisCluster
 
-from starling.tools.admin.check import Health, check
+from starling.tools.admin.checks.check import Health, check
 from starling.tools.admin.client import AdminError, Client
-from starling.tools.admin.form import cluster_info, link_is_up, view
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import cluster_info, link_is_up, view
+from starling.tools.admin.nodes.topology import Cluster, Member
 from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port

@@ -12,8 +12,8 @@ from redis.cluster import RedisCluster
 from redis.exceptions import RedisError
 
 from starling.tools.admin.client import ServerError, UnreachableError
-from starling.tools.admin.form import view
-from starling.tools.admin.topology import Member
+from starling.tools.admin.members.form import view
+from starling.tools.admin.nodes.topology import Member
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import BackgroundClients
 from tests.e2e.scenarios import key_of_slot

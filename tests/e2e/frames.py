@@ -16,7 +16,7 @@ from typing import Any
 
 from playwright.sync_api import Page
 
-from starling.tools.admin.slots import SLOT_COUNT, even_shares
+from starling.tools.admin.common.slots import SLOT_COUNT, even_shares
 from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.server import PageServer
 from tests.support.browser import browsing

@@ -16,7 +16,7 @@ from typing import Self
 from redis.cluster import RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from tests.support.waiting import until
 
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 
 from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port

@@ -24,8 +24,8 @@ from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from pathlib import Path
 
-from starling.tools.admin.form import cluster_info
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import cluster_info
 from starling.tools.sim.cores.measure import Case
 from starling.tools.sim.cores.runs import measured
 from tests.e2e.cluster import SERVER_VARIABLE, RunningCluster

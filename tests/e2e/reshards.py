@@ -11,7 +11,7 @@ import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from starling.tools.admin.topology import Member, parse_nodes
+from starling.tools.admin.nodes.topology import Member, parse_nodes
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load, LoadStats
 from tests.support.waiting import until

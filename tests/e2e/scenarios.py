@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from types import TracebackType
 
 from starling.tools.admin.client import AdminError, Client, ServerError, UnreachableError
-from starling.tools.admin.form import view
-from starling.tools.admin.topology import Member
+from starling.tools.admin.members.form import view
+from starling.tools.admin.nodes.topology import Member
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load, LoadStats
 from tests.support.waiting import until

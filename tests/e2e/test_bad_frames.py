@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from starling.testing import Cluster, Options
-from starling.tools.admin.form import cluster_info, view
+from starling.tools.admin.members.form import cluster_info, view
 from starling.tools.testing.network import Network
 from starling.tools.up.local import HOST
 from tests.support.connecting import USES_TLS

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.up.ports import free_port
 from tests.support import connecting
 from tests.support.connecting import HOST

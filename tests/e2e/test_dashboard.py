@@ -14,7 +14,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from starling.tools.admin.client import show
-from starling.tools.admin.slots import even_shares
+from starling.tools.admin.common.slots import even_shares
 from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.server import PageServer
 from tests.e2e.cluster import RunningCluster

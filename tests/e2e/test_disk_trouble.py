@@ -18,7 +18,7 @@ import pytest
 import redis
 from redis.exceptions import RedisError, ResponseError
 
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
 from tests.conftest import NO_SERVER

@@ -11,7 +11,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 import pytest
 
 from starling.tools.admin.client import AdminError, Client
-from starling.tools.admin.form import cluster_info, own_view
+from starling.tools.admin.members.form import cluster_info, own_view
 from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import BUS_OFFSET, free_port

@@ -17,7 +17,7 @@ import pytest
 import redis
 
 from starling.protocol.rdb.file_records import KeyRecord
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from tests.support import connecting
 from tests.support.process import Process, Start, ready
 from tests.support.rdb_files import DatabaseRecord, encode_file

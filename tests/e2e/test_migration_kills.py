@@ -15,9 +15,9 @@ import pytest
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster
 from starling.tools.admin.client import show
-from starling.tools.admin.form import own_view
-from starling.tools.admin.migrations import Dialect, list_migrations, running_migrations
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import own_view
+from starling.tools.admin.migration.migrations import Dialect, list_migrations, running_migrations
 from starling.tools.up.processes import environment
 from tests.e2e.load import Load
 

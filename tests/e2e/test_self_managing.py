@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.form import view
+from starling.tools.admin.members.form import view
 from starling.tools.cli import main
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster

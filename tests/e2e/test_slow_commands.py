@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import redis
 
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.options import Options
 from tests.support.waiting import until

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.admin.form import link_is_up, view
+from starling.tools.admin.members.form import link_is_up, view
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 

@@ -13,8 +13,8 @@ import pytest
 
 from starling.hot_path import IS_COMPILED
 from starling.tools.admin.client import Client, info
-from starling.tools.admin.form import cluster_info, view
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import cluster_info, view
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
 from tests.e2e.cluster import RunningCluster

@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager, nullcontext
 
 import pytest
 
-from starling.tools.admin.form import cluster_info, view
+from starling.tools.admin.members.form import cluster_info, view
 from starling.tools.bench import servers
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster

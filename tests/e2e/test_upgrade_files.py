@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from starling.tools.admin.autopilot.status import read_status
-from starling.tools.admin.form import view
+from starling.tools.admin.members.form import view
 from starling.tools.cli import main
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.managed import SeededCluster

@@ -10,7 +10,7 @@ import pytest
 from redis.exceptions import NoPermissionError
 
 from starling.tools.admin.client import Access, Client
-from starling.tools.admin.form import link_is_up, view
+from starling.tools.admin.members.form import link_is_up, view
 from starling.tools.up.local import HOST
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.conftest import plain_and_tls

@@ -13,7 +13,7 @@ from typing import Any
 
 from redis.exceptions import RedisClusterException, RedisError
 
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 
 LATER_S = 4_102_444_800
 """An absolute expiry far in the future, so that results do not depend on timing."""

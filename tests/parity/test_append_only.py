@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from tests.cluster.node.single import SingleNode
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.parity.corrections import digests_of_redis_7_0

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from tests.support.oracle import Connection, Oracle
 from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 

@@ -9,7 +9,7 @@ import shutil
 
 import pytest
 
-from starling.tools.admin.form import view
+from starling.tools.admin.members.form import view
 from starling.tools.up.local import HOST
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e.cluster import RunningCluster

@@ -11,7 +11,7 @@ import signal
 from collections import defaultdict
 from contextlib import ExitStack, closing, suppress
 
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.up.ports import free_port
 from tests.peers.servers import Launch, Server
 from tests.support.frames import parse_reply

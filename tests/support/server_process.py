@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
 from tests.conftest import real_server

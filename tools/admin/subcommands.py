@@ -13,11 +13,11 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
-from starling.tools.admin import membership, plan
 from starling.tools.admin.access import with_access
 from starling.tools.admin.autopilot.manual_changes import AutopilotInfo, require_no_founders
-from starling.tools.admin.check import Health
-from starling.tools.admin.check import check as check_cluster
+from starling.tools.admin.checks.check import Health
+from starling.tools.admin.checks.check import check as check_cluster
+from starling.tools.admin.checks.settings import differences
 from starling.tools.admin.client import (
     Access,
     AdminError,
@@ -27,19 +27,20 @@ from starling.tools.admin.client import (
     parse_address,
     show,
 )
-from starling.tools.admin.conflicts import OnConflict
+from starling.tools.admin.common.progress import progress
+from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
+from starling.tools.admin.common.units import counted, parse_bytes
+from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
 from starling.tools.admin.data_check.run import check_data
-from starling.tools.admin.ensure import ensure_cluster
-from starling.tools.admin.events import TIMEOUT_S, EventReader, stream_events
-from starling.tools.admin.fix import fix as fix_cluster
-from starling.tools.admin.form import form, require_empty, resolve
-from starling.tools.admin.hot import find_hot_spots
-from starling.tools.admin.hot_output import json_text, print_report
-from starling.tools.admin.keyspace import database_sizes
-from starling.tools.admin.migrations import cancel_failing, cluster_migrations
-from starling.tools.admin.move import Method
-from starling.tools.admin.progress import progress
-from starling.tools.admin.resharding import (
+from starling.tools.admin.members import membership
+from starling.tools.admin.members.ensure import ensure_cluster
+from starling.tools.admin.members.form import form, require_empty, resolve
+from starling.tools.admin.migration import plan
+from starling.tools.admin.migration.conflicts import OnConflict
+from starling.tools.admin.migration.fix import fix as fix_cluster
+from starling.tools.admin.migration.migrations import cancel_failing, cluster_migrations
+from starling.tools.admin.migration.move import Method
+from starling.tools.admin.migration.resharding import (
     Measure,
     MoveOptions,
     plan_rebalance,
@@ -47,14 +48,14 @@ from starling.tools.admin.resharding import (
     run_moves,
     wait_for_agreement,
 )
-from starling.tools.admin.settings import differences
-from starling.tools.admin.sickness import unfit_members
-from starling.tools.admin.slots import SLOT_COUNT, show_ranges
-from starling.tools.admin.timeline import EventFormatter, describe_event
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.transfer import BATCH_KEYS
-from starling.tools.admin.units import counted, parse_bytes
-from starling.tools.admin.waiting import WaitTimeoutError, when_loaded
+from starling.tools.admin.migration.transfer import BATCH_KEYS
+from starling.tools.admin.monitoring.events import TIMEOUT_S, EventReader, stream_events
+from starling.tools.admin.monitoring.hot import find_hot_spots
+from starling.tools.admin.monitoring.hot_output import json_text, print_report
+from starling.tools.admin.monitoring.timeline import EventFormatter, describe_event
+from starling.tools.admin.nodes.keyspace import database_sizes
+from starling.tools.admin.nodes.sickness import unfit_members
+from starling.tools.admin.nodes.topology import Cluster, Member
 from starling.tools.output import out, print_error, say
 
 app = typer.Typer()

@@ -21,9 +21,9 @@ from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
 from starling.tools.admin.client import Address, AdminError, ServerError, show
-from starling.tools.admin.retry import UnstableClusterError, is_transient
-from starling.tools.admin.slots import ranges, show_ranges
-from starling.tools.admin.units import counted
+from starling.tools.admin.common.slots import ranges, show_ranges
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.migration.retry import UnstableClusterError, is_transient
 from starling.tools.backup.folder import BackupFolder, shard_file_name
 from starling.tools.backup.layout import Layout, Nodes
 from starling.tools.backup.manifest import Manifest, ShardEntry

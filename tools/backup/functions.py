@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from starling.tools.admin.client import AdminError, Client, ServerError, as_dict, show
-from starling.tools.admin.retry import is_transient
+from starling.tools.admin.migration.retry import is_transient
 
 Libraries = dict[str, bytes]
 """Maps the name of each library to its code."""

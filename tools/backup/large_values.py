@@ -25,7 +25,7 @@ from starling.protocol.rdb.records import (
 )
 from starling.protocol.stream_id import format_id
 from starling.tools.admin.client import AdminError, ServerError, as_dict
-from starling.tools.admin.refusals import Refusal, ignoring
+from starling.tools.admin.common.refusals import Refusal, ignoring
 from starling.tools.backup import values
 from starling.tools.backup.router import Request, Sender
 from starling.tools.backup.target import Target

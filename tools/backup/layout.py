@@ -18,10 +18,10 @@ from starling.tools.admin.client import (
     info,
     show,
 )
-from starling.tools.admin.refusals import hidden_cluster
-from starling.tools.admin.slots import SLOT_COUNT, show_ranges
-from starling.tools.admin.topology import UNUSABLE_FLAGS, Member, parse_nodes
-from starling.tools.admin.waiting import loaded_cluster_text, when_loaded
+from starling.tools.admin.common.refusals import hidden_cluster
+from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
+from starling.tools.admin.common.waiting import loaded_cluster_text, when_loaded
+from starling.tools.admin.nodes.topology import UNUSABLE_FLAGS, Member, parse_nodes
 
 ALL_SLOTS = frozenset(range(SLOT_COUNT))
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.slots import SLOT_COUNT
+from starling.tools.admin.common.slots import SLOT_COUNT
 
 NAME = "manifest.json"
 FORMAT = "starling-backup"

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 
 from starling.tools.admin.client import Client, show
-from starling.tools.admin.retry import UnstableClusterError
+from starling.tools.admin.migration.retry import UnstableClusterError
 
 PAUSE_LEASE_S = 0.25
 PAUSE_LEASE_S_MAX = 2.0

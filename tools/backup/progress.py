@@ -12,7 +12,7 @@ from rich.filesize import decimal
 from rich.progress import BarColumn, Progress, TextColumn
 
 from starling.protocol.rdb.errors import quote_key
-from starling.tools.admin.units import counted
+from starling.tools.admin.common.units import counted
 
 _LINE_EVERY_S = 2.0
 _BAR_EVERY_S = 0.25

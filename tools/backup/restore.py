@@ -16,12 +16,12 @@ from typing import TypeVar
 from rich.console import Console
 
 from starling.protocol.rdb.errors import quote_key
-from starling.tools.admin import retry
 from starling.tools.admin.client import AdminError, show
-from starling.tools.admin.preflight import require_commands, require_size
-from starling.tools.admin.slots import show_ranges
-from starling.tools.admin.units import counted
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.migration import retry
+from starling.tools.admin.nodes.preflight import require_commands, require_size
 from starling.tools.backup import functions
 from starling.tools.backup.inputs import AOF_ADVICE, Inputs
 from starling.tools.backup.layout import ALL_SLOTS, Nodes

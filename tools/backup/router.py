@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeAlias
 
-from starling.tools.admin import retry
 from starling.tools.admin.client import Address, AdminError, Arg, Clients, ServerError, checked
-from starling.tools.admin.keyspace import in_database
-from starling.tools.admin.preflight import with_directive
-from starling.tools.admin.refusals import Refusal, ignoring
-from starling.tools.admin.slots import SLOT_COUNT
+from starling.tools.admin.common.refusals import Refusal, ignoring
+from starling.tools.admin.common.slots import SLOT_COUNT
+from starling.tools.admin.migration import retry
+from starling.tools.admin.nodes.keyspace import in_database
+from starling.tools.admin.nodes.preflight import with_directive
 from starling.tools.backup.layout import Nodes
 
 Request: TypeAlias = tuple[Arg, ...]

@@ -9,7 +9,7 @@ from threading import Event
 
 from starling.cluster.node.os.system import sync_file
 from starling.tools.admin.client import Access, Address, AdminError, Client, config, info, show
-from starling.tools.admin.retry import UnstableClusterError
+from starling.tools.admin.migration.retry import UnstableClusterError
 from starling.tools.backup.folder import BackupFolder
 from starling.tools.backup.layout import Shard
 from starling.tools.backup.pause import Pause, PauseError, PauseLease

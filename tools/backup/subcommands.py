@@ -18,7 +18,7 @@ import typer
 
 from starling.tools.admin.access import other_server, with_access
 from starling.tools.admin.client import Access, AdminError, ServerError, parse_address
-from starling.tools.admin.preflight import DeniedError, with_directive
+from starling.tools.admin.nodes.preflight import DeniedError, with_directive
 from starling.tools.admin.subcommands import Yes, confirm
 from starling.tools.backup.layout import Nodes
 from starling.tools.output import out, print_error, say

@@ -9,11 +9,11 @@ from contextlib import suppress
 
 from starling.protocol.rdb import versions
 from starling.tools.admin.client import AdminError, Client, ServerError, config, info, show
-from starling.tools.admin.keyspace import database_sizes
-from starling.tools.admin.preflight import reply_limit, request_limit
-from starling.tools.admin.refusals import Refusal
-from starling.tools.admin.retry import UnstableClusterError
-from starling.tools.admin.units import show_bytes
+from starling.tools.admin.common.refusals import Refusal
+from starling.tools.admin.common.units import show_bytes
+from starling.tools.admin.migration.retry import UnstableClusterError
+from starling.tools.admin.nodes.keyspace import database_sizes
+from starling.tools.admin.nodes.preflight import reply_limit, request_limit
 from starling.tools.backup.layout import Layout, Nodes
 
 _REDIS_VERSIONS = (

@@ -15,9 +15,15 @@ from threading import Event
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import AdminError, Client, ServerError, info, parse_address
-from starling.tools.admin.form import cluster_info
-from starling.tools.admin.migrations import Dialect, Outcome, common_dialect, find_migration, start_migration
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import cluster_info
+from starling.tools.admin.migration.migrations import (
+    Dialect,
+    Outcome,
+    common_dialect,
+    find_migration,
+    start_migration,
+)
 from starling.tools.bench.load import fill
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (

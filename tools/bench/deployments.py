@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from starling.tools.admin.client import AdminError, Client, info
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.servers import REFERENCE, WAIT_TIMEOUT_S, Program, server_folder
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port

@@ -10,9 +10,9 @@ from itertools import count
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import AdminError, Client, ServerError
-from starling.tools.admin.form import cluster_info
-from starling.tools.admin.topology import Cluster
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import cluster_info
+from starling.tools.admin.nodes.topology import Cluster
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import WAIT_TIMEOUT_S, BenchCluster, cluster, link_is_down
 from starling.tools.up.local import HOST

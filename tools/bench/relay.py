@@ -10,7 +10,7 @@ from contextlib import ExitStack, closing
 
 from starling.cluster.node.os.system import pinned_to
 from starling.tools.admin.client import AdminError, Client, info
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.load import CLIENTS, KEYS, PIPELINED_FACTOR, PIPELINES, fill_strings, run_benchmark
 from starling.tools.bench.results import TIMES, Plan, Reading, Row, Rows
 from starling.tools.bench.servers import (

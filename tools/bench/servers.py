@@ -13,8 +13,8 @@ from pathlib import Path
 from starling.cluster.node.os.system import pinned_to
 from starling.hot_path import VARIABLE
 from starling.tools.admin.client import AdminError, Client, info
-from starling.tools.admin.form import cluster_info
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import cluster_info
 from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port

@@ -12,13 +12,13 @@ from collections.abc import Callable
 from contextlib import ExitStack
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin import plan as plans
-from starling.tools.admin.check import check
+from starling.tools.admin.checks.check import check
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.move import move_slots
-from starling.tools.admin.progress import SilentProgress
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.progress import SilentProgress
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.migration import plan as plans
+from starling.tools.admin.migration.move import move_slots
+from starling.tools.admin.nodes.topology import Cluster, Member
 from starling.tools.bench.load import TIMEOUT_S, fill
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import WAIT_TIMEOUT_S, BenchCluster, cluster

@@ -13,7 +13,7 @@ import uvloop
 
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.client import AdminError, ServerError, UnreachableError
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.load import CLIENTS
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from functools import partial
 
 from starling.tools.admin.client import AdminError, LoadingError, ServerError, show
-from starling.tools.admin.form import own_view, view
-from starling.tools.admin.refusals import Refusal
-from starling.tools.admin.waiting import wait_until, when_loaded
+from starling.tools.admin.common.refusals import Refusal
+from starling.tools.admin.common.waiting import wait_until, when_loaded
+from starling.tools.admin.members.form import own_view, view
 from starling.tools.chaos.background import Background
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.node import TIMEOUT_S, Node

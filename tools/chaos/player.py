@@ -12,9 +12,9 @@ from itertools import chain
 from typing import Protocol
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.form import own_view
-from starling.tools.admin.timeline import WIDTH
-from starling.tools.admin.waiting import when_loaded
+from starling.tools.admin.common.waiting import when_loaded
+from starling.tools.admin.members.form import own_view
+from starling.tools.admin.monitoring.timeline import WIDTH
 from starling.tools.chaos.membership import Membership
 from starling.tools.chaos.resharding import Resharding
 from starling.tools.chaos.scenario import RESHARDS, SAY, Step, Target

@@ -10,11 +10,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from starling.tools.admin.client import AdminError, show
-from starling.tools.admin.form import own_view, view
-from starling.tools.admin.migrations import running_migrations
-from starling.tools.admin.replicas import missing
-from starling.tools.admin.topology import Member
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import own_view, view
+from starling.tools.admin.migration.migrations import running_migrations
+from starling.tools.admin.nodes.replicas import missing
+from starling.tools.admin.nodes.topology import Member
 from starling.tools.chaos.background import Background
 from starling.tools.chaos.workload import MOVING_SLOTS
 from starling.tools.testing.node import Node

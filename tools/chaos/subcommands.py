@@ -19,7 +19,7 @@ import typer
 
 from starling.tools.admin.access import login_of, with_access
 from starling.tools.admin.client import Access, AdminError, parse_address
-from starling.tools.admin.replicas import in_sync_replicas
+from starling.tools.admin.nodes.replicas import in_sync_replicas
 from starling.tools.chaos.page import read_page
 from starling.tools.chaos.random_faults import conservative_rounds, managed_rounds, random_rounds
 from starling.tools.chaos.run import Report, Run

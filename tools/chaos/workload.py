@@ -21,8 +21,8 @@ from random import Random
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import AdminError, Arg
-from starling.tools.admin.slots import SLOT_COUNT
-from starling.tools.admin.waiting import WaitTimeoutError, wait_until
+from starling.tools.admin.common.slots import SLOT_COUNT
+from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
 from starling.tools.chaos.anomalies import Anomaly, anomalies
 from starling.tools.chaos.router import RefusedError, Router
 from starling.tools.sim.linearizability import (

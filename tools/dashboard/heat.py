@@ -10,9 +10,9 @@ from contextlib import closing
 from typing import Any, NamedTuple
 
 from starling.tools.admin.client import AdminError, show
-from starling.tools.admin.slot_usage import SlotStats, growth, measured_bytes, slot_stats
-from starling.tools.admin.slots import SLOT_COUNT
-from starling.tools.admin.topology import Member
+from starling.tools.admin.common.slots import SLOT_COUNT
+from starling.tools.admin.nodes.slot_usage import SlotStats, growth, measured_bytes, slot_stats
+from starling.tools.admin.nodes.topology import Member
 from starling.tools.live.monitor import ClusterMonitor
 
 SLOTS_PER_SEGMENT = 64

@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from starling.tools.admin.client import Client
-from starling.tools.admin.migrations import Dialect, SlotMigration, dialect_of, running_migrations
-from starling.tools.admin.slots import ranges
-from starling.tools.admin.timeline import MERGE_WINDOW_MS, ClusterEvent
-from starling.tools.admin.topology import parse_nodes
+from starling.tools.admin.common.slots import ranges
+from starling.tools.admin.migration.migrations import Dialect, SlotMigration, dialect_of, running_migrations
+from starling.tools.admin.monitoring.timeline import MERGE_WINDOW_MS, ClusterEvent
+from starling.tools.admin.nodes.topology import parse_nodes
 from starling.tools.live.monitor import NodeStatus
 
 _MEMBERS_MAX = 200

@@ -8,9 +8,9 @@ from itertools import chain
 from typing import Any
 
 from starling.tools.admin.client import Address, Client, show
-from starling.tools.admin.slots import ranges
-from starling.tools.admin.timeline import describe_event
-from starling.tools.admin.topology import Member
+from starling.tools.admin.common.slots import ranges
+from starling.tools.admin.monitoring.timeline import describe_event
+from starling.tools.admin.nodes.topology import Member
 from starling.tools.dashboard.charts import Charts
 from starling.tools.dashboard.moves import Moves
 from starling.tools.dashboard.rumors import Rumors

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias
 
 from starling.tools.admin.client import Address, Client, ServerError
-from starling.tools.admin.topology import Member
+from starling.tools.admin.nodes.topology import Member
 from starling.tools.live.monitor import NodeStatus
 
 _KEPT = 500

@@ -9,8 +9,8 @@ from typing import Any
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import AdminError, show
-from starling.tools.admin.slot_usage import measured_bytes
-from starling.tools.admin.slots import SLOT_COUNT
+from starling.tools.admin.common.slots import SLOT_COUNT
+from starling.tools.admin.nodes.slot_usage import measured_bytes
 from starling.tools.live.monitor import ClusterMonitor
 
 _KEYS_MAX = 100

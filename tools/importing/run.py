@@ -21,13 +21,13 @@ from functools import partial
 
 from rich.console import Console
 
-from starling.tools.admin import retry
 from starling.tools.admin.client import Address, AdminError, config, info, key_count, numeric, show
-from starling.tools.admin.preflight import DeniedError, denials, require_commands, require_size
-from starling.tools.admin.refusals import hidden_cluster, sentinel_port
-from starling.tools.admin.replicas import shortage
-from starling.tools.admin.units import counted
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.refusals import hidden_cluster, sentinel_port
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.migration import retry
+from starling.tools.admin.nodes.preflight import DeniedError, denials, require_commands, require_size
+from starling.tools.admin.nodes.replicas import shortage
 from starling.tools.backup import functions
 from starling.tools.backup.inputs import Inputs
 from starling.tools.backup.layout import ALL_SLOTS, Nodes, Shard

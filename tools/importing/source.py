@@ -18,7 +18,7 @@ from starling.tools.admin.client import (
     parse_fields,
     show,
 )
-from starling.tools.admin.preflight import Denial, denials
+from starling.tools.admin.nodes.preflight import Denial, denials
 from starling.tools.backup.snapshot import EXPORT_ADVICE
 from starling.tools.importing.sentinels import Sentinels
 

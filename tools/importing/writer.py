@@ -9,7 +9,7 @@ from typing import Any
 import hiredis
 
 from starling.tools.admin.client import Access, AdminError, Arg, Client, ServerError, checked, show
-from starling.tools.admin.retry import UnstableClusterError
+from starling.tools.admin.migration.retry import UnstableClusterError
 from starling.tools.backup.large_values import slices
 from starling.tools.backup.layout import Shard
 from starling.tools.backup.router import Request, Sender

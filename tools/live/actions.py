@@ -9,7 +9,7 @@ from typing import NamedTuple
 import psutil
 
 from starling.tools.admin.client import AdminError, show
-from starling.tools.admin.topology import Member
+from starling.tools.admin.nodes.topology import Member
 from starling.tools.live.monitor import ClusterMonitor
 from starling.tools.live.processes import Process, is_paused, paused_process_at
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Literal, NamedTuple
 
 from starling.tools.admin.autopilot.status import AutopilotStatus
-from starling.tools.admin.units import first_few
+from starling.tools.admin.common.units import first_few
 from starling.tools.live.rows import NodeRow
 
 _NAMED_MAX = 6

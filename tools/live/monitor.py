@@ -22,11 +22,11 @@ from starling.tools.admin.client import (
     parse_fields,
     show,
 )
-from starling.tools.admin.events import read_observations
-from starling.tools.admin.refusals import hidden_cluster
-from starling.tools.admin.sickness import SICKNESS
-from starling.tools.admin.timeline import ClusterEvent, Observation, Timeline
-from starling.tools.admin.topology import Member, parse_nodes, read_view
+from starling.tools.admin.common.refusals import hidden_cluster
+from starling.tools.admin.monitoring.events import read_observations
+from starling.tools.admin.monitoring.timeline import ClusterEvent, Observation, Timeline
+from starling.tools.admin.nodes.sickness import SICKNESS
+from starling.tools.admin.nodes.topology import Member, parse_nodes, read_view
 from starling.tools.live.processes import Process, is_paused, process_of
 from starling.tools.output import print_error
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from starling.tools.admin.client import Address
-from starling.tools.admin.topology import Member
+from starling.tools.admin.nodes.topology import Member
 from starling.tools.live.monitor import ClusterMonitor
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from starling.tools.admin.slots import SLOT_COUNT
+from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.play.api import Action, Argument
 
 NODE: Argument = {"name": "node", "kind": "node"}

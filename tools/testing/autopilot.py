@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager, suppress
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.autopilot.status import AutopilotStatus, UnsupportedError, read_status
 from starling.tools.admin.client import Access, AdminError, ServerError, UnreachableError
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node
 
 STABLE_TIMEOUT_S = 120.0

@@ -12,11 +12,11 @@ from itertools import count
 from typing import Any, Self
 
 from starling.tools.admin.client import Access, AdminError, ServerError, show
-from starling.tools.admin.form import form, own_view, view
-from starling.tools.admin.keyspace import database_sizes
-from starling.tools.admin.membership import add_node, del_node
-from starling.tools.admin.plan import Assignment, assign_roles
-from starling.tools.admin.refusals import Refusal
+from starling.tools.admin.common.refusals import Refusal
+from starling.tools.admin.members.form import form, own_view, view
+from starling.tools.admin.members.membership import add_node, del_node
+from starling.tools.admin.migration.plan import Assignment, assign_roles
+from starling.tools.admin.nodes.keyspace import database_sizes
 from starling.tools.testing.health import refusal
 from starling.tools.testing.network import Network, has_own_addresses, own_address
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node

@@ -7,7 +7,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
 
-from starling.tools.admin.timeline import ClusterEvent, EventFormatter, Observation, Timeline, describe_event
+from starling.tools.admin.monitoring.timeline import (
+    ClusterEvent,
+    EventFormatter,
+    Observation,
+    Timeline,
+    describe_event,
+)
 
 _LINE = re.compile(r"\d+:[A-Z] (\d\d) (\w{3}) (\d{4}) ([\d:.]{12}) . (.*)")
 _MONTHS = "JanFebMarAprMayJunJulAugSepOctNovDec"

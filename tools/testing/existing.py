@@ -14,8 +14,8 @@ from pathlib import Path
 import psutil
 
 from starling.cluster.server.host import Startup
-from starling.tools.admin import topology
 from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, info, show
+from starling.tools.admin.nodes import topology
 from starling.tools.live.processes import Process, process_of
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.node import Node

@@ -7,11 +7,11 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from starling.tools.admin.client import Client, ServerError, UnreachableError
-from starling.tools.admin.refusals import Refusal
-from starling.tools.admin.replicas import missing
-from starling.tools.admin.slots import SLOT_COUNT, ranges, show_ranges
-from starling.tools.admin.topology import Member, parse_nodes
-from starling.tools.admin.waiting import loaded_cluster_text
+from starling.tools.admin.common.refusals import Refusal
+from starling.tools.admin.common.slots import SLOT_COUNT, ranges, show_ranges
+from starling.tools.admin.common.waiting import loaded_cluster_text
+from starling.tools.admin.nodes.replicas import missing
+from starling.tools.admin.nodes.topology import Member, parse_nodes
 
 _RANGES_MAX = 3
 

@@ -14,7 +14,7 @@ from threading import Thread
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Access, Address, AdminError, Client
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.health import closed_slots, fetch_view, unserved
 from starling.tools.up.fork_server import Process

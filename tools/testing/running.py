@@ -13,19 +13,19 @@ from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin import topology
 from starling.tools.admin.client import Access, AdminError, ServerError, UnreachableError, show
-from starling.tools.admin.events import read_observations
-from starling.tools.admin.fix import fix
-from starling.tools.admin.form import own_view, view
-from starling.tools.admin.migrations import cancel_failing, cluster_migrations
-from starling.tools.admin.move import Method, move_slots
-from starling.tools.admin.plan import Move, balance
-from starling.tools.admin.progress import SilentProgress
-from starling.tools.admin.replicas import in_sync_replicas, shortage
-from starling.tools.admin.slots import show_ranges
-from starling.tools.admin.timeline import Observation
-from starling.tools.admin.waiting import wait_until, when_loaded
+from starling.tools.admin.common.progress import SilentProgress
+from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.common.waiting import wait_until, when_loaded
+from starling.tools.admin.members.form import own_view, view
+from starling.tools.admin.migration.fix import fix
+from starling.tools.admin.migration.migrations import cancel_failing, cluster_migrations
+from starling.tools.admin.migration.move import Method, move_slots
+from starling.tools.admin.migration.plan import Move, balance
+from starling.tools.admin.monitoring.events import read_observations
+from starling.tools.admin.monitoring.timeline import Observation
+from starling.tools.admin.nodes import topology
+from starling.tools.admin.nodes.replicas import in_sync_replicas, shortage
 from starling.tools.testing.autopilot import Autopilot
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.health import (

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Self
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 
 if TYPE_CHECKING:
     from redis.cluster import RedisCluster

@@ -14,9 +14,9 @@ from textual.screen import ModalScreen
 from textual.widgets import DataTable, Footer, Static
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.slots import SLOT_COUNT
-from starling.tools.admin.timeline import ClusterEvent, EventFormatter, describe_event
-from starling.tools.admin.topology import Member
+from starling.tools.admin.common.slots import SLOT_COUNT
+from starling.tools.admin.monitoring.timeline import ClusterEvent, EventFormatter, describe_event
+from starling.tools.admin.nodes.topology import Member
 from starling.tools.live import actions
 from starling.tools.live.autopilot import AutopilotSummary, summarize
 from starling.tools.live.monitor import ClusterMonitor

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from starling.tools.admin.client import AdminError, Client, show
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 
 _WRITE_TIMEOUT_S = 3600.0
 

@@ -13,10 +13,10 @@ from pathlib import Path
 
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, UnreachableError
-from starling.tools.admin.form import form, own_view, view, wait_until_healthy
-from starling.tools.admin.plan import assign_roles
-from starling.tools.admin.topology import Member
-from starling.tools.admin.waiting import WaitTimeoutError, when_loaded
+from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
+from starling.tools.admin.members.form import form, own_view, view, wait_until_healthy
+from starling.tools.admin.migration.plan import assign_roles
+from starling.tools.admin.nodes.topology import Member
 from starling.tools.up import appendonly
 from starling.tools.up.adoption import adopt, write_first_config
 from starling.tools.up.fork_server import Process

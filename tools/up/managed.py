@@ -7,8 +7,8 @@ from itertools import chain
 
 from starling.tools.admin.autopilot.status import AutopilotStatus, read_status
 from starling.tools.admin.client import Client, show
-from starling.tools.admin.form import cluster_info
-from starling.tools.admin.waiting import wait_until, when_loaded
+from starling.tools.admin.common.waiting import wait_until, when_loaded
+from starling.tools.admin.members.form import cluster_info
 
 UNMANAGED = {"cluster-shards": "0", "cluster-seeds": ""}
 """The directives with which nodes are started until they have their roles. They would otherwise

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.form import meet_all, own_view
+from starling.tools.admin.members.form import meet_all, own_view
 from starling.tools.up.local import LocalCluster
 from starling.tools.up.node_dir import NodeDir
 from starling.tools.up.options import INPUT_FILES

@@ -13,22 +13,22 @@ from functools import partial
 
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.autopilot.status import read_status
-from starling.tools.admin.check import check
+from starling.tools.admin.checks.check import check
 from starling.tools.admin.client import AdminError, Client, ServerError, show
-from starling.tools.admin.fix import fix
-from starling.tools.admin.form import own_view, view, wait_until_healthy
-from starling.tools.admin.keyspace import database_sizes
-from starling.tools.admin.membership import del_node
-from starling.tools.admin.migrations import cluster_migrations, common_dialect
-from starling.tools.admin.move import Method
-from starling.tools.admin.plan import balance
-from starling.tools.admin.progress import SilentProgress
-from starling.tools.admin.replicas import shortage
-from starling.tools.admin.resharding import MoveOptions, run_moves
-from starling.tools.admin.retry import retry
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.transfer import BATCH_KEYS
-from starling.tools.admin.waiting import wait_until, when_loaded
+from starling.tools.admin.common.progress import SilentProgress
+from starling.tools.admin.common.waiting import wait_until, when_loaded
+from starling.tools.admin.members.form import own_view, view, wait_until_healthy
+from starling.tools.admin.members.membership import del_node
+from starling.tools.admin.migration.fix import fix
+from starling.tools.admin.migration.migrations import cluster_migrations, common_dialect
+from starling.tools.admin.migration.move import Method
+from starling.tools.admin.migration.plan import balance
+from starling.tools.admin.migration.resharding import MoveOptions, run_moves
+from starling.tools.admin.migration.retry import retry
+from starling.tools.admin.migration.transfer import BATCH_KEYS
+from starling.tools.admin.nodes.keyspace import database_sizes
+from starling.tools.admin.nodes.replicas import shortage
+from starling.tools.admin.nodes.topology import Cluster, Member
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.managed import autopilot_status
 from starling.tools.up.new_nodes import join_nodes, unused_ports

@@ -16,12 +16,12 @@ import typer
 from rich.table import Table
 
 from starling.tools.admin.access import PASSWORD, USER, login_of
+from starling.tools.admin.checks.settings import differences
 from starling.tools.admin.client import AdminError, config, show
-from starling.tools.admin.form import view
-from starling.tools.admin.membership import new_secret
-from starling.tools.admin.settings import differences
-from starling.tools.admin.slots import show_ranges
-from starling.tools.admin.waiting import when_loaded
+from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.common.waiting import when_loaded
+from starling.tools.admin.members.form import view
+from starling.tools.admin.members.membership import new_secret
 from starling.tools.output import out, say
 from starling.tools.up.layout import Layout, read_layout
 from starling.tools.up.local import HOST, LocalCluster

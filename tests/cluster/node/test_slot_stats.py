@@ -5,7 +5,7 @@ import pytest
 from starling.protocol.resp.primitives import encode_command
 from starling.testing import Server
 from starling.tools.admin.client import Client
-from starling.tools.admin.slot_usage import measured_bytes, slot_stats
+from starling.tools.admin.nodes.slot_usage import measured_bytes, slot_stats
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from starling.tools.sim.nodes.process import SimProcess
 from tests.support.waiting import until
@@ -62,7 +62,7 @@ def test_cpu_time_is_counted_for_the_slot_of_a_script():
 
 
 def test_withmemory_measures_every_key_without_the_setting(monkeypatch):
-    monkeypatch.setattr("starling.tools.admin.slot_usage._KEYS_PER_MEASUREMENT", 30)
+    monkeypatch.setattr("starling.tools.admin.nodes.slot_usage._KEYS_PER_MEASUREMENT", 30)
     cluster = SimCluster(1, 1)
     cluster.form(1)
     for number in range(100):

@@ -1,6 +1,7 @@
 import pytest
 
-from starling.tools.admin import retry, waiting
+from starling.tools.admin.common import waiting
+from starling.tools.admin.migration import retry
 
 
 @pytest.fixture

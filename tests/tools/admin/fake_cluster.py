@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from starling.tools.admin.client import Address, Arg, Client, ServerError, UnreachableError, show
-from starling.tools.admin.slots import ranges
-from starling.tools.admin.topology import Cluster
+from starling.tools.admin.common.slots import ranges
+from starling.tools.admin.nodes.topology import Cluster
 
 HOST = "127.0.0.1"
 

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin import atomic, move, slot_usage, subcommands
+from starling.tools.admin import subcommands
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.fix import fix
-from starling.tools.admin.migrations import Dialect, Outcome, dialect_of, running_migrations
-from starling.tools.admin.move import Method, MoveError, MoveStoppedError, Pace, move_slots
-from starling.tools.admin.plan import Move
-from starling.tools.admin.slot_usage import Volume
+from starling.tools.admin.migration import atomic, move
+from starling.tools.admin.migration.fix import fix
+from starling.tools.admin.migration.migrations import Dialect, Outcome, dialect_of, running_migrations
+from starling.tools.admin.migration.move import Method, MoveError, MoveStoppedError, Pace, move_slots
+from starling.tools.admin.migration.plan import Move
+from starling.tools.admin.nodes import slot_usage
+from starling.tools.admin.nodes.slot_usage import Volume
 from starling.tools.cli import main
 from tests.tools.admin.fake_cluster import HOST, CountingProgress
 from tests.tools.admin.fake_migrations import MigratingCluster

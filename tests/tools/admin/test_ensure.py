@@ -8,10 +8,10 @@ from contextlib import suppress
 
 import pytest
 
-from starling.tools.admin import ensure
 from starling.tools.admin.client import NO_AUTH, AdminError, Client, show
-from starling.tools.admin.form import view
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members import ensure
+from starling.tools.admin.members.form import view
 from starling.tools.cli import main
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND

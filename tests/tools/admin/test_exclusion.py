@@ -5,8 +5,9 @@ from contextlib import closing
 import pytest
 
 from starling.testing import AdminError, Cluster
-from starling.tools.admin import exclusion, topology
 from starling.tools.admin.client import show
+from starling.tools.admin.migration import exclusion
+from starling.tools.admin.nodes import topology
 from starling.tools.cli import main
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]

@@ -4,11 +4,11 @@ import re
 
 import pytest
 
-from starling.tools.admin.check import check
+from starling.tools.admin.checks.check import check
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.conflicts import ConflictError, OnConflict
-from starling.tools.admin.fix import fix
-from starling.tools.admin.slots import ranges
+from starling.tools.admin.common.slots import ranges
+from starling.tools.admin.migration.conflicts import ConflictError, OnConflict
+from starling.tools.admin.migration.fix import fix
 from tests.tools.admin.fake_cluster import CountingProgress, FakeCluster, three_primaries, with_replicas
 
 pytestmark = pytest.mark.slow

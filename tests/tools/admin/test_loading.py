@@ -9,9 +9,9 @@ from itertools import count, repeat
 
 import pytest
 
-from starling.tools.admin import waiting
 from starling.tools.admin.client import Client, LoadingError, ServerError
-from starling.tools.admin.waiting import WaitTimeoutError, wait_until, when_loaded
+from starling.tools.admin.common import waiting
+from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until, when_loaded
 from starling.tools.cli import main
 from starling.tools.live.monitor import ClusterMonitor
 from starling.tools.up.ports import free_port

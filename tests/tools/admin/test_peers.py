@@ -11,8 +11,8 @@ import pytest
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster
 from starling.tools.admin.client import info, show
-from starling.tools.admin.form import view
-from starling.tools.admin.migrations import running_migrations
+from starling.tools.admin.members.form import view
+from starling.tools.admin.migration.migrations import running_migrations
 from starling.tools.cli import main
 from starling.tools.up.processes import environment
 from tests.support.peers import NEWEST, peer_program

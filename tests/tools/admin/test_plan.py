@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.plan import assign_roles, balance, balance_by_cost, take
-from starling.tools.admin.slots import ranges
+from starling.tools.admin.common.slots import ranges
+from starling.tools.admin.migration.plan import assign_roles, balance, balance_by_cost, take
 
 
 def test_sources_give_in_proportion_lowest_slots_first() -> None:

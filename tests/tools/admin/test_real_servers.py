@@ -12,8 +12,8 @@ import pytest
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Options
 from starling.tools.admin.client import Client, ServerError, checked, parse_address, show
-from starling.tools.admin.form import view
-from starling.tools.admin.keyspace import database_sizes, in_database
+from starling.tools.admin.members.form import view
+from starling.tools.admin.nodes.keyspace import database_sizes, in_database
 from starling.tools.cli import main
 from tests.support.waiting import until
 

@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from starling.tools.admin import progress, subcommands
+from starling.tools.admin import subcommands
+from starling.tools.admin.common import progress
 from starling.tools.cli import main
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries
 
@@ -70,7 +71,7 @@ def test_ctrl_c_ends_events_follow_cleanly(
         raise KeyboardInterrupt
 
     fake.add_event(1, 1000, "cluster-ok")
-    monkeypatch.setattr("starling.tools.admin.events.time.sleep", interrupt)
+    monkeypatch.setattr("starling.tools.admin.monitoring.events.time.sleep", interrupt)
     assert main(["events", "127.0.0.1:1", "--follow"]) == 0
     captured = capsys.readouterr()
     assert captured.out.endswith("(cluster_state:ok)\n")

@@ -5,7 +5,7 @@ from typing import Any, get_args
 import pytest
 
 from starling.cluster.core.effects import EventKind
-from starling.tools.admin.timeline import (
+from starling.tools.admin.monitoring.timeline import (
     WIDTH,
     ClusterEvent,
     EventFormatter,

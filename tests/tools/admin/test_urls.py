@@ -8,7 +8,7 @@ import pytest
 
 from starling.tools.admin.access import ADDRESS_PARAMETERS, with_access
 from starling.tools.admin.client import show
-from starling.tools.admin.topology import parse_nodes
+from starling.tools.admin.nodes.topology import parse_nodes
 from starling.tools.admin.urls import Url, parse_url
 from starling.tools.cli import main
 from starling.tools.reference import subcommands

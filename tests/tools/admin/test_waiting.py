@@ -5,7 +5,7 @@ import time
 import pytest
 
 from starling.tools.admin.client import AdminError, ServerError
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 
 
 def test_wait_ends_when_the_condition_returns_an_empty_string() -> None:

@@ -9,7 +9,7 @@ from contextlib import closing
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Client, ServerError
-from starling.tools.admin.form import view
+from starling.tools.admin.members.form import view
 
 FAR_MS = 4_000_000_000_000
 LIBRARY = "#!lua name=greetings\nredis.register_function('hello', function() return 'hello' end)"

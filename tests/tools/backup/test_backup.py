@@ -15,7 +15,7 @@ import pytest
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.file_records import KeyRecord
-from starling.tools.admin.form import view
+from starling.tools.admin.members.form import view
 from starling.tools.backup import pause, shard_copy
 from starling.tools.backup.folder import BackupFolder
 from starling.tools.backup.shard_copy import ShardCopy

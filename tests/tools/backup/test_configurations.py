@@ -6,9 +6,9 @@ from contextlib import ExitStack, closing, contextmanager
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin import rehearsal, retry
 from starling.tools.admin.client import Access, Client, UnreachableError, info
-from starling.tools.admin.form import view
+from starling.tools.admin.members.form import view
+from starling.tools.admin.migration import rehearsal, retry
 from starling.tools.backup import subcommands
 from starling.tools.importing import run
 from starling.tools.up.ports import free_port

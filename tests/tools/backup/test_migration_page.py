@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.form import cluster_info
-from starling.tools.admin.slots import even_shares
+from starling.tools.admin.common.slots import even_shares
+from starling.tools.admin.members.form import cluster_info
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
 from tests.conftest import real_server

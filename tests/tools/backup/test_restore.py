@@ -17,8 +17,8 @@ from rich.console import Console
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, ListRecord
-from starling.tools.admin import retry
-from starling.tools.admin.form import view
+from starling.tools.admin.members.form import view
+from starling.tools.admin.migration import retry
 from starling.tools.backup import passes, progress
 from starling.tools.backup.passes import Passes
 from starling.tools.backup.router import Router

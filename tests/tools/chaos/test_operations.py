@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.admin.client import NO_AUTH, AdminError
-from starling.tools.admin.form import view
+from starling.tools.admin.members.form import view
 from starling.tools.chaos import workload
 from starling.tools.chaos.player import Player
 from starling.tools.chaos.run import Run

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from starling.tools.admin.migrations import Dialect, Outcome, SlotMigration
-from starling.tools.admin.timeline import ClusterEvent
+from starling.tools.admin.migration.migrations import Dialect, Outcome, SlotMigration
+from starling.tools.admin.monitoring.timeline import ClusterEvent
 from starling.tools.dashboard.moves import Moves
 from starling.tools.live.monitor import NodeStatus
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, three_primaries

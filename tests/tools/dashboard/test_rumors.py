@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from starling.tools.admin.topology import Member
+from starling.tools.admin.nodes.topology import Member
 from starling.tools.dashboard.rumors import Rumors
 from starling.tools.live.monitor import NodeStatus
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, three_primaries

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.play.load import Load
 from tests.support.waiting import until
 

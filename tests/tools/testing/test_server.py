@@ -21,7 +21,7 @@ import pytest
 import redis
 
 from starling.testing import AdminError, Cluster, Server
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.testing import server as module
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import start

@@ -17,8 +17,8 @@ from typing import Any
 
 import pytest
 
-from starling.tools.admin import waiting
 from starling.tools.admin.client import Access, AdminError, Client
+from starling.tools.admin.common import waiting
 from starling.tools.cli import main
 from starling.tools.up import subcommands
 from starling.tools.up.local import HOST

@@ -12,10 +12,10 @@ from unittest.mock import Mock
 import pytest
 from redis.cluster import RedisCluster
 
-from starling.tools.admin import form
 from starling.tools.admin.autopilot.status import read_status
 from starling.tools.admin.client import Access, AdminError, Client
-from starling.tools.admin.form import view
+from starling.tools.admin.members import form
+from starling.tools.admin.members.form import view
 from starling.tools.up import resize
 from starling.tools.up.layout import read_layout, write_layout
 from starling.tools.up.local import HOST, LocalCluster

@@ -26,8 +26,8 @@ from starling.tools.admin.client import (
     numeric,
     show,
 )
-from starling.tools.admin.retry import UnstableClusterError, is_transient
-from starling.tools.admin.waiting import WaitTimeoutError, clock_s, sleep_unless
+from starling.tools.admin.common.waiting import WaitTimeoutError, clock_s, sleep_unless
+from starling.tools.admin.migration.retry import UnstableClusterError, is_transient
 
 HOW_TO_TURN_ON = "To turn the autopilot on, set cluster-shards and cluster-replicas on every node"
 PATIENCE_S = 60.0

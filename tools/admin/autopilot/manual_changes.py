@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from starling.tools.admin.client import AdminError, Client, ServerError, config, info, show
-from starling.tools.admin.form import cluster_info
-from starling.tools.admin.refusals import unfinished_import
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import when_loaded
+from starling.tools.admin.common.refusals import unfinished_import
+from starling.tools.admin.common.waiting import when_loaded
+from starling.tools.admin.members.form import cluster_info
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 _PREFIX = "cluster_autopilot_"
 

@@ -13,10 +13,10 @@ from starling.tools.admin.autopilot.control import HOW_TO_TURN_ON, NODE_TIMEOUT_
 from starling.tools.admin.autopilot.problems import Diagnosis
 from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, read_status
 from starling.tools.admin.client import Access, AdminError, Client, ServerError, key_count, parse_fields
-from starling.tools.admin.sickness import SICKNESS
-from starling.tools.admin.slot_usage import measured_bytes
-from starling.tools.admin.slots import SLOT_COUNT
-from starling.tools.admin.units import counted, show_bytes
+from starling.tools.admin.common.slots import SLOT_COUNT
+from starling.tools.admin.common.units import counted, show_bytes
+from starling.tools.admin.nodes.sickness import SICKNESS
+from starling.tools.admin.nodes.slot_usage import measured_bytes
 
 _THREADS_MAX = 32
 _FLAGGED_TIMEOUT_S = 1.0

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, Problem, Remedy
 from starling.tools.admin.client import key_count, show
-from starling.tools.admin.link_errors import explain_link
-from starling.tools.admin.refusals import unfinished_import
-from starling.tools.admin.units import first_few
+from starling.tools.admin.common.refusals import unfinished_import
+from starling.tools.admin.common.units import first_few
+from starling.tools.admin.nodes.link_errors import explain_link
 
 Reports = Mapping[str, Mapping[str, str]]
 """The fields of INFO and CLUSTER INFO of each member that has answered, by its id."""

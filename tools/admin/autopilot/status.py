@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, numeric, parse_address, show
-from starling.tools.admin.refusals import Refusal, not_a_cluster_node, sentinel_port
+from starling.tools.admin.common.refusals import Refusal, not_a_cluster_node, sentinel_port
 
 _T = TypeVar("_T", "Shape", "StepStatus", "MemberStatus", "AutopilotStatus")
 _LISTED_MAX = 4

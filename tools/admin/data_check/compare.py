@@ -16,9 +16,9 @@ from starling.protocol.data_check import (
     parse_listing,
 )
 from starling.tools.admin.client import Access, Address, show
+from starling.tools.admin.common.units import counted
 from starling.tools.admin.data_check.digests import DigestRound, Problem
 from starling.tools.admin.data_check.shards import Shard
-from starling.tools.admin.units import counted
 
 NAMED_KEYS_MAX = 100
 

@@ -10,9 +10,9 @@ from typing import Any, NamedTuple
 
 from starling.protocol.data_check import DONE, OPTION, WAITING
 from starling.tools.admin.client import Access, Address, AdminError, Arg, Clients, ServerError, info, show
+from starling.tools.admin.common.progress import KeyProgress
+from starling.tools.admin.common.refusals import Refusal
 from starling.tools.admin.data_check.shards import Shard
-from starling.tools.admin.progress import KeyProgress
-from starling.tools.admin.refusals import Refusal
 from starling.tools.output import out
 
 _POLL_S = 0.05

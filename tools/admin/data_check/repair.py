@@ -7,9 +7,9 @@ import time
 
 from starling.protocol.data_check import OPTION
 from starling.tools.admin.client import AdminError, Client, ServerError, config, info, show
-from starling.tools.admin.refusals import Refusal, ignoring
-from starling.tools.admin.replicas import in_sync_replicas, shortage
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.refusals import Refusal, ignoring
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.nodes.replicas import in_sync_replicas, shortage
 from starling.tools.output import say
 
 

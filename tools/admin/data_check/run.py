@@ -11,7 +11,7 @@ from starling.tools.admin.data_check.compare import Comparison, compare
 from starling.tools.admin.data_check.digests import DigestRound
 from starling.tools.admin.data_check.repair import resync, rewrite_aof
 from starling.tools.admin.data_check.shards import Shard, connect, find_shards
-from starling.tools.admin.topology import Cluster
+from starling.tools.admin.nodes.topology import Cluster
 from starling.tools.output import say
 
 _RETRY_S = 0.5

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from starling.protocol.data_check import OPTION
 from starling.tools.admin.client import Access, Address, AdminError, ServerError, info
-from starling.tools.admin.refusals import hidden_cluster
-from starling.tools.admin.topology import Cluster
+from starling.tools.admin.common.refusals import hidden_cluster
+from starling.tools.admin.nodes.topology import Cluster
 from starling.tools.output import print_error
 
 UNKNOWN: Address = ("", 0)

@@ -13,7 +13,7 @@ from functools import partial
 
 from starling.cluster.node.os.system import pinned_to
 from starling.tools.admin.client import info
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.conditions import open_tls_port, start_replica
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import LOAD_CORE, WAIT_TIMEOUT_S, cpu_s

@@ -9,7 +9,7 @@ from dataclasses import replace
 from starling.protocol.gossip.autopilot_state import SHARDS_MIN, Shape
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.waiting import WaitTimeoutError
+from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.autopilot.survival import may_disturb
 from starling.tools.sim.history.state import ADMIN_HOST

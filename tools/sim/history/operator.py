@@ -10,16 +10,16 @@ import random
 from collections.abc import Callable
 from functools import partial
 
-from starling.tools.admin import membership
-from starling.tools.admin.check import check
+from starling.tools.admin.checks.check import check
 from starling.tools.admin.client import AdminError, Client
-from starling.tools.admin.fix import fix
-from starling.tools.admin.move import Method, move_slots
-from starling.tools.admin.plan import Move
-from starling.tools.admin.progress import SilentProgress
-from starling.tools.admin.replicas import missing
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.progress import SilentProgress
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members import membership
+from starling.tools.admin.migration.fix import fix
+from starling.tools.admin.migration.move import Method, move_slots
+from starling.tools.admin.migration.plan import Move
+from starling.tools.admin.nodes.replicas import missing
+from starling.tools.admin.nodes.topology import Cluster, Member
 from starling.tools.sim.history import redis_cli
 from starling.tools.sim.history.redundancy import is_replaceable
 from starling.tools.sim.history.state import RunState, core_of, id_of

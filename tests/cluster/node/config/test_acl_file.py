@@ -9,7 +9,7 @@ from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config.acl_file import load_users
 from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import ServerOptions
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.disk import SimDisk, SimFiles
 from tests.support.oracle import Connection

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
 from tests.support import portable

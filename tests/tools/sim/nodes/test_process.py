@@ -5,8 +5,9 @@ import time
 
 import pytest
 
-from starling.tools.admin import client, waiting
+from starling.tools.admin import client
 from starling.tools.admin.client import Client, UnreachableError
+from starling.tools.admin.common import waiting
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from starling.tools.sim.nodes.process import SimProcess
 

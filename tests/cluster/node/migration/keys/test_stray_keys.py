@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from starling.tools.admin.client import Client
-from starling.tools.admin.form import view
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import view
 from starling.tools.up.local import HOST
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until

@@ -9,10 +9,10 @@ from enum import Enum
 from typing import Any
 
 from starling.tools.admin.client import AdminError, Arg, Client, ServerError, show
-from starling.tools.admin.refusals import Refusal, ignoring
-from starling.tools.admin.retry import is_transient
-from starling.tools.admin.slots import SLOT_COUNT, ranges
-from starling.tools.admin.topology import Cluster
+from starling.tools.admin.common.refusals import Refusal, ignoring
+from starling.tools.admin.common.slots import SLOT_COUNT, ranges
+from starling.tools.admin.migration.retry import is_transient
+from starling.tools.admin.nodes.topology import Cluster
 
 _REDIS_LIST = ("CLUSTER", "MIGRATION", "STATUS", "ALL")
 _VALKEY_LIST = ("CLUSTER", "GETSLOTMIGRATIONS")

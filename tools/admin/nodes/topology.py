@@ -19,9 +19,9 @@ from starling.tools.admin.client import (
     parse_address,
     show,
 )
-from starling.tools.admin.refusals import Refusal, not_a_cluster_node, sentinel_port
-from starling.tools.admin.slots import SLOT_COUNT
-from starling.tools.admin.waiting import WaitTimeoutError, loaded_cluster_text, when_loaded
+from starling.tools.admin.common.refusals import Refusal, not_a_cluster_node, sentinel_port
+from starling.tools.admin.common.slots import SLOT_COUNT
+from starling.tools.admin.common.waiting import WaitTimeoutError, loaded_cluster_text, when_loaded
 
 UNUSABLE_FLAGS = {"fail", "noaddr", "handshake"}
 _CONDITIONS = {

@@ -13,14 +13,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from starling.tools.admin.client import AdminError, Arg, Client, ServerError, checked, info
-from starling.tools.admin.conflicts import Conflict, OnConflict, read_copy
-from starling.tools.admin.form import view
-from starling.tools.admin.keyspace import count_in_slots, databases, in_database
-from starling.tools.admin.progress import MoveProgress
-from starling.tools.admin.refusals import Refusal
-from starling.tools.admin.retry import UnstableClusterError, is_transient, require_serving
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import clock_s, wait_until
+from starling.tools.admin.common.progress import MoveProgress
+from starling.tools.admin.common.refusals import Refusal
+from starling.tools.admin.common.waiting import clock_s, wait_until
+from starling.tools.admin.members.form import view
+from starling.tools.admin.migration.conflicts import Conflict, OnConflict, read_copy
+from starling.tools.admin.migration.retry import UnstableClusterError, is_transient, require_serving
+from starling.tools.admin.nodes.keyspace import count_in_slots, databases, in_database
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 BATCH_KEYS = 100
 SLOTS_AT_ONCE = 32

@@ -13,7 +13,10 @@ from starling.protocol.error_texts import (
     is_out_of_memory,
 )
 from starling.tools.admin.client import AdminError, Client, ServerError, info
-from starling.tools.admin.migrations import (
+from starling.tools.admin.common.progress import MoveProgress
+from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.common.waiting import sleep_unless, wait_until
+from starling.tools.admin.migration.migrations import (
     Dialect,
     Outcome,
     SlotMigration,
@@ -23,12 +26,9 @@ from starling.tools.admin.migrations import (
     running_migrations,
     start_migration,
 )
-from starling.tools.admin.progress import MoveProgress
-from starling.tools.admin.retry import UnstableClusterError
-from starling.tools.admin.slot_usage import Volume
-from starling.tools.admin.slots import show_ranges
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import sleep_unless, wait_until
+from starling.tools.admin.migration.retry import UnstableClusterError
+from starling.tools.admin.nodes.slot_usage import Volume
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 ATTEMPTS_MAX = 8
 """How often the migration of the same slots may fail. The pauses between attempts add up to half a minute."""

@@ -15,8 +15,8 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 
 from starling.tools.admin.client import Address, AdminError, Arg, Client, ServerError, as_dict, checked, show
-from starling.tools.admin.keyspace import in_database
-from starling.tools.admin.units import first_few
+from starling.tools.admin.common.units import first_few
+from starling.tools.admin.nodes.keyspace import in_database
 
 _KEYS_SHOWN = 100
 _READS: dict[bytes, tuple[Arg, ...]] = {

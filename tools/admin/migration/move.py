@@ -11,28 +11,28 @@ from functools import partial
 from itertools import groupby
 
 from starling.protocol.gossip.usage import CACHE_MOVES
-from starling.tools.admin.atomic import (
+from starling.tools.admin.client import AdminError, info, show
+from starling.tools.admin.common.progress import MoveProgress
+from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
+from starling.tools.admin.common.waiting import WaitTimeoutError, clock_s, sleep_unless, wait_until
+from starling.tools.admin.members.form import view
+from starling.tools.admin.migration.atomic import (
     AtomicTransfer,
     SlotTakenError,
     StoppedError,
     TargetFullError,
     UnsupportedError,
 )
-from starling.tools.admin.client import AdminError, info, show
-from starling.tools.admin.conflicts import ConflictError
-from starling.tools.admin.exclusion import exclusive_operation
-from starling.tools.admin.form import view
-from starling.tools.admin.keyspace import count_in_slots
-from starling.tools.admin.migrations import Dialect, dialect_of
-from starling.tools.admin.plan import Move
-from starling.tools.admin.progress import MoveProgress
-from starling.tools.admin.rehearsal import rehearse, require_memory
-from starling.tools.admin.retry import UnstableClusterError, retry
-from starling.tools.admin.slot_usage import Volume, rough_volumes, total
-from starling.tools.admin.slots import SLOT_COUNT, show_ranges
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.transfer import BATCH_KEYS, Transfer, set_slots
-from starling.tools.admin.waiting import WaitTimeoutError, clock_s, sleep_unless, wait_until
+from starling.tools.admin.migration.conflicts import ConflictError
+from starling.tools.admin.migration.exclusion import exclusive_operation
+from starling.tools.admin.migration.migrations import Dialect, dialect_of
+from starling.tools.admin.migration.plan import Move
+from starling.tools.admin.migration.rehearsal import rehearse, require_memory
+from starling.tools.admin.migration.retry import UnstableClusterError, retry
+from starling.tools.admin.migration.transfer import BATCH_KEYS, Transfer, set_slots
+from starling.tools.admin.nodes.keyspace import count_in_slots
+from starling.tools.admin.nodes.slot_usage import Volume, rough_volumes, total
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 BYTES_AT_ONCE = 512 * 2**20
 """The most data in one atomic migration. Each costs the source a fork, but a failed one starts over."""

@@ -9,7 +9,7 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn
 from rich.table import Column
 
-from starling.tools.admin.units import show_bytes
+from starling.tools.admin.common.units import show_bytes
 
 _LINE_EVERY_S = 2.0
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.tools.admin.client import AdminError, ServerError, UnreachableError
-from starling.tools.admin.form import cluster_info
-from starling.tools.admin.refusals import Refusal
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import WaitTimeoutError, wait_until
+from starling.tools.admin.common.refusals import Refusal
+from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
+from starling.tools.admin.members.form import cluster_info
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 RETRY_S = 45.0
 """How long a failing migration or repair step is retried while it makes no progress. It is three times the

@@ -12,10 +12,10 @@ from threading import Event
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import AdminError, Client, checked, show
-from starling.tools.admin.keyspace import count_in_slots, database_sizes, in_database
-from starling.tools.admin.sampling import Key, sample_requests
-from starling.tools.admin.slot_usage import SlotStats, growth, has_metric, slot_stats
-from starling.tools.admin.topology import Cluster, Member
+from starling.tools.admin.monitoring.sampling import Key, sample_requests
+from starling.tools.admin.nodes.keyspace import count_in_slots, database_sizes, in_database
+from starling.tools.admin.nodes.slot_usage import SlotStats, growth, has_metric, slot_stats
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 _NODES_AT_ONCE = 64
 _KEYS_PER_PIPELINE = 500

@@ -17,8 +17,8 @@ from contextlib import contextmanager, suppress
 from typing import Literal
 
 from starling.tools.admin.client import AdminError, Client, show
-from starling.tools.admin.topology import Cluster
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.nodes.topology import Cluster
 
 Operation = Literal["move", "repair"]
 

@@ -11,7 +11,8 @@ from functools import partial
 
 from starling.tools.admin.autopilot.manual_changes import require_no_founders
 from starling.tools.admin.client import Access, Address, AdminError, Client, UnreachableError, show
-from starling.tools.admin.form import (
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import (
     all_met,
     awaits_replicas,
     cluster_info,
@@ -20,9 +21,8 @@ from starling.tools.admin.form import (
     resolve,
     view,
 )
-from starling.tools.admin.plan import Assignment, assign_roles
-from starling.tools.admin.topology import Member, known_ids
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.migration.plan import Assignment, assign_roles
+from starling.tools.admin.nodes.topology import Member, known_ids
 
 TIMEOUT_S = 120.0
 """How long each step may wait, apart from loading data. Containers start slowly on a busy machine."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from starling.tools.admin.client import AdminError, parse_fields
-from starling.tools.admin.topology import Cluster, Member
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 SICKNESS = "cluster_node_sickness"
 """The field of CLUSTER INFO with the cause. It is absent on a healthy node."""

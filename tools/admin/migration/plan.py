@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from starling.tools.admin.client import Address, AdminError
-from starling.tools.admin.slots import even_shares
+from starling.tools.admin.common.slots import even_shares
 
 _HEAVY_SHARE = 0.02
 """A slot is heavy if it costs more than this fraction of an average node's share."""

@@ -10,21 +10,21 @@ from typing import NamedTuple
 
 import typer
 
-from starling.tools.admin.check import check, describe_migration
+from starling.tools.admin.checks.check import check, describe_migration
 from starling.tools.admin.client import AdminError, config, show
-from starling.tools.admin.hot import slot_loads
-from starling.tools.admin.interrupts import stop_requests
-from starling.tools.admin.migrations import cluster_migrations, common_dialect
-from starling.tools.admin.move import Method, MoveStoppedError, Pace, estimate_volumes, move_slots
-from starling.tools.admin.plan import Move, balance, balance_by_cost
-from starling.tools.admin.progress import progress
-from starling.tools.admin.rehearsal import rehearse, require_memory
-from starling.tools.admin.replicas import missing, shortage
-from starling.tools.admin.slot_usage import Volume, key_counts, memory_bytes, total
-from starling.tools.admin.slots import SLOT_COUNT, show_ranges
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.units import show_bytes
-from starling.tools.admin.waiting import WaitTimeoutError, wait_until
+from starling.tools.admin.common.interrupts import stop_requests
+from starling.tools.admin.common.progress import progress
+from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
+from starling.tools.admin.common.units import show_bytes
+from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
+from starling.tools.admin.migration.migrations import cluster_migrations, common_dialect
+from starling.tools.admin.migration.move import Method, MoveStoppedError, Pace, estimate_volumes, move_slots
+from starling.tools.admin.migration.plan import Move, balance, balance_by_cost
+from starling.tools.admin.migration.rehearsal import rehearse, require_memory
+from starling.tools.admin.monitoring.hot import slot_loads
+from starling.tools.admin.nodes.replicas import missing, shortage
+from starling.tools.admin.nodes.slot_usage import Volume, key_counts, memory_bytes, total
+from starling.tools.admin.nodes.topology import Cluster, Member
 from starling.tools.output import out, print_error, say
 
 _SYNC_TIMEOUT_S = 60.0

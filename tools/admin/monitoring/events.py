@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from starling.tools.admin.client import Address, AdminError, Client, show
-from starling.tools.admin.timeline import ClusterEvent, Observation, Timeline, parse_observation
-from starling.tools.admin.topology import Cluster, Member, parse_nodes
+from starling.tools.admin.monitoring.timeline import ClusterEvent, Observation, Timeline, parse_observation
+from starling.tools.admin.nodes.topology import Cluster, Member, parse_nodes
 from starling.tools.output import print_error
 
 TIMEOUT_S = 2.0

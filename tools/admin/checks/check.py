@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from starling.tools.admin.migrations import Outcome, SlotMigration
-from starling.tools.admin.slots import SLOT_COUNT, show_ranges
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.units import show_bytes
+from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
+from starling.tools.admin.common.units import show_bytes
+from starling.tools.admin.migration.migrations import Outcome, SlotMigration
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 
 @dataclass

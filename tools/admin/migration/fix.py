@@ -17,19 +17,19 @@ from contextlib import suppress
 from itertools import combinations, islice
 
 from starling.tools.admin.autopilot.manual_changes import AutopilotInfo
-from starling.tools.admin.check import check
+from starling.tools.admin.checks.check import check
 from starling.tools.admin.client import AdminError, ServerError
-from starling.tools.admin.conflicts import ConflictError, OnConflict
-from starling.tools.admin.exclusion import exclusive_operation
-from starling.tools.admin.form import view
-from starling.tools.admin.keyspace import count_in_slots
-from starling.tools.admin.migrations import cluster_migrations
-from starling.tools.admin.progress import MoveProgress
-from starling.tools.admin.replicas import shortage
-from starling.tools.admin.retry import UnstableClusterError, require_serving, retry
-from starling.tools.admin.slots import show_ranges
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.transfer import SLOTS_AT_ONCE, Transfer, set_slots
+from starling.tools.admin.common.progress import MoveProgress
+from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.members.form import view
+from starling.tools.admin.migration.conflicts import ConflictError, OnConflict
+from starling.tools.admin.migration.exclusion import exclusive_operation
+from starling.tools.admin.migration.migrations import cluster_migrations
+from starling.tools.admin.migration.retry import UnstableClusterError, require_serving, retry
+from starling.tools.admin.migration.transfer import SLOTS_AT_ONCE, Transfer, set_slots
+from starling.tools.admin.nodes.keyspace import count_in_slots
+from starling.tools.admin.nodes.replicas import shortage
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 Report = Callable[[str], None]
 Holders = dict[int, list[Member]]

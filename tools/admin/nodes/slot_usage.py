@@ -7,8 +7,8 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from starling.tools.admin.client import AdminError, Client, ServerError, checked, info, show
-from starling.tools.admin.keyspace import count_in_slots, database_sizes, in_database
-from starling.tools.admin.slots import SLOT_COUNT
+from starling.tools.admin.common.slots import SLOT_COUNT
+from starling.tools.admin.nodes.keyspace import count_in_slots, database_sizes, in_database
 
 SlotStats = dict[int, dict[str, int]]
 """The metrics of CLUSTER SLOT-STATS, by slot and name."""

@@ -10,15 +10,15 @@ from collections.abc import Iterator, Mapping
 
 from starling.protocol.rdb.errors import quote_key
 from starling.tools.admin.client import AdminError, Client, ServerError, checked, info
-from starling.tools.admin.form import view
-from starling.tools.admin.keyspace import database_sizes, in_database
-from starling.tools.admin.preflight import BULK_BYTES_DEFAULT, request_limit, require_commands
-from starling.tools.admin.retry import is_transient
-from starling.tools.admin.slot_usage import Volume
-from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.transfer import REPLY_TIMEOUT_S, migrate_command
-from starling.tools.admin.units import show_bytes
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.common.units import show_bytes
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.members.form import view
+from starling.tools.admin.migration.retry import is_transient
+from starling.tools.admin.migration.transfer import REPLY_TIMEOUT_S, migrate_command
+from starling.tools.admin.nodes.keyspace import database_sizes, in_database
+from starling.tools.admin.nodes.preflight import BULK_BYTES_DEFAULT, request_limit, require_commands
+from starling.tools.admin.nodes.slot_usage import Volume
+from starling.tools.admin.nodes.topology import Cluster, Member
 
 PATIENCE_S = 5.0
 """A primary that has just taken over lacks replicas for a moment."""

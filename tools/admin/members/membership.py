@@ -8,13 +8,13 @@ from collections.abc import Callable
 from functools import partial
 
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, UnreachableError, show
-from starling.tools.admin.form import bus_port_of, require_empty, resolve, view, wait_until_met
-from starling.tools.admin.keyspace import database_sizes
-from starling.tools.admin.migrations import cluster_migrations
-from starling.tools.admin.refusals import Refusal, ignoring
-from starling.tools.admin.slots import show_ranges
-from starling.tools.admin.topology import Cluster, Member, known_ids
-from starling.tools.admin.waiting import wait_until, when_loaded
+from starling.tools.admin.common.refusals import Refusal, ignoring
+from starling.tools.admin.common.slots import show_ranges
+from starling.tools.admin.common.waiting import wait_until, when_loaded
+from starling.tools.admin.members.form import bus_port_of, require_empty, resolve, view, wait_until_met
+from starling.tools.admin.migration.migrations import cluster_migrations
+from starling.tools.admin.nodes.keyspace import database_sizes
+from starling.tools.admin.nodes.topology import Cluster, Member, known_ids
 
 _WAIT_S = 30.0
 

@@ -18,11 +18,11 @@ from starling.tools.admin.client import (
     parse_fields,
     show,
 )
-from starling.tools.admin.link_errors import explain_link
-from starling.tools.admin.plan import Assignment
-from starling.tools.admin.refusals import Refusal, not_a_cluster_node
-from starling.tools.admin.topology import Member, known_ids, parse_nodes
-from starling.tools.admin.waiting import WaitTimeoutError, loaded_cluster_text, wait_until, when_loaded
+from starling.tools.admin.common.refusals import Refusal, not_a_cluster_node
+from starling.tools.admin.common.waiting import WaitTimeoutError, loaded_cluster_text, wait_until, when_loaded
+from starling.tools.admin.migration.plan import Assignment
+from starling.tools.admin.nodes.link_errors import explain_link
+from starling.tools.admin.nodes.topology import Member, known_ids, parse_nodes
 
 
 def require_empty(client: Client, report: Callable[[str], None] | None = None) -> None:

@@ -19,8 +19,8 @@ from typing import Any, NamedTuple
 
 from starling.protocol.gossip.slotset import ranges_text
 from starling.tools.admin.client import as_dict
-from starling.tools.admin.slots import ranges
-from starling.tools.admin.topology import with_names
+from starling.tools.admin.common.slots import ranges
+from starling.tools.admin.nodes.topology import with_names
 
 WIDTH = 80
 MERGE_WINDOW_MS = 10_000

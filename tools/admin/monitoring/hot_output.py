@@ -9,8 +9,8 @@ from dataclasses import asdict
 from rich.table import Column, Table
 from rich.text import Text
 
-from starling.tools.admin.hot import HotSlot, HotSpots, NotableKey
-from starling.tools.admin.units import show_bytes
+from starling.tools.admin.common.units import show_bytes
+from starling.tools.admin.monitoring.hot import HotSlot, HotSpots, NotableKey
 from starling.tools.output import out, say
 
 _KEY_BYTES_SHOWN = 100

@@ -1,0 +1,1 @@
+"""What all admin tools use: waiting, progress, units and slot ranges."""

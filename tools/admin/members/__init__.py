@@ -1,0 +1,1 @@
+"""Forms a cluster, and adds, removes and fails over its nodes."""

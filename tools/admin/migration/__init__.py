@@ -1,0 +1,1 @@
+"""Plans, runs and repairs slot migrations."""

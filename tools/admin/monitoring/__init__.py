@@ -1,0 +1,1 @@
+"""Shows what a cluster is doing, for `starling events` and `starling hot`."""
