@@ -8,6 +8,7 @@ transaction's EXEC, the partial data is discarded and not counted, so the primar
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import field
 from typing import TypeAlias
 
@@ -149,7 +150,7 @@ Effect: TypeAlias = (
 _PING, _REPLIES, _ANSWER, _HEADER = "ping", "replies", "answer", "header"
 _PAYLOAD, _LOADING, _STREAM, _CLOSED = "payload", "loading", "stream", "closed"
 _SEND_PRIMARY_ID, _MYID, _MYID_VALUE = "REPLCONF cluster-primary-id", "CLUSTER MYID", "its value"
-_JOIN = "REPLCONF rdb-channel"
+_JOIN, _MEMBER_LOGIN = "REPLCONF rdb-channel", "AUTH as a member"
 _VALKEY_VERSION = b"9.0.0"
 _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)
 
@@ -158,10 +159,18 @@ class PrimaryLink:
     """A replica's state machine for one connection to its primary: handshake, full or partial sync, then the
     command stream. It does no I/O; take_effects() returns what the caller must do.
 
-    Each connection attempt uses a new instance. Times are Unix milliseconds.
+    Each connection attempt uses a new instance. Times are Unix milliseconds. `member_login()` returns the
+    AUTH request for a member of our cluster, if there is one.
     """
 
-    def __init__(self, replication: Replication, options: ServerOptions, now_ms: int) -> None:
+    def __init__(
+        self,
+        replication: Replication,
+        options: ServerOptions,
+        now_ms: int,
+        member_login: Callable[[], list[bytes]] = list,
+    ) -> None:
+        self._member_login = member_login
         self._replication = replication
         self._options = options
         self._effects: list[Effect] = []
@@ -329,8 +338,16 @@ class PrimaryLink:
             raise PsyncError(f"Error reply to PING from master: '{line.decode('latin-1')}'")
         self._log("notice", "Master replied to PING, replication can continue...")
         self._phase = _REPLIES
+        # The source of an import has no node ID, and must not learn the members' secrets.
+        if self._replication.primary_id and (login := self._member_login()):
+            self._request(_MEMBER_LOGIN, *login)
+        else:
+            self._introduce(is_logged_in=False)
+
+    def _introduce(self, *, is_logged_in: bool) -> None:
+        """Sends the requests that precede PSYNC."""
         options = self._options
-        if options.masterauth:
+        if options.masterauth and not is_logged_in:
             user = [options.masteruser.encode(errors="surrogateescape")] if options.masteruser else []
             self._request("AUTH", b"AUTH", *user, options.masterauth.encode(errors="surrogateescape"))
         port = options.replica_announce_port or options.client_port(by_tls=options.tls_replication)
@@ -378,7 +395,9 @@ class PrimaryLink:
             raise PsyncError(
                 f"MASTER requires a password, but masterauth is not set: {line.decode('latin-1')}"
             )
-        if request in (_MYID, _MYID_VALUE):
+        if request == _MEMBER_LOGIN:
+            self._introduce(is_logged_in=line == b"+OK")
+        elif request in (_MYID, _MYID_VALUE):
             self._on_node_id(request, line)
         elif request == _SEND_PRIMARY_ID and line.startswith(b"-"):
             # The server cannot check its ID for us (an older release, or not Starling), so check it here.

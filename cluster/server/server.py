@@ -334,8 +334,10 @@ class Server:
 
         A client is disconnected if its user was deleted or may no longer access one of its subscriptions.
         """
+        self._adopt_member_links()
         for session in list(self.sessions.values()):
-            if session.kind is Kind.PRIMARY:  # The link to our primary has no ACL user.
+            # The link to our primary has no ACL user, and the members' own user never changes.
+            if session.kind is Kind.PRIMARY or session.restricted_user is self.users.member.user:
                 continue
             user = self.users.get(session.user.encode(errors="surrogateescape"))
             if user is None or not (session.origin.is_sentinel or _may_keep_subscriptions(user, session)):
@@ -346,6 +348,21 @@ class Server:
             session.restricted_user = user.restricted_user
             session.authenticated = session.logged_in or self.users.default.is_open
             session.refresh()
+
+    def _adopt_member_links(self) -> None:
+        """Gives the members' own user to links that were opened with `masterauth` before that user existed.
+
+        Otherwise a change of `masteruser` would close them or deny their acks. A replica only claims its node
+        ID, so a claim that two links make counts for neither.
+        """
+        member, core, replicas = self.users.member, self.core, self.replication.replicas
+        if core is None or not member.request:
+            return
+        claims = [replica.node_id for replica in replicas]
+        for replica in replicas:
+            peer, session = core.member(replica.node_id), self.sessions.get(replica.session_id)
+            if session and peer and peer.primary_id == core.me.node_id and claims.count(peer.node_id) == 1:
+                self.authenticate(session, member.user)
 
     def internal_error(self, where: bytes) -> ErrorReply:
         """Logs the unexpected exception that is being handled, and returns an error reply.

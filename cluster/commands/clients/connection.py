@@ -84,8 +84,8 @@ def auth(ctx: Context, *args: bytes) -> Reply:
 
 def authenticate(ctx: Context, username: bytes, password: bytes) -> None:
     """Logs the client in as `username`. Raises CommandError(WRONG_PASSWORD) on failure."""
-    user = ctx.server.users.get(username)
-    if user is None or not user.accepts_password(password):
+    user = ctx.server.users.log_in(username, password)
+    if user is None:
         name = username.decode(errors="surrogateescape")
         log_denial(ctx.server, ctx.session, "auth", "toplevel", ctx.argv[0], name)
         raise CommandError(WRONG_PASSWORD)

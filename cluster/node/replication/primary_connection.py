@@ -89,7 +89,9 @@ class PrimaryConnection:
         begins = "Reconnecting" if is_resumed else "Connecting"
         host.log("notice", f"{begins} to MASTER {primary[0]}:{primary[1]}")
         host.log("notice", "MASTER <-> REPLICA sync started")
-        self._machine = PrimaryLink(host.replication, host.options, host.world.unix_ms())
+        self._machine = PrimaryLink(
+            host.replication, host.options, host.world.unix_ms(), lambda: host.server.users.member.request
+        )
         self._connect(self)
 
     def _connect(self, endpoint: Endpoint) -> None:

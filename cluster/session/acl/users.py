@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from starling.cluster.session.acl.member import MEMBER, MemberLogin
 from starling.cluster.session.acl.rules import (
     SPACES,
     UNKNOWN,
@@ -34,6 +35,7 @@ class Users:
     def __init__(self, *, all_channels: bool = False) -> None:
         self.all_channels = all_channels
         self._users: dict[bytes, User] = {}
+        self.member = MemberLogin()
         self._external_hash = b""
         """The hash of `requirepass` if that came from a file or the environment, else empty."""
         self.default = self._users[DEFAULT] = User(DEFAULT, all_channels=all_channels)
@@ -45,6 +47,13 @@ class Users:
 
     def get(self, name: bytes) -> User | None:
         return self._users.get(name)
+
+    def log_in(self, name: bytes, password: bytes) -> User | None:
+        """Returns the user that AUTH with these arguments selects, or None if they are wrong."""
+        if name == MEMBER and self.member.accepts(password):
+            return self.member.user
+        user = self._users.get(name)
+        return user if user is not None and user.accepts_password(password) else None
 
     def set(self, name: bytes, rules: Sequence[bytes]) -> None:
         """Creates or modifies a user, applying either all rules or none. Raises UserError."""

@@ -145,6 +145,8 @@ class Export(Job):
         # The acks bound this connection's output, so the limits for clients do not apply.
         connection.pending_stream_bytes = lambda: 0
         connection.session.kind = Kind.MIGRATION
+        # The token proves membership, so from here on no change of the ACL users interrupts the move.
+        connection.session.restricted_user = self._server.users.member.user
         connection.session.refresh()
         self._server.replication.migration_buffers.add(self._buffered_bytes)
         self._heard_ms = self._sent_ms = self._world.now_ms()

@@ -1,7 +1,7 @@
 """The requests by which two primaries set up a slot migration, and the connection that sends them.
 
-They go to the client port as `REPLCONF slot-migration <request> <migration id> ...`. A node logs in with
-`masteruser` and `masterauth`, so an ACL user that may replicate needs no further permission.
+They go to the client port as `REPLCONF slot-migration <request> <migration id> ...`. A node logs in as a
+replica does, so an ACL user that may replicate needs no further permission.
 
 | request | sender | meaning |
 |---|---|---|
@@ -28,6 +28,7 @@ from typing import Final
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.node.world import Link, World
+from starling.cluster.server.server import Server
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.gossip import slotset
 from starling.protocol.resp.primitives import encode_command
@@ -90,7 +91,7 @@ class PeerConnection:
     def __init__(
         self,
         world: World,
-        options: ServerOptions,
+        server: Server,
         peer: Peer,
         request: list[bytes],
         on_reply: Callable[[str], None],
@@ -103,7 +104,10 @@ class PeerConnection:
         self._link: Link | None = None
         self._is_closed = False
         self._buffer = b""
-        self._requests = [*_login(options), [b"REPLCONF", OPTION, *request]]
+        options = self._options = server.options
+        self._member_login = server.users.member.request
+        logins = [self._member_login] if self._member_login else _login(options)
+        self._requests = [*logins, [b"REPLCONF", OPTION, *request]]
         """The requests whose replies have not arrived."""
         by_tls = options.tls_replication or bool(peer.tls_port and (options.tls_cluster or not peer.port))
         port = peer.port_for(by_tls=by_tls)
@@ -138,11 +142,13 @@ class PeerConnection:
             self._on_data(data)
 
     def _replied(self, line: bytes) -> None:
-        del self._requests[0]
-        if line != b"+OK":
+        if self._requests.pop(0) is self._member_login and line.startswith(b"-WRONGPASS"):
+            self._requests[:0] = _login(self._options)  # The peer lacks the shared state.
+        elif line != b"+OK":
             self.close()
             self._on_reply(parse_reason(line.removeprefix(b"-")) or "Invalid reply")
-        elif not self._requests:
+            return
+        if not self._requests:
             self._on_reply("")
         elif self._link is not None:
             # A node limits the size of requests until the client has logged in, so do not pipeline them.

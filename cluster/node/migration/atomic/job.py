@@ -174,7 +174,7 @@ class Job(ABC):
         peer = self._core.member(self.task.peer_id)
         if peer is None:
             raise CommandRefused(f"ERR Unknown node {self.task.peer_id}")
-        return PeerConnection(self._world, self._options, peer, request, on_reply, on_data, on_lost)
+        return PeerConnection(self._world, self._server, peer, request, on_reply, on_data, on_lost)
 
     def _keep_waiting(self, caller: ClientConnection) -> None:
         self._caller, caller.session.kind = caller, Kind.MIGRATION

@@ -132,7 +132,7 @@ class Migrations:
 
     def _ask_source(self, source: Peer, keys: list[bytes], done: Callable[[str], None]) -> Callable[[], None]:
         request = [handshake.MISSING, self._core.me.node_id.encode(), *keys]
-        return handshake.PeerConnection(self._world, self._server.options, source, request, done).close
+        return handshake.PeerConnection(self._world, self._server, source, request, done).close
 
     def cancel(self, migration_id: str) -> bool:
         job = self._jobs.get(migration_id)
