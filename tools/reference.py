@@ -32,6 +32,8 @@ file (`starling node redis.conf`), on the command line (`starling node --port 70
 `CONFIG SET`. `CONFIG REWRITE` saves runtime changes to the config file. Sizes take the units `k`, `kb`,
 `m`, `mb`, `g` and `gb`. The defaults are those of Redis 7.0.
 
+A self-managing cluster can share every directive that is not marked "Per node" or "Startup only".
+
 Config, ACL and password files may have any line ends and a byte-order mark. UTF-16 is converted to UTF-8.
 In any other encoding, a password or path consists of the bytes in the file.
 """
@@ -104,6 +106,10 @@ def _directive_row(option: kinds.Option[Any], description: str) -> str:
     notes = [re.sub(r"docs/([\w/-]+\.md)", r"[\1](\1)", description)]
     if option.immutable:
         notes.append("Startup only.")
+    elif not option.shared:
+        notes.append("Per node.")
+    elif option.shared_range:
+        notes.append("Shared from {} to {}.".format(*option.shared_range))
     if option.protected:
         notes.append("`CONFIG SET` needs `enable-protected-configs`.")
     notes += [f"Alias: `{alias}`." for alias in option.aliases]

@@ -207,13 +207,13 @@ class Directives:
     """The directive declarations. Each `#` comment starts a section of docs/configuration.md."""
 
     # Network
-    bind = TextList(("*", "-::*"), check=_addresses)
+    bind = TextList(("*", "-::*"), check=_addresses, shared=False)
     """Addresses to listen on. A leading `-` makes an address optional."""
-    bind_source_addr = Text()
+    bind_source_addr = Text(shared=False)
     """Source address of outgoing connections, such as those to a primary or on the cluster bus."""
-    port = Integer(6379, 0, 65535)
+    port = Integer(6379, 0, 65535, shared=False)
     """TCP port for plaintext clients. 0 disables it."""
-    metrics_port = Integer(0, 0, 65535)
+    metrics_port = Integer(0, 0, 65535, shared=False)
     """HTTP port for Prometheus metrics and health probes. 0 disables it. See docs/monitoring.md."""
     tcp_backlog = Integer(511, immutable=True)
     """Length of the queue of connections that wait to be accepted on a client TCP port."""
@@ -229,7 +229,7 @@ class Directives:
     """Seconds between TCP keepalive probes. 0 disables them."""
     protected_mode = Boolean(default=True)
     """Accept only local clients while the default user has no password."""
-    maxclients = Integer(10000, 1, 2**32 - 1)
+    maxclients = Integer(10000, 1, 2**32 - 1, shared_range=(10, 2**32 - 1))
     """Maximum number of connected clients."""
     socket_mark_id = Integer(0, 0, 2**32 - 1, immutable=True)
     """The firewall mark (SO_MARK) of the listening sockets, on Linux. It needs CAP_NET_ADMIN."""
@@ -241,47 +241,47 @@ class Directives:
     """Allow the MODULE command. Starling cannot load modules."""
 
     # TLS
-    tls_port = Integer(0, 0, 65535)
+    tls_port = Integer(0, 0, 65535, shared=False)
     """TCP port for TLS clients. 0 disables it."""
-    tls_cert_file = File()
+    tls_cert_file = File(shared=False)
     """The node's certificate, in PEM format."""
-    tls_key_file = File()
+    tls_key_file = File(shared=False)
     """The private key of `tls-cert-file`."""
-    tls_key_file_pass = Text(secret=True)
+    tls_key_file_pass = Text(secret=True, shared=False)
     """The passphrase of `tls-key-file`."""
-    tls_client_cert_file = File()
+    tls_client_cert_file = File(shared=False)
     """The certificate for outgoing connections, if it differs from `tls-cert-file`."""
-    tls_client_key_file = File()
+    tls_client_key_file = File(shared=False)
     """The private key of `tls-client-cert-file`."""
-    tls_client_key_file_pass = Text(secret=True)
+    tls_client_key_file_pass = Text(secret=True, shared=False)
     """The passphrase of `tls-client-key-file`."""
-    tls_dh_params_file = File()
+    tls_dh_params_file = File(shared=False)
     """Diffie-Hellman parameters for key exchange."""
-    tls_ca_cert_file = File()
+    tls_ca_cert_file = File(shared=False)
     """The CA certificates that verify clients and peers."""
-    tls_ca_cert_dir = File()
+    tls_ca_cert_dir = File(shared=False)
     """A directory of CA certificates that verify clients and peers."""
-    tls_auth_clients = Choice("yes", "no yes optional")
+    tls_auth_clients = Choice("yes", "no yes optional", shared=False)
     """Whether TLS clients must present a certificate."""
-    tls_replication = Boolean(default=False)
+    tls_replication = Boolean(default=False, shared=False)
     """Use TLS to connect to the primary."""
-    tls_cluster = Boolean(default=False)
+    tls_cluster = Boolean(default=False, shared=False)
     """Use TLS on the cluster bus."""
-    tls_protocols = Text()
+    tls_protocols = Text(shared=False)
     """Allowed TLS versions, such as "TLSv1.2 TLSv1.3"."""
-    tls_ciphers = Text()
+    tls_ciphers = Text(shared=False)
     """Allowed ciphers for TLS 1.2 and older."""
-    tls_ciphersuites = Text()
+    tls_ciphersuites = Text(shared=False)
     """Allowed cipher suites for TLS 1.3."""
-    tls_prefer_server_ciphers = Boolean(default=False)
+    tls_prefer_server_ciphers = Boolean(default=False, shared=False)
     """Choose the cipher by the node's order of preference instead of the client's."""
-    tls_session_caching = Boolean(default=True)
+    tls_session_caching = Boolean(default=True, shared=False)
     """Let clients resume TLS sessions."""
-    tls_auto_reload_interval = Integer(0)
+    tls_auto_reload_interval = Integer(0, shared=False)
     """Seconds between reloads of the certificate, key and CA files. 0 means never. If a certificate has
     changed, cluster bus peers must authenticate again."""
-    tls_session_cache_size = Integer(20480)
-    tls_session_cache_timeout = Integer(300)
+    tls_session_cache_size = Integer(20480, shared=False)
+    tls_session_cache_timeout = Integer(300, shared=False)
 
     # Process
     daemonize = Boolean(default=False, immutable=True)
@@ -311,7 +311,7 @@ class Directives:
         "local0", "user local0 local1 local2 local3 local4 local5 local6 local7", immutable=True
     )
     """The syslog facility."""
-    crash_log_enabled = Boolean(default=True)
+    crash_log_enabled = Boolean(default=True, shared=False)
     """Log a Python stack trace on a fatal signal such as SIGSEGV."""
     crash_memcheck_enabled = Boolean(default=True)
     databases = Integer(16, 1, immutable=True)
@@ -322,7 +322,7 @@ class Directives:
     """Log the startup banner even if the log is not a terminal."""
     set_proc_title = Boolean(default=True, immutable=True)
     """Show `proc-title-template` in `ps`. A command line with a password is hidden in any case."""
-    proc_title_template = Text("{title} {listen-addr} {server-mode}", check=_title)
+    proc_title_template = Text("{title} {listen-addr} {server-mode}", check=_title, shared=False)
     """The process title. Its other variables are `{port}`, `{tls-port}`, `{unixsocket}` and
     `{config-file}`."""
     ignore_warnings = Text()
@@ -337,9 +337,9 @@ class Directives:
     dynamic_hz = Boolean(default=True)
     disable_thp = Boolean(default=True, immutable=True)
     """Turn off transparent huge pages for the process, on Linux. They make forks copy more memory."""
-    oom_score_adj = Choice("no", "no yes relative absolute")
+    oom_score_adj = Choice("no", "no yes relative absolute", shared=False)
     """Whether and how to adjust the process's score for the Linux OOM killer."""
-    oom_score_adj_values = TextList(("0", "200", "800"), check=_oom_scores)
+    oom_score_adj_values = TextList(("0", "200", "800"), check=_oom_scores, shared=False)
     """OOM score adjustments for a primary, a replica and a forked child."""
     io_threads = Integer(1, 1, 128, immutable=True)
     io_threads_do_reads = Boolean(default=False, immutable=True)
@@ -361,13 +361,13 @@ class Directives:
     """Rename a command. An empty new name disables it. Replication and the AOF can still use the old name."""
 
     # Testing
-    use_exit_on_panic = Boolean(default=False, hidden=True)
+    use_exit_on_panic = Boolean(default=False, hidden=True, shared=False)
     """Exit with status 1 when DEBUG simulates a crash."""
-    watchdog_period = OptionalDuration(200, hidden=True)
+    watchdog_period = OptionalDuration(200, hidden=True, shared=False)
     """Log a stack trace when the event loop stalls for this many milliseconds. 0 disables it."""
-    key_load_delay = Integer(0, -INT_MAX - 1, hidden=True)
+    key_load_delay = Integer(0, -INT_MAX - 1, hidden=True, shared=False)
     """Microseconds to sleep after loading each key."""
-    rdb_key_save_delay = Integer(0, -INT_MAX - 1, hidden=True)
+    rdb_key_save_delay = Integer(0, -INT_MAX - 1, hidden=True, shared=False)
     """Microseconds to sleep after saving each key."""
     loading_process_events_interval_bytes = Integer(2 << 20, 1024, hidden=True)
     lua_enable_deprecated_api = Boolean(
@@ -463,20 +463,20 @@ class Directives:
     """Size of the replication backlog. A larger one allows a partial resync after a longer outage."""
     repl_backlog_ttl = Integer(3600, 0, LONG_MAX)
     """Seconds without replicas after which the backlog is freed. 0 means never."""
-    replica_priority = Integer(100, alias="slave-priority")
+    replica_priority = Integer(100, alias="slave-priority", shared=False)
     """In an unsharded cluster and under Sentinel, a replica with a lower number is promoted first, and one
     with 0 never."""
     propagation_error_behavior = Choice("ignore", "ignore panic panic-on-replicas")
     replica_ignore_disk_write_errors = Boolean(default=False)
-    replica_announced = Boolean(default=True)
+    replica_announced = Boolean(default=True, shared=False)
     """Reported in INFO, where it tells Sentinel whether to list the replica."""
     min_replicas_to_write = Integer(0, alias="min-slaves-to-write")
     """Refuse writes unless this many replicas are within `min-replicas-max-lag`."""
     min_replicas_max_lag = Integer(10, alias="min-slaves-max-lag")
     """Maximum age in seconds of a replica's last ack for `min-replicas-to-write`."""
-    replica_announce_ip = Text(alias="slave-announce-ip")
+    replica_announce_ip = Text(alias="slave-announce-ip", shared=False)
     """The address that a replica reports to its primary."""
-    replica_announce_port = Integer(0, 0, 65535, alias="slave-announce-port")
+    replica_announce_port = Integer(0, 0, 65535, alias="slave-announce-port", shared=False)
     """The port that a replica reports to its primary."""
     replica_lazy_flush = Boolean(default=False, alias="slave-lazy-flush")
     replica_ignore_maxmemory = Boolean(default=True, alias="slave-ignore-maxmemory")
@@ -537,7 +537,7 @@ class Directives:
     """Run as a cluster node."""
     cluster_config_file = Text("nodes.conf", immutable=True)
     """File in which the node stores its view of the cluster."""
-    cluster_node_timeout = Integer(15000, 0, LONG_MAX)
+    cluster_node_timeout = Integer(15000, 0, LONG_MAX, shared_range=(500, 3_600_000))
     """Milliseconds that a node may be unreachable before it counts as failing. A higher value tolerates
     longer pauses and delays failover."""
     cluster_port = Integer(0, 0, 65535, immutable=True)
@@ -545,7 +545,7 @@ class Directives:
     cluster_gossip_fanout = Integer(3, 1, 64)
     """How many members a node probes each period and relays each rumor to. A higher value spreads news in
     fewer hops and sends more messages per node."""
-    cluster_secret = TextList(check=_bus_secrets, secret=True)
+    cluster_secret = TextList(check=_bus_secrets, secret=True, shared=False)
     """Shared secret that authenticates and encrypts the cluster bus, of at least 16 characters. Up to 8 can
     be set, for rotation. Defaults to `$STARLING_CLUSTER_SECRET`. See docs/security.md."""
     cluster_secret_file = SecretFile()
@@ -559,7 +559,7 @@ class Directives:
     """Let replicas migrate to other primaries automatically."""
     cluster_require_full_coverage = Boolean(default=True)
     """Refuse all keys while any slot is not served."""
-    cluster_replica_no_failover = Boolean(default=False, alias="cluster-slave-no-failover")
+    cluster_replica_no_failover = Boolean(default=False, alias="cluster-slave-no-failover", shared=False)
     """Do not promote this replica automatically."""
     cluster_fast_failover = Boolean(default=False)
     """Replace a primary as soon as it refuses connections, instead of after `cluster-node-timeout`. Set it on
@@ -604,89 +604,89 @@ class Directives:
     """The number of ended migrations that CLUSTER GETSLOTMIGRATIONS lists."""
     cluster_allow_pubsubshard_when_down = Boolean(default=True)
     """Serve sharded Pub/Sub while the cluster is down."""
-    cluster_link_sendbuf_limit = Memory(0, 0, 2**64 - 1)
+    cluster_link_sendbuf_limit = Memory(0, 0, 2**64 - 1, shared=False)
     """Maximum bytes queued for one peer on the cluster bus. 0 means no limit."""
-    cluster_announce_hostname = Text(check=_hostname)
+    cluster_announce_hostname = Text(check=_hostname, shared=False)
     """The hostname that the node announces. Peers also resolve it to find a node whose IP address has
     changed."""
     cluster_preferred_endpoint_type = Choice("ip", "ip hostname unknown-endpoint")
     """The kind of address in MOVED, ASK, CLUSTER SLOTS and CLUSTER SHARDS."""
-    cluster_announce_ip = Text(check=_announced_ip)
+    cluster_announce_ip = Text(check=_announced_ip, shared=False)
     """The IP address that the node announces, for use behind NAT."""
-    cluster_announce_port = Integer(0, 0, 65535)
+    cluster_announce_port = Integer(0, 0, 65535, shared=False)
     """The client port that the node announces. 0 means the real one."""
-    cluster_announce_tls_port = Integer(0, 0, 65535)
+    cluster_announce_tls_port = Integer(0, 0, 65535, shared=False)
     """The TLS port that the node announces. 0 means the real one."""
-    cluster_announce_bus_port = Integer(0, 0, 65535)
+    cluster_announce_bus_port = Integer(0, 0, 65535, shared=False)
     """The cluster bus port that the node announces. 0 means the real one."""
-    cluster_announce_client_ipv4 = Text(check=_ip_address(4))
+    cluster_announce_client_ipv4 = Text(check=_ip_address(4), shared=False)
     """The address that IPv4 clients are given for this node, if it differs from the one that other nodes use.
     As in Valkey."""
-    cluster_announce_client_ipv6 = Text(check=_ip_address(6))
+    cluster_announce_client_ipv6 = Text(check=_ip_address(6), shared=False)
     """The address that IPv6 clients are given for this node. As in Valkey."""
-    cluster_announce_client_port = Integer(0, 0, 65535)
+    cluster_announce_client_port = Integer(0, 0, 65535, shared=False)
     """The port that clients are given for this node, as in Valkey. 0 means `cluster-external-port` if that is
     set, and otherwise the port that other nodes use."""
-    cluster_announce_client_tls_port = Integer(0, 0, 65535)
+    cluster_announce_client_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `cluster-announce-client-port`, for TLS clients."""
-    cluster_external_port = Integer(0, 0, 65535)
+    cluster_external_port = Integer(0, 0, 65535, shared=False)
     """An additional plaintext port, for clients outside the cluster's network. If it is set, only clients of
     an external port are given the `cluster-announce-client-*` addresses. 0 disables it."""
-    cluster_external_tls_port = Integer(0, 0, 65535)
+    cluster_external_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `cluster-external-port`, for TLS clients."""
 
     # Self-managing cluster
-    cluster_seeds = TextList(check=_seeds)
+    cluster_seeds = TextList(check=_seeds, shared=False)
     """The nodes through which this one finds its cluster, as `host:port` or `host:port@bus-port`. Give all
     nodes the same list. Founding a new cluster needs every seed. See docs/operations.md."""
-    cluster_name = Text(check=_cluster_name)
+    cluster_name = Text(check=_cluster_name, shared=False)
     """A node founds or joins a cluster only with seeds that have the same name."""
-    cluster_found = Boolean(default=True)
+    cluster_found = Boolean(default=True, shared=False)
     """Whether blank nodes may found a new cluster. With no on a seed, they only join an existing one."""
     cluster_unsharded = Boolean(default=False, immutable=True)
     """Found or join a cluster of one shard, whose members vote. It needs `cluster-seeds`, and changes the
     default of `cluster-replicas` to 2."""
-    standalone_port = Integer(0, 0, 65535)
+    standalone_port = Integer(0, 0, 65535, shared=False)
     """A port on which an unsharded cluster looks like one standalone primary. The other nodes relay its
     connections to the primary. 0 disables it. See docs/reference/unsharded.md."""
-    standalone_tls_port = Integer(0, 0, 65535)
+    standalone_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-port`, for TLS clients. It needs `tls-cluster yes`."""
-    standalone_announce_port = Integer(0, 0, 65535)
+    standalone_announce_port = Integer(0, 0, 65535, shared=False)
     """The port that clients are given for `standalone-port`, for use behind NAT. 0 means the real one."""
-    standalone_announce_tls_port = Integer(0, 0, 65535)
+    standalone_announce_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-announce-port`, for `standalone-tls-port`."""
     standalone_wait_ms = Integer(30000, 100, INT_MAX)
     """Milliseconds that a new connection to `standalone-port` waits for a primary before it gets an error."""
-    standalone_replica_port = Integer(0, 0, 65535)
+    standalone_replica_port = Integer(0, 0, 65535, shared=False)
     """A port on which a replica of an unsharded cluster serves reads itself, as a standalone replica.
     `sentinel-port` lists replicas with it. 0 disables it."""
-    standalone_replica_tls_port = Integer(0, 0, 65535)
+    standalone_replica_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-replica-port`, for TLS clients."""
-    standalone_replica_announce_port = Integer(0, 0, 65535)
+    standalone_replica_announce_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-announce-port`, for `standalone-replica-port`."""
-    standalone_replica_announce_tls_port = Integer(0, 0, 65535)
+    standalone_replica_announce_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-announce-port`, for `standalone-replica-tls-port`."""
-    sentinel_port = Integer(0, 0, 65535)
+    sentinel_port = Integer(0, 0, 65535, shared=False)
     """A port on which a node of an unsharded cluster answers as a Sentinel. It needs `standalone-port`. 0
     disables it. See docs/reference/unsharded.md."""
-    sentinel_tls_port = Integer(0, 0, 65535)
+    sentinel_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `sentinel-port`, for TLS clients."""
-    sentinel_announce_port = Integer(0, 0, 65535)
+    sentinel_announce_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-announce-port`, for `sentinel-port`."""
-    sentinel_announce_tls_port = Integer(0, 0, 65535)
+    sentinel_announce_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-announce-port`, for `sentinel-tls-port`."""
     sentinel_master_name = Text("mymaster", check=_master_name)
     """The name under which clients of `sentinel-port` ask for the primary."""
     sentinel_require_auth = Boolean(default=False)
     """Make clients of `sentinel-port` authenticate as on the other ports. Otherwise they can discover the
     nodes' addresses without a password."""
-    cluster_shards = Integer(0, 0, 16384, check=_shard_count)
+    cluster_shards = Integer(0, 0, 16384, check=_shard_count, shared=False)
     """The number of shards that the cluster keeps by itself, at least 3. 0 means that an administrator
     manages it. A new value applies once all live nodes have it. See docs/operations.md.
     """
-    cluster_replicas = Integer(1, 0, 64)
+    cluster_replicas = Integer(1, 0, 64, shared=False)
     """The number of replicas that each of those shards keeps."""
-    cluster_ordinal = Integer(-1, -1, INT_MAX)
+    cluster_ordinal = Integer(-1, -1, INT_MAX, shared=False)
     """This node's number in a numbered group, such as a StatefulSet, or -1. `starling scale --nodes N` drains
     the nodes from number N up."""
     cluster_settle_ms = Integer(10000, 0, LONG_MAX)
@@ -706,7 +706,7 @@ class Directives:
     """Maximum number of arguments in a SLOWLOG entry."""
     slowlog_entry_max_string_len = Integer(128, 1, LONG_MAX)
     """Maximum bytes of one argument in a SLOWLOG entry."""
-    availability_zone = Text(check=_one_line)
+    availability_zone = Text(check=_one_line, shared=False)
     """The zone that INFO reports, as in Valkey. Clients use it to read from a nearby replica, and a
     self-managing cluster spreads each shard and the primaries over the zones."""
     latency_monitor_threshold = Integer(0, 0, LONG_MAX)

@@ -27,14 +27,14 @@ class NewerDirectives:
     locale_collate = Text()
     set_max_listpack_entries = Integer(128, 0, LONG_MAX)
     set_max_listpack_value = Memory(64)
-    cluster_announce_human_nodename = Text()
+    cluster_announce_human_nodename = Text(shared=False)
     cluster_ping_interval = Integer(0, 0, LONG_MAX, hidden=True)
     max_new_connections_per_cycle = Integer(10, 1, 1000)
     max_new_tls_connections_per_cycle = Integer(1, 1, 1000)
 
     # Redis 8 and Valkey
     prefetch_batch_max_size = Integer(16, 0, 128)
-    tls_auth_clients_user = Choice("off", "cn uri off")
+    tls_auth_clients_user = Choice("off", "cn uri off", shared=False)
 
     # Redis 8
     aof_load_corrupt_tail_max_size = Memory(0)
@@ -70,9 +70,9 @@ class NewerDirectives:
     min_string_size_avoid_copy_reply_threaded = Integer(65536, hidden=True)
     mptcp = Boolean(default=False, immutable=True)
     rdb_version_check = Choice("strict", "strict relaxed")
-    rdma_bind = TextList()
+    rdma_bind = TextList(shared=False)
     rdma_completion_vector = Integer(-1, -1, 1024, immutable=True)
-    rdma_port = Integer(0, 0, 65535)
+    rdma_port = Integer(0, 0, 65535, shared=False)
     rdma_rx_size = Memory(1 << 20, immutable=True)
     repl_mptcp = Boolean(default=False, immutable=True)
 

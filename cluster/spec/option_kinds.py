@@ -52,6 +52,9 @@ class Option(Generic[T]):
     - `while_loading`: CONFIG SET accepts it while the dataset is loading.
     - `hidden`: CONFIG GET shows it for its exact name, but not for a pattern.
     - `several`: the value can have more than one argument.
+    - `shared`: a self-managing cluster can set it for all members. Pass False if it describes one node, or if
+      a node needs it to reach the others. Immutable and protected directives are never shared.
+    - `shared_range`: the values that can be shared, if others could keep the cluster from undoing the change.
     - `alias`: other names for it, separated by spaces.
 
     Values are stored in the instance's __dict__, which takes precedence over this non-data descriptor, so
@@ -73,6 +76,8 @@ class Option(Generic[T]):
         protected: bool = False,
         while_loading: bool = True,
         secret: bool = False,
+        shared: bool = True,
+        shared_range: tuple[int, int] | None = None,
     ) -> None:
         self.default = default
         self.name = name
@@ -83,6 +88,8 @@ class Option(Generic[T]):
         self.protected = protected
         self.while_loading = while_loading
         self.secret = secret
+        self.shared = shared and not (immutable or protected)
+        self.shared_range = shared_range
 
     def __set_name__(self, owner: type, attribute: str) -> None:
         self.attribute = attribute
