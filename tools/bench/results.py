@@ -11,7 +11,7 @@ from statistics import median
 from typing import Protocol, TypeAlias, TypeVar
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.servers import PURE_PYTHON, REFERENCE, STARLING, Program
+from starling.tools.bench.servers import BUILDS, REFERENCE, STARLING, Program
 
 
 @dataclass(frozen=True)
@@ -113,7 +113,7 @@ class Row:
     def _ratio_in(self, readings: Mapping[str, Reading]) -> float | None:
         if STARLING.name not in readings:
             return None
-        peers = [each for name, each in readings.items() if name not in (STARLING.name, PURE_PYTHON.name)]
+        peers = [each for name, each in readings.items() if name not in BUILDS]
         ratios = [ratio(readings[STARLING.name].value, each.value, self.unit) for each in peers]
         return min(filter(None, ratios), default=None)
 

@@ -33,10 +33,16 @@ class Program:
     name: str
     command: tuple[str, ...]
 
+    @property
+    def is_starling(self) -> bool:
+        return self.name in BUILDS
+
 
 REFERENCE = "redis-server"
 STARLING = Program("Starling", NODE_COMMAND)
 PURE_PYTHON = Program("interpreted", ("env", f"{VARIABLE}=interpreted", *NODE_COMMAND))
+BUILDS = (STARLING.name, PURE_PYTHON.name)
+"""The names of Starling's builds. Every other server is a peer."""
 
 
 def redis_server() -> Program:

@@ -2,41 +2,19 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 
 from starling.tools.admin.client import info
 from starling.tools.bench.load import TIMEOUT_S
 from starling.tools.bench.memory import pss_bytes
+from starling.tools.bench.probe import probed
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import Program, RunningServer, cpu_s, link_is_down, running
 from starling.tools.up.local import HOST
-from starling.tools.up.processes import environment
 
 VALUE_BYTES = 100
 POLL_S = 0.02
-
-
-@contextmanager
-def pinged(port: int) -> Iterator[list[float]]:
-    """Pings a server during the block. Afterwards, the yielded list holds the longest round trip in ms."""
-    found: list[float] = []
-    args = [sys.executable, "-P", "-m", "starling.tools.bench.ping", str(port)]
-    with subprocess.Popen(
-        args,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-        env=environment(),
-        start_new_session=True,  # It does not receive our Ctrl-C, but exits when its stdin closes.
-    ) as process:
-        assert process.stdout is not None
-        process.stdout.readline()  # Wait for it to start, so that its startup is not measured.
-        yield found
-        found.append(float(process.communicate(timeout=TIMEOUT_S)[0]))
 
 
 def watch(pids: list[int], is_over: Callable[[], bool]) -> tuple[float, float]:
@@ -69,7 +47,7 @@ def run_snapshots(plan: Plan) -> Rows:
 def background_save(server: RunningServer) -> list[Reading]:
     """Runs BGSAVE, and returns its duration, the longest pause that a client saw, and the peak memory."""
     client, before_s = server.client, cpu_s(server.client, with_children=True)
-    with pinged(server.port) as waits_ms:
+    with probed(server.port) as waits_ms:
         client.call("BGSAVE", timeout_s=TIMEOUT_S)
         seconds, peak_mb = watch(
             [server.pid], lambda: info(client, "persistence")["rdb_bgsave_in_progress"] == "0"
@@ -77,7 +55,7 @@ def background_save(server: RunningServer) -> list[Reading]:
     spent_s = cpu_s(client, with_children=True) - before_s
     return [
         Reading("BGSAVE", seconds, " s", spent_s),
-        Reading("BGSAVE: longest pause", waits_ms[0], " ms"),
+        Reading("BGSAVE: longest pause", waits_ms[-1], " ms"),
         Reading("BGSAVE: peak memory", peak_mb, " MB", id="BGSAVE: most memory"),
     ]
 
@@ -94,12 +72,12 @@ def full_sync(server: RunningServer, replica: RunningServer) -> list[Reading]:
     both = (server, replica)
     server.client.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
     before_s = sum(cpu_s(each.client, with_children=True) for each in both)
-    with pinged(server.port) as waits_ms:
+    with probed(server.port) as waits_ms:
         replica.client.call("REPLICAOF", HOST, server.port)
         seconds, peak_mb = watch([each.pid for each in both], lambda: not link_is_down(replica.client))
     spent_s = sum(cpu_s(each.client, with_children=True) for each in both) - before_s
     return [
         Reading("full sync", seconds, " s", spent_s),
-        Reading("full sync: longest pause of the primary", waits_ms[0], " ms"),
+        Reading("full sync: longest pause of the primary", waits_ms[-1], " ms"),
         Reading("full sync: peak memory of both nodes", peak_mb, " MB", id="full sync: most memory of both"),
     ]

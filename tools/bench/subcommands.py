@@ -34,7 +34,7 @@ _WITH_PURE_PYTHON = 2
 """The benchmarks' time limits are multiplied by this factor when the slow pure-Python build is measured
 too.
 """
-_SIZED_BY_KEYS = ("memory", "snapshots", "shapes", "large", "growth", "flat")
+_SIZED_BY_KEYS = ("memory", "snapshots", "shapes", "aged", "waits", "large", "growth", "flat")
 
 Requests = Annotated[
     int | None,

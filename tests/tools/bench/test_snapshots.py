@@ -6,7 +6,7 @@ import pytest
 
 from starling.testing import Server
 from starling.tools.bench import snapshots
-from starling.tools.bench.ping import longest_ms
+from starling.tools.bench.probe import waits_ms
 from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE
 from starling.tools.bench.snapshots import run_snapshots, watch
@@ -42,7 +42,7 @@ def test_watch_measures_memory_even_if_the_operation_is_over() -> None:
 
 def test_a_pause_is_measured_even_if_the_operation_is_over() -> None:
     with Server() as server:
-        assert longest_ms(server.port, lambda: True) > 0
+        assert waits_ms(server.port, lambda: True)[-1] > 0
 
 
 def test_watch_times_out(monkeypatch: pytest.MonkeyPatch) -> None:

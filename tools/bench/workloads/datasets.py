@@ -59,6 +59,7 @@ class Dataset:
     """Whether the servers run without cluster mode."""
     prefix: bytes = b""
     """The start of every key, which keeps data sets apart in one server."""
+    member_suffix: bytes = b""
 
     def key(self, number: int, sibling: int = 0) -> bytes:
         """Returns a key's name, of 3 to about 30 bytes."""
@@ -66,10 +67,10 @@ class Dataset:
         return b"{%b}:%d" % (name, sibling) if sibling else name
 
     def member(self, number: int) -> bytes:
-        """Returns a member or field name of 8 to 20 bytes. Names sort in the order of their numbers."""
+        """Returns a member or field name of 8 to 20 bytes and the suffix. Names sort by their numbers."""
         if self.integers and self.kind != "hash":
-            return b"%d" % (number * 7)
-        return b"%08d%b" % (number, b":abcdefghijk"[: number * 7 % 13])
+            return b"%d%b" % (number * 7, self.member_suffix if number else b"")
+        return b"%08d%b%b" % (number, b":abcdefghijk"[: number * 7 % 13], self.member_suffix)
 
     def value(self, number: int) -> bytes:
         mixed = scramble(number)

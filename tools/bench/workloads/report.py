@@ -7,9 +7,11 @@ from dataclasses import dataclass
 from statistics import geometric_mean
 from typing import TypeAlias
 
+from starling.hot_path import IS_COMPILED
 from starling.tools.bench.results import Row
-from starling.tools.bench.servers import STARLING
+from starling.tools.bench.servers import PURE_PYTHON, STARLING
 from starling.tools.bench.table import Cells, figure
+from starling.tools.bench.workloads.aged import ERROR
 from starling.tools.bench.workloads.large import CPU, PEAK
 from starling.tools.bench.workloads.production import ALL_SETTINGS
 
@@ -17,6 +19,8 @@ Results: TypeAlias = Mapping[str, Sequence[Row]]
 """The rows of each section that has run, by the section's name."""
 
 _WORST = 15
+_SHORT_WAIT_MS = 10
+"""A shorter wait meets its target whatever the peers' is."""
 _TARGET_COLUMNS = ("", "result", "target", "")
 
 
@@ -53,6 +57,8 @@ def headlines(results: Results) -> list[Headline]:
         mean = geometric_mean(memory.values())
         found.append(Headline("memory-mean", "times the memory, geometric mean", mean, at_most=1.1))
         found.append(_highest("memory-worst", "times the memory, worst", memory, 1.3))
+    found += _aged_headlines(results.get("aged", ()))
+    found += _wait_headlines(results.get("waits", ()))
     for name, what in ((CPU, "CPU time"), (PEAK, "peak memory")):
         if costs := {row: 1 / each for row, each in ratios.get("large", {}).items() if row.endswith(name)}:
             found.append(_highest(f"large-{name}-worst", f"times the {what}, worst", costs, 2.0))
@@ -62,6 +68,31 @@ def headlines(results: Results) -> list[Headline]:
     if growth := {row.id: each for row in results.get("flat", ()) if (each := row.value(STARLING.name))}:
         found.append(_highest("flat-worst", "growth, worst", growth, None))
     return found
+
+
+def _values(rows: Sequence[Row], server: str) -> dict[str, float]:
+    return {row.id: abs(value) for row in rows if (value := row.value(server)) is not None}
+
+
+def _aged_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
+    if resident := {row: 1 / each for row, each in _ratios(rows).items()}:
+        yield _highest("aged-worst", "times the memory, worst", resident, 1.3)
+    rows = [row for row in rows if row.id.endswith(ERROR)]
+    if errors := _values(rows, STARLING.name):
+        yield _highest("used-memory-worst", "% error of used_memory, worst", errors, 5 if IS_COMPILED else 25)
+    if errors := _values(rows, PURE_PYTHON.name):
+        yield _highest("used-memory-pure-python-worst", "% error in pure Python, worst", errors, 25)
+
+
+def _wait_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
+    """Yields the ratio of every long wait, and the longest of the short ones."""
+    waits_ms = _values(rows, STARLING.name)
+    short = {row: each for row, each in waits_ms.items() if each < _SHORT_WAIT_MS}
+    for row, ratio in _ratios(rows).items():
+        if row not in short:
+            yield Headline(row, f"times the wait, {row} ({waits_ms[row]:.0f} ms)", 1 / ratio, at_most=1.5)
+    if short:
+        yield _highest("wait-short", f"ms, longest of {len(short)} short waits", short, _SHORT_WAIT_MS)
 
 
 def _empty_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
@@ -137,7 +168,7 @@ def _remarks(results: Results) -> Iterator[str]:
         if row.value(STARLING.name) is None:
             reason = row.errors.get(STARLING.name, "its data could not be loaded")
             yield f"Not counted, because Starling failed: {row.id} ({reason})."
-    if alone := [row.id for row in rows if row.value(STARLING.name) is not None]:
+    if alone := [row for row in _values(rows, STARLING.name) if not row.endswith(ERROR)]:
         yield f"Not counted, because no peer supports them: {', '.join(alone)}."
 
 

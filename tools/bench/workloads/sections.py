@@ -9,6 +9,7 @@ import math
 from functools import partial
 
 from starling.tools.bench.sections import Section
+from starling.tools.bench.workloads.aged import aged_ids, run_aged
 from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.empty import empty_ids, run_empty
@@ -17,6 +18,7 @@ from starling.tools.bench.workloads.large import large_ids, run_large
 from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.production import production_ids, run_production
 from starling.tools.bench.workloads.shapes import run_shapes, shapes
+from starling.tools.bench.workloads.waits import run_waits, wait_ids
 
 WORKLOADS = {
     "commands": Section("CPU time per request", partial(run_cases, cases=COMMANDS), math.inf),
@@ -24,6 +26,8 @@ WORKLOADS = {
     "mixes": Section("CPU time per request in application mixes", partial(run_cases, cases=MIXES), math.inf),
     "production": Section("CPU time under production settings", run_production, math.inf),
     "shapes": Section("Memory per item", run_shapes, math.inf),
+    "aged": Section("Memory of aged data", run_aged, math.inf),
+    "waits": Section("Waits of a GET during heavy work", run_waits, math.inf),
     "large": Section("Single large commands", run_large, math.inf),
     "growth": Section("Growth of a command's cost with ten times the data", run_growth, math.inf),
     "empty": Section("An empty node", run_empty, math.inf),
@@ -38,5 +42,5 @@ def row_ids() -> dict[str, list[str]]:
     cases = {"commands": COMMANDS, "lua": SCRIPTS, "mixes": MIXES}
     found = {name: [case.id for case in each] for name, each in cases.items()}
     found["production"] = production_ids()
-    found |= {"growth": growth_ids(), "empty": empty_ids()}
+    found |= {"growth": growth_ids(), "empty": empty_ids(), "aged": aged_ids(), "waits": wait_ids()}
     return found | {"shapes": list(shapes(1)), "large": large_ids(1), "flat": flatness_ids()}

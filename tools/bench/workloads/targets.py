@@ -81,10 +81,14 @@ def send_to_all(targets: Sequence[Target], chunks: Iterable[Chunk]) -> list[Targ
         for target in accepting:
             target.connections[0].send(chunk)
         sent, chunk = chunk, next(left, None)  # The next one is encoded while the servers work.
-        accepting = [
-            each for each in accepting if not first_error(each.connections[0].receive(sent.requests))
-        ]
+        accepting = [each for each in accepting if _accepts(each, sent)]
     return accepting
+
+
+def _accepts(target: Target, sent: Chunk) -> bool:
+    error = first_error(target.connections[0].receive(sent.requests))
+    # Redis 8.8 refuses a few writes at maxmemory even though it has keys to evict.
+    return not error or (error.startswith("OOM") and not target.server.program.is_starling)
 
 
 def encoded(data: Dataset) -> Iterable[Chunk]:

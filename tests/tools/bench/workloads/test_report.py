@@ -57,3 +57,16 @@ def test_a_name_selects_its_forms_but_no_longer_names() -> None:
     ids = ["set:small", "set:ex:small", "setex:small", "get:small"]
     assert [each for each in ids if matches(each, "set")] == ids[:2]
     assert [each for each in ids if matches(each, "set*")] == ids[:3]
+
+
+def test_aged_rows_are_judged_by_the_worst_including_an_undercount() -> None:
+    rows = [row("aged:a:resident", 28, 30, 20), row("aged:a:error", -60), row("aged:b:error", 2)]
+    found = [(each.value, each.row, each.cells()[-1]) for each in headlines({"aged": rows})]
+    assert found == [(1.4, "aged:a:resident", "missed"), (60, "aged:a:error", "missed")]
+    assert "Not counted" not in "".join(summary({"aged": rows}, SERVERS))
+
+
+def test_a_wait_meets_its_target_if_it_is_short_or_close_to_the_better_peers() -> None:
+    rows = [row("short", 9, 1, 1), row("close", 28, 20, 30), row("long", 32, 30, 20)]
+    found = {each.row or each.id: each.cells()[-1] for each in headlines({"waits": rows})}
+    assert found == {"short": "", "close": "", "long": "missed"}

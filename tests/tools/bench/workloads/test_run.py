@@ -31,15 +31,15 @@ def peer(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.e2e
 def test_selected_rows_of_each_kind_are_measured(capsys: pytest.CaptureFixture[str]) -> None:
     rows = "getd*l:large,strlen:large,memory:hash-100:ttl,large:sort:cpu,flat:zset:*:read"
-    rows += ",growth:zcount,empty:cluster:memory"
+    rows += ",growth:zcount,empty:cluster:memory,aged:shrink:set:resident,wait:bgsave:p99"
     assert main(["bench", "--json", "--quick", "--keys", "10000", "--rows", rows]) == 0
     found = json.loads(capsys.readouterr().out)
     assert found["machine"].endswith("Redis 8.0.0")
     assert {each["failure"] for each in found["sections"].values()} == {""}
     measured = {row["id"]: row for section in found["sections"].values() for row in section["rows"]}
     assert list(measured) == [
-        "getdel:large", "strlen:large", "memory:hash-100:ttl", "large:sort:cpu", "growth:zcount",
-        "empty:cluster:memory", "flat:zset:x10:read",
+        "getdel:large", "strlen:large", "memory:hash-100:ttl", "aged:shrink:set:resident", "wait:bgsave:p99",
+        "large:sort:cpu", "growth:zcount", "empty:cluster:memory", "flat:zset:x10:read",
     ]  # fmt: skip
     alone = measured.pop("getdel:large")
     assert (list(alone["rounds"][0]), alone["ratio"]) == (["Starling"], None)

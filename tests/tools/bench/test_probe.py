@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from starling.tools.bench.ping import longest_ms
+from starling.tools.bench.probe import waits_ms
 
 SLOW_S = 0.2
 
@@ -19,19 +19,20 @@ def answer(listener: socket.socket, delays_s: list[float]) -> None:
             connection.sendall(b"-LOADING\r\n")
 
 
-def pinged(delays_s: list[float], pings: int) -> float:
+def pinged(delays_s: list[float], pings: int) -> tuple[float, float]:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         server = threading.Thread(target=answer, args=(listener, delays_s))
         server.start()
         left = iter([False] * pings + [True])
         try:
-            return longest_ms(listener.getsockname()[1], lambda: next(left))
+            return waits_ms(listener.getsockname()[1], lambda: next(left))
         finally:
             server.join()
 
 
 def test_longest_wait_counts_error_replies_too() -> None:
-    assert pinged([0, SLOW_S, 0], 3) >= SLOW_S * 1000
+    p99, longest = pinged([SLOW_S, *[0] * 100], 101)
+    assert p99 < longest >= SLOW_S * 1000
 
 
 def test_a_server_that_goes_away_is_an_error() -> None:

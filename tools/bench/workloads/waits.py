@@ -1,0 +1,145 @@
+"""Measures how long a client's GET waits while the server does heavy work."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
+
+from starling.cluster.node.os.system import raise_descriptor_limit
+from starling.tools.admin.client import info
+from starling.tools.admin.common.waiting import wait_until
+from starling.tools.bench.probe import probed
+from starling.tools.bench.results import Plan, Reading, Row, Rows
+from starling.tools.bench.servers import running
+from starling.tools.bench.workloads.aged import settle, start_defragmenting
+from starling.tools.bench.workloads.aging import DELETE, EXPIRE, Phase, Template
+from starling.tools.bench.workloads.connections import (
+    TIMEOUT_S,
+    Connection,
+    RejectedError,
+    exchange,
+    pipelines,
+)
+from starling.tools.bench.workloads.datasets import Request
+from starling.tools.bench.workloads.targets import Target
+
+_FIGURES = ("p99", "longest")
+_UNIT = " ms"
+_CLIENTS = 900
+_DURATION_FACTOR = 25
+"""Repeated requests go on for this many times as long as a command is measured."""
+_PAUSE_S = 0.01
+
+
+def wait_ids() -> list[str]:
+    return [f"wait:{name}:{figure}" for name in _WORK for figure in _FIGURES]
+
+
+def run_waits(plan: Plan) -> Rows:
+    """Each kind of work gets new servers. They are not pinned, since a forked child would share the core."""
+    for name, work in _WORK.items():
+        ids = [f"wait:{name}:{figure}" for figure in _FIGURES]
+        if not any(map(plan.selects, ids)):
+            continue
+        rounds: list[dict[str, list[float]]] = [{} for _ in range(plan.rounds)]
+        errors = {}
+        with ExitStack() as stack:
+            targets = [Target(stack.enter_context(running(each, core=None)), stack) for each in plan.programs]
+            for found in rounds:
+                for target in targets:
+                    try:
+                        found[target.name] = work(target, plan)
+                    except RejectedError as error:
+                        errors[target.name] = str(error)
+        for at, row_id in enumerate(ids):
+            readings = [{of: Reading(row_id, each[of][at], _UNIT) for of in each} for each in rounds]
+            if plan.selects(row_id):
+                yield Row(row_id, _UNIT, readings, row_id, errors)
+
+
+def _populate(target: Target, keys: int, value_bytes: int) -> None:
+    if target.client.call("DBSIZE") < keys:
+        target.client.call("DEBUG", "POPULATE", keys, "key", value_bytes, timeout_s=TIMEOUT_S)
+
+
+def _repeat(target: Target, plan: Plan, requests: Sequence[Request], clients: int) -> list[float]:
+    chunks = list(pipelines(([each] for each in requests), 1))
+    with probed(target.server.port) as waits_ms:
+        until_s = time.monotonic() + plan.seconds * _DURATION_FACTOR
+        while time.monotonic() < until_s:
+            deque(exchange(target.connections[:clients], chunks), 0)
+            time.sleep(_PAUSE_S)
+    return waits_ms
+
+
+def _monitoring(target: Target, plan: Plan) -> list[float]:
+    _populate(target, plan.keys, 100)
+    raise_descriptor_limit(2 * _CLIENTS)
+    with ExitStack() as stack:
+        for _ in range(_CLIENTS - len(target.connections)):
+            stack.enter_context(closing(Connection(target.server.port, greeting=[(b"PING",)])))
+        requests = [(b"INFO",), (b"CLIENT", b"LIST"), (b"MEMORY", b"STATS"), (b"CONFIG", b"GET", b"*")]
+        return _repeat(target, plan, requests, 1)
+
+
+def _large_values(target: Target, plan: Plan) -> list[float]:
+    return _repeat(target, plan, [(b"SET", b"large", b"x" * 10_000_000), (b"GET", b"large")], 2)
+
+
+def _until_zero(target: Target, request: Request, section: str, field: str) -> list[float]:
+    """Starts background work with a request, and probes until an INFO field is 0 or gone."""
+
+    def left() -> str:
+        return "" if info(target.client, section).get(field, "0") == "0" else f"{field} is not 0"
+
+    with probed(target.server.port) as waits_ms:
+        target.client.call(*request, timeout_s=TIMEOUT_S)
+        wait_until(f"{target.name}'s background work", left, TIMEOUT_S)
+    return waits_ms
+
+
+def _bgsave(target: Target, plan: Plan) -> list[float]:
+    _populate(target, 3 * plan.keys, 100)
+    return _until_zero(target, (b"BGSAVE",), "persistence", "rdb_bgsave_in_progress")
+
+
+def _flush(target: Target, plan: Plan) -> list[float]:
+    _populate(target, plan.keys // 2, 200)
+    return _until_zero(target, (b"FLUSHALL", b"ASYNC"), "memory", "lazyfree_pending_objects")
+
+
+def _age(target: Target, keys: int, template: Template) -> None:
+    target.client.call("FLUSHALL", "SYNC", timeout_s=TIMEOUT_S)
+    _populate(target, keys, 200)
+    target.send(list(pipelines(Phase([template], range(keys), spares_tenth=template is DELETE).requests())))
+
+
+def _expiry(target: Target, plan: Plan) -> list[float]:
+    target.client.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    _age(target, plan.keys // 10, EXPIRE)
+    return _until_zero(target, (b"DEBUG", b"SET-ACTIVE-EXPIRE", 1), "keyspace", "db0")
+
+
+def _defrag(target: Target, plan: Plan) -> list[float]:
+    _age(target, plan.keys // 2, DELETE)
+    target.client.call("CONFIG", "RESETSTAT")
+    with probed(target.server.port) as waits_ms:
+        start_defragmenting(target.client, 1)
+        settle([target])
+    target.client.call("CONFIG", "SET", "activedefrag", "no")
+    if info(target.client, "stats")["active_defrag_hits"] == "0":
+        raise RejectedError("the server did not defragment")
+    return waits_ms
+
+
+_WORK: dict[str, Callable[[Target, Plan], list[float]]] = {
+    "monitoring": _monitoring,
+    "large-values": _large_values,
+    "bgsave": _bgsave,
+    "defrag": _defrag,
+    "expiry": _expiry,
+    "flush": _flush,
+}
+"""Each function prepares a server, makes it work, and returns the figures of probed()."""
