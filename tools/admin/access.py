@@ -27,6 +27,10 @@ _LOGIN_ADVICE = {
 _KIND = inspect.Parameter.KEYWORD_ONLY
 
 
+class MissingPasswordError(AdminError):
+    """The subcommand needs a password, and none was given."""
+
+
 def tls_context(
     ca_file: Path | None, certificate: Path | None, key: Path | None, *, insecure: bool = False
 ) -> ssl.SSLContext:
@@ -70,7 +74,7 @@ def login_of(user: str | None, password: str | None) -> tuple[str, ...]:
         # A node ignores the final line break of a password that came from a file, so the tools must too.
         secret = os.environ["REDISCLI_AUTH"].rstrip("\r\n")
     if user is not None and secret is None:
-        raise AdminError("a user needs a password: pass --password or set REDISCLI_AUTH")
+        raise MissingPasswordError("a user needs a password: pass --password or set REDISCLI_AUTH")
     return tuple(arg for arg in (user, secret) if arg is not None)
 
 
@@ -164,7 +168,8 @@ def with_access(subcommand: Callable[..., None]) -> Callable[..., None]:
         except ServerError as error:
             if error.code not in _LOGIN_ADVICE:
                 raise
-            raise AdminError(f"{str(error).rstrip('.')}. {_LOGIN_ADVICE[error.code]}") from error
+            kind = MissingPasswordError if error.code == "NOAUTH" else AdminError
+            raise kind(f"{str(error).rstrip('.')}. {_LOGIN_ADVICE[error.code]}") from error
 
     parameters = [parameter.replace(kind=_KIND) for parameter in (*own.values(), *options.values())]
     run.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]

@@ -56,6 +56,7 @@ from starling.tools.admin.monitoring.timeline import EventFormatter, describe_ev
 from starling.tools.admin.nodes.keyspace import database_sizes
 from starling.tools.admin.nodes.sickness import unfit_members
 from starling.tools.admin.nodes.topology import Cluster, Member
+from starling.tools.admin.verbatim import CallCommand
 from starling.tools.output import out, print_error, say
 
 app = typer.Typer()
@@ -576,7 +577,7 @@ def failover(
     say(f"[OK] {where} is now a primary, after {took_s:.1f} s")
 
 
-@app.command(context_settings={"ignore_unknown_options": True})
+@app.command(cls=CallCommand)
 @with_access
 def call(
     where: EntryNode,
@@ -591,7 +592,8 @@ def call(
 ) -> None:
     """Run a command on every node.
 
-    Exits with code 1 if a node returns an error or is unreachable.
+    Exits with code 1 if a node returns an error or is unreachable. The command is sent as typed. Put `--`
+    before it if one of its arguments is also a flag of this subcommand.
     """
     with closing(_connect(where, access)) as cluster:
         failed = bool(cluster.lost)
