@@ -94,9 +94,11 @@ _WEIGHT_MAX = 1_000_000
 _SECONDS_MAX = 3600
 
 
-def _connect(where: str, access: Access, timeout_s: float = 5.0) -> Cluster:
+def _connect(where: str, access: Access, timeout_s: float = 5.0, *, allows_errors: bool = False) -> Cluster:
     """Reads the cluster's topology. Progress goes to stderr, because programs may read stdout."""
-    return Cluster(parse_address(where), access, timeout_s=timeout_s, report=print_error)
+    return Cluster(
+        parse_address(where), access, timeout_s=timeout_s, report=print_error, allows_errors=allows_errors
+    )
 
 
 def confirm(question: str, yes: bool) -> None:
@@ -159,7 +161,7 @@ def check(
     """
     if data or repair:
         raise typer.Exit(0 if check_data(parse_address(where), access, timeout, repairs=repair) else 1)
-    with closing(_connect(where, access)) as cluster:
+    with closing(_connect(where, access, allows_errors=True)) as cluster:
         autopilot = AutopilotInfo(cluster, say)
         _list_members(cluster, autopilot.spares())
         health = _check(cluster)
@@ -168,9 +170,9 @@ def check(
         unfit = list(unfit_members(cluster))
     for line in lines:
         say(line)
-    for member, text in unfit:
-        say(f"[{'ERR' if member.slots else 'WARNING'}] Node {member.title} {text}.")
-    if not health.is_healthy or any(member.slots for member, _ in unfit):
+    for member, text, is_error in unfit:
+        say(f"[{'ERR' if is_error else 'WARNING'}] Node {member.title} {text}.")
+    if not health.is_healthy or any(is_error for _, _, is_error in unfit):
         raise typer.Exit(1)
 
 
@@ -595,7 +597,7 @@ def call(
     Exits with code 1 if a node returns an error or is unreachable. The command is sent as typed. Put `--`
     before it if one of its arguments is also a flag of this subcommand.
     """
-    with closing(_connect(where, access)) as cluster:
+    with closing(_connect(where, access, allows_errors=True)) as cluster:
         failed = bool(cluster.lost)
         for member in sorted(cluster.members, key=lambda one: one.address):
             if (only_primaries and not member.is_primary) or (only_replicas and member.is_primary):

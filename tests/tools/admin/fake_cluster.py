@@ -92,8 +92,8 @@ class FakeCluster:
                 return None
         return node.keys.setdefault(slot, {})
 
-    def cluster(self, port: int) -> Cluster:
-        return FakeTopology(self, (HOST, port))
+    def cluster(self, port: int, **options: Any) -> Cluster:
+        return FakeTopology(self, (HOST, port), **options)
 
     def add_event(self, port: int, time_ms: int, event: str, **details: Any) -> None:
         """Appends an entry to a node's CLUSTER EVENTS log."""
@@ -111,9 +111,9 @@ class FakeCluster:
 class FakeTopology(Cluster):
     """A topology.Cluster that reads the fake nodes instead of connecting to real ones."""
 
-    def __init__(self, fake: FakeCluster, entry: Address) -> None:
+    def __init__(self, fake: FakeCluster, entry: Address, **options: Any) -> None:
         self.fake = fake
-        super().__init__(entry)
+        super().__init__(entry, **options)
 
     def client(self, of: Any) -> Client:
         return self.fake.client(of if isinstance(of, tuple) else of.address)

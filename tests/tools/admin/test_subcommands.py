@@ -16,7 +16,9 @@ pytestmark = pytest.mark.slow
 def fake(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     """Makes the subcommands talk to a fake cluster instead of the network."""
     found = three_primaries()
-    monkeypatch.setattr(subcommands, "Cluster", lambda address, access, **_: found.cluster(address[1]))
+    monkeypatch.setattr(
+        subcommands, "Cluster", lambda address, access, **more: found.cluster(address[1], **more)
+    )
     monkeypatch.setattr(subcommands, "Client", lambda address, access: found.client(address))
     return found
 
@@ -264,3 +266,17 @@ def test_rebalance_names_the_flag_for_empty_primaries(
     assert f"unless you pass --use-empty: {HOST}:4\n" in capsys.readouterr().out
     assert main(["rebalance", f"{HOST}:1", "--weight", f"{HOST}:4=1", "--yes"]) == 0
     assert len(fake.nodes[4].slots) == 4096
+
+
+def test_check_and_call_go_on_past_a_busy_node(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+    fake.before = lambda _port, _line: fake.fail_once.update({(2, ""): "BUSY Redis is busy running a script"})
+    assert main(["check", "127.0.0.1:1"]) == 1
+    text = capsys.readouterr().out
+    assert "[OK] All 16384 slots covered." in text
+    assert "[ERR] Node 127.0.0.1:2 (00000000...) is sick: a script" in text
+    main(["call", "127.0.0.1:1", "SCRIPT", "KILL"])
+    assert fake.sent("SCRIPT KILL") == [1, 2, 3]
+    assert main(["check", "127.0.0.1:2"]) == 1
+    assert "pass another node" in capsys.readouterr().err
+    assert main(["fix", "127.0.0.1:1", "--with-unreachable-primaries"]) == 1
+    assert not fake.sent("CLUSTER SETSLOT")

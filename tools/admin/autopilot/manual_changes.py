@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 
+from starling.tools.admin.autopilot.status import read_status
 from starling.tools.admin.client import AdminError, Client, ServerError, config, info, show
 from starling.tools.admin.common.refusals import unfinished_import
 from starling.tools.admin.common.waiting import when_loaded
@@ -24,7 +25,13 @@ class AutopilotInfo:
         with suppress(ServerError):  # The user may lack the permission.
             self._fields = when_loaded(lambda: cluster_info(self._client))
         self._state, self._step = self._field("state"), self._field("step")
+        self._reason = self._field("reason")
         self.is_on = bool(self._state)
+        if self._step or self._reason:
+            with suppress(AdminError):  # CLUSTER INFO has these texts too, but with dots for colons.
+                status = read_status(self._client)
+                self._state, self._reason = status.state, status.reason
+                self._step = status.step.text if status.step else ""
 
     def _field(self, name: str) -> str:
         return self._fields.get(_PREFIX + name, "")
@@ -41,7 +48,7 @@ class AutopilotInfo:
         if not self.is_on:
             return []
         level = {"stable": "OK", "working": "INFO"}.get(self._state, "WARNING")
-        detail = self._step or self._field("reason")
+        detail = self._step or self._reason
         return [
             f"[{level}] Autopilot: {self._state}{f' ({detail})' if detail else ''}.",
             *self._voter_lines(),

@@ -15,7 +15,7 @@ from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus,
 from starling.tools.admin.client import Access, AdminError, Client, ServerError, key_count, parse_fields
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.units import counted, show_bytes
-from starling.tools.admin.nodes.sickness import SICKNESS
+from starling.tools.admin.nodes.sickness import BUSY_SICKNESS, SICKNESS
 from starling.tools.admin.nodes.slot_usage import measured_bytes
 
 _THREADS_MAX = 32
@@ -90,7 +90,7 @@ def _read_fields(client: Client, node_id: str) -> dict[str, str] | None:
     except AdminError:
         return None
     if isinstance(own_id, ServerError) and own_id.code == "BUSY":
-        return {SICKNESS: "a script has run for longer than busy-reply-threshold"}
+        return {SICKNESS: BUSY_SICKNESS}
     if isinstance(own_id, bytes) and own_id != node_id.encode():
         return None
     text = b"\n".join(each for each in texts if isinstance(each, bytes))

@@ -164,6 +164,9 @@ class Cluster:
     - `absent` has each unreachable node, as described by the seed node.
     - `lost` has the reason why each of those nodes could not be reached.
 
+    A node that answers with an error, such as BUSY or WRONGPASS, raises it. With `allows_errors` it is in
+    `members` instead, as the seed node describes it, and has no view. Slots must not be moved on that basis.
+
     It waits for nodes that are loading their data, and the `report` callback receives their progress.
     """
 
@@ -175,8 +178,10 @@ class Cluster:
         timeout_s: float = 5.0,
         report: Callable[[str], None] | None = None,
         allows_standalone: bool = False,
+        allows_errors: bool = False,
     ) -> None:
         self._report = report
+        self._allows_errors = allows_errors
         self._allows_standalone = allows_standalone
         self.entry = entry
         self.access = access
@@ -191,7 +196,12 @@ class Cluster:
         """Reads CLUSTER NODES from the seed node, `entry`, and from every node that it lists. Raises
         AdminError if the seed node is unreachable or not in cluster mode.
         """
-        self._load_from(self._view(self.entry))
+        try:
+            self._load_from(self._view(self.entry))
+        except ServerError as error:
+            if error.code == "BUSY" and self._allows_errors:
+                raise AdminError(f"{show(self.entry)} is BUSY running a script; pass another node") from error
+            raise
 
     def reload(self) -> None:
         """Reads the topology again, starting from the first known node that responds and is still in the
@@ -218,7 +228,7 @@ class Cluster:
         self.views = {first[0].id: first}
         for member in first[1:]:
             self._query(member)
-        self.members = [view[0] for view in self.views.values()]
+        self.members = [self.views.get(each.id, [each])[0] for each in first if each.id not in self.absent]
 
     def _query(self, member: Member) -> None:
         if member.flags & UNUSABLE_FLAGS:
@@ -228,6 +238,9 @@ class Cluster:
             members = self._view(member.address)
         except (UnreachableError, WaitTimeoutError) as error:
             self._mark_absent(member, str(error))
+        except ServerError:
+            if not self._allows_errors:
+                raise
         else:
             if members[0].id == member.id:
                 self.views[member.id] = members
