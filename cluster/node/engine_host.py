@@ -75,6 +75,7 @@ class NodeEngineHost:
 
     def attach(
         self,
+        *,
         server: Server,
         engine: Engine,
         data_set: DataSet,

@@ -35,6 +35,7 @@ SYNCED_LAG_S = 2
 class AutopilotHost:
     def __init__(
         self,
+        *,
         world: World,
         server: Server,
         core: Core,

@@ -47,6 +47,7 @@ class NodeCoreHost:
 
     def __init__(
         self,
+        *,
         world: World,
         log: Log,
         server: Server,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.core import Core
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.registry import Clients
@@ -21,10 +23,9 @@ from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.world import World
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind, Session
-from starling.protocol.values import value
 
 
-@value
+@dataclass(kw_only=True, repr=False, eq=False)
 class NodeInfo:
     """Collects the components' statistics, and resets them for CONFIG RESETSTAT."""
 

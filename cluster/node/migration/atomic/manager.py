@@ -56,6 +56,7 @@ class Migrations:
 
     def __init__(
         self,
+        *,
         world: World,
         log: Log,
         server: Server,
