@@ -43,7 +43,7 @@ from starling.cluster.core.membership.suspicion import Suspicion
 from starling.cluster.core.migration.atomic.protocol import AtomicMigrations
 from starling.cluster.core.migration.keys.claims import SlotClaims
 from starling.cluster.core.migration.keys.failover import SlotFailover
-from starling.cluster.core.migration.keys.setslot import Migration
+from starling.cluster.core.migration.keys.setslot import SetslotCommands
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.publishing import Publishing
 from starling.cluster.core.queries import Queries
@@ -147,7 +147,7 @@ class Components(Queries):
         self._spare = SpareReplicas(self, self._roles)
 
     def _build_slot_migration(self) -> None:
-        self._migration = Migration(self, self._slots, self._epochs)
+        self._setslot = SetslotCommands(self, self._slots, self._epochs)
         self._slot_claims = SlotClaims(self, self._slots, self._epochs, self._grants)
         self._slot_failover = SlotFailover(self, self._slots, self._roles)
         grants = EpochGrants(self, self._records, self._announcer, self._epochs, self._reelection)

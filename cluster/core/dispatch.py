@@ -279,16 +279,16 @@ class Dispatch(Components):
             case FlushSlots():
                 self._slots.flush()
             case SetSlotMigrating():
-                self._migration.migrating(command)
+                self._setslot.migrating(command)
             case SetSlotImporting():
-                self._migration.importing(command)
+                self._setslot.importing(command)
             case SetSlotStable():
-                self._migration.stable(command)
+                self._setslot.stable(command)
             case SetSlotNode():
-                self._migration.node(command)
+                self._setslot.node(command)
             case KeysLoaded() if not (self.retired_id or self.autopilot_saved.is_released):
                 self._atomic.trim_outdated(command.slots)
-                self._migration.keys_loaded(command)
+                self._setslot.keys_loaded(command)
             case MarksLoaded():
                 self._slot_failover.marks_loaded()
                 self._atomic.inherit_replicated()

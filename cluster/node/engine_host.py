@@ -22,7 +22,7 @@ from starling.cluster.node.monitoring.info import NodeInfo
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.persistence.rdb import RdbPersistence
-from starling.cluster.node.replication.failover import FailoverCommand
+from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.log import Log
@@ -82,7 +82,7 @@ class NodeEngineHost:
         rdb: RdbPersistence,
         aof_rewriter: AofRewriter,
         replicas: ReplicaLinks,
-        failover: FailoverCommand,
+        failover: CoordinatedFailover,
         transfers: Transfers,
         shutdown: Shutdown,
         config_changes: ConfigChanges,

@@ -44,7 +44,7 @@ from starling.cluster.node.persistence.loading import LoadError, Loading
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.persistence.set_aside import DataArchiver
 from starling.cluster.node.replication.admission import describe_data
-from starling.cluster.node.replication.failover import FailoverCommand
+from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.cron import TICKS_PER_SECOND, Cron, Step
@@ -120,7 +120,7 @@ class ServerNode:
         self.data_set = DataSet(self, folder)
         self.clients = Clients(self)
         self.replicas = ReplicaLinks(self)
-        self.failover = FailoverCommand(self)
+        self.failover = CoordinatedFailover(self)
         self.transfers = Transfers(self)
         self.shutdown_manager = Shutdown(self)
         self.ports = ClientPorts(world, options, self.log, self._acceptor)

@@ -9,7 +9,7 @@ from functools import cache, partial
 from unittest.mock import patch
 
 from starling.cluster.node.migration.atomic import large_streams, snapshot
-from starling.cluster.node.migration.atomic.exporting import Export
+from starling.cluster.node.migration.atomic.exporting import ExportJob
 from starling.cluster.node.persistence.aof import ON
 from starling.cluster.node.server import ServerNode
 from starling.cluster.scripting import time_slices
@@ -96,16 +96,16 @@ class Run:
         self._outsider.node.server.active_expiry = False
         self._primary = self._hosts[0]
         self._clients: dict[tuple[int, SimHost], Client] = {}
-        self._export: Export | None = None
+        self._export: ExportJob | None = None
         self._allows_hand_over = False
         self._handed_over: tuple[int, dict] = 0, {}
         """The time and the source's contents at the start of the latest hand-over."""
 
     def play(self) -> None:
         """Raises Differs, or TimeoutError if a replica never catches up."""
-        may_hand_over = Export._may_hand_over
+        may_hand_over = ExportJob._may_hand_over
 
-        def hold_back(export: Export) -> bool:
+        def hold_back(export: ExportJob) -> bool:
             self._export = export
             if not (self._allows_hand_over and may_hand_over(export)):
                 return False
@@ -114,7 +114,7 @@ class Run:
 
         # So few keys would move in a moment, and the target would get hardly any of their writes.
         with (
-            patch.object(Export, "_may_hand_over", hold_back),
+            patch.object(ExportJob, "_may_hand_over", hold_back),
             patch.object(snapshot, "WHOLE_ELEMENTS_MAX", 2),  # Most values are then sent as large ones are.
             patch.object(large_streams, "WHOLE_PENDING_MAX", 1),
             patch.object(time_slices, "SLICE_NS", 0),  # A script takes no virtual time, but must yield.

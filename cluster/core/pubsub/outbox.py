@@ -37,7 +37,7 @@ class Frame:
     is_retransmitted: bool = False
 
 
-class Outbox:
+class PublishOutbox:
     """The Pub/Sub frames for one member that are unacknowledged or still waiting to be sent. It does no I/O:
     its methods return the frames that the caller must send now.
     """

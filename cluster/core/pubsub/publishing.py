@@ -28,7 +28,7 @@ from starling.cluster.core.gossip.delegation import Arc, split
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.inbox import Inbox
-from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, Outbox
+from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, PublishOutbox
 from starling.cluster.core.state import State
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import Capability
@@ -67,7 +67,7 @@ class _Receiver:
     that a fragmented one is counted once.
     """
 
-    outbox: Outbox
+    outbox: PublishOutbox
     dropped: dict[str, tuple[int, int]] = field(default_factory=dict)
     last_dropped: tuple[object, ...] = ()
 
@@ -88,7 +88,7 @@ class Publishing:
         command handlers append to this list directly, which costs far less than an admin command.
         """
         self._receivers: dict[str, _Receiver] = {}
-        self._waiting: dict[str, Outbox] = {}
+        self._waiting: dict[str, PublishOutbox] = {}
         self._runs: dict[str, tuple[int, int]] = {}
         self._acks_due: dict[str, int] = {}
         self._next_log_ms = 0
@@ -188,7 +188,7 @@ class Publishing:
         receiver = self._receivers.get(node_id)
         if receiver is None:
             # A random start, so that a restarted sender does not reuse numbers.
-            receiver = self._receivers[node_id] = _Receiver(Outbox(self._state.rng.getrandbits(48)))
+            receiver = self._receivers[node_id] = _Receiver(PublishOutbox(self._state.rng.getrandbits(48)))
         return receiver
 
     def _enqueue(self, peer: Peer, message: bus.Published, until: str) -> None:
@@ -209,7 +209,7 @@ class Publishing:
             state.stats.overflowed_frames += len(outbox.in_flight) + len(outbox.backlog)
             self._give_up(peer.node_id, outbox)
 
-    def _fill_window(self, peer: Peer, outbox: Outbox) -> None:
+    def _fill_window(self, peer: Peer, outbox: PublishOutbox) -> None:
         window_bytes = min(WINDOW_BYTES, self._state.settings.link_sendbuf_limit or WINDOW_BYTES)
         frames = outbox.fill_window(self._state.now_ms, window_bytes)
         if outbox.in_flight:
@@ -255,7 +255,7 @@ class Publishing:
         self._transmit(source, outbox.acknowledge(now_ms, message))
         self._fill_window(source, outbox)
 
-    def _time_out(self, peer: Peer, outbox: Outbox) -> None:
+    def _time_out(self, peer: Peer, outbox: PublishOutbox) -> None:
         state = self._state
         oldest = next(iter(outbox.in_flight.values()))
         is_lost = outbox.timeouts and state.now_ms - outbox.progress_ms > 2 * state.settings.node_timeout_ms
@@ -275,7 +275,7 @@ class Publishing:
                 frame.message = replace(message, until=node_id)
                 self._relay(message, Arc(node_id, message.until))
 
-    def _give_up(self, node_id: str, outbox: Outbox) -> None:
+    def _give_up(self, node_id: str, outbox: PublishOutbox) -> None:
         self._waiting.pop(node_id, None)
         frames = outbox.clear()
         for frame in frames:

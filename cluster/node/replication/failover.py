@@ -37,7 +37,7 @@ class FailoverHost(Protocol):
     def pause_writes(self, until_ms: int) -> None: ...
 
 
-class FailoverCommand:
+class CoordinatedFailover:
     """The state of the FAILOVER command in progress, if there is one."""
 
     def __init__(self, host: FailoverHost) -> None:

@@ -9,7 +9,7 @@ from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.persistence.loading import Loading
 from starling.cluster.node.persistence.rdb import RdbPersistence
-from starling.cluster.node.replication.failover import FailoverCommand
+from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
@@ -32,7 +32,7 @@ class ReplicaHost(Protocol):
     clients: Clients
     rdb: RdbPersistence
     loading: Loading
-    failover: FailoverCommand
+    failover: CoordinatedFailover
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
 

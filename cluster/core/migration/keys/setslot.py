@@ -19,7 +19,7 @@ from starling.cluster.core.state import State
 from starling.protocol.gossip import slotset
 
 
-class Migration:
+class SetslotCommands:
     def __init__(self, state: State, slots: Slots, epochs: Epochs) -> None:
         self._state = state
         self._slots = slots

@@ -48,7 +48,7 @@ RETRIES_MS_MAX = 30_000
 TOKEN_BYTES = 20
 
 
-class Export(Job):
+class ExportJob(Job):
     """Sends slots to another primary. `caller` is the connection on which the target has requested that."""
 
     def __init__(

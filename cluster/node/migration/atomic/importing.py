@@ -44,7 +44,7 @@ class Checkpoint(NamedTuple):
     aof_bytes: int
 
 
-class Import(Job):
+class ImportJob(Job):
     """Receives slots from another primary."""
 
     def __init__(

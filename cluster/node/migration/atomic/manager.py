@@ -21,8 +21,8 @@ from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.migration.atomic import handshake
 from starling.cluster.node.migration.atomic.admission import check_writable
 from starling.cluster.node.migration.atomic.bandwidth import Bandwidth
-from starling.cluster.node.migration.atomic.exporting import Export
-from starling.cluster.node.migration.atomic.importing import Import
+from starling.cluster.node.migration.atomic.exporting import ExportJob
+from starling.cluster.node.migration.atomic.importing import ImportJob
 from starling.cluster.node.migration.atomic.job import CANCELED, TRANSIENT, Job, JobContext
 from starling.cluster.node.migration.atomic.records import MigrationRecords
 from starling.cluster.node.migration.atomic.trimming import Trimmer
@@ -114,7 +114,7 @@ class Migrations:
         self.check(slots, self._core.me.node_id, target_id)
         task = self._new_task(self._new_id(), slots, target_id, is_export=True)
         task.max_bandwidth = max_bandwidth
-        return self._add(Export(self._context, task, self._rdb, self._bandwidth)).task
+        return self._add(ExportJob(self._context, task, self._rdb, self._bandwidth)).task
 
     def start_import(self, slots: int, source_id: str, max_bandwidth: int = 0) -> MigrationTask:
         self.check(slots, source_id, self._core.me.node_id)
@@ -170,8 +170,8 @@ class Migrations:
         source_id, target_id = (my_id, peer_id) if is_export else (peer_id, my_id)
         return MigrationTask(migration_id, slots, source_id, target_id, is_export, self._world.unix_ms())
 
-    def _new_import(self, task: MigrationTask, *, is_verified: bool) -> Import:
-        return Import(self._context, task, self._aof, self._records, self._saver, is_verified=is_verified)
+    def _new_import(self, task: MigrationTask, *, is_verified: bool) -> ImportJob:
+        return ImportJob(self._context, task, self._aof, self._records, self._saver, is_verified=is_verified)
 
     def _add(self, job: Job) -> Job:
         self._jobs[job.task.id] = job
@@ -250,14 +250,14 @@ class Migrations:
         self, connection: ClientConnection, name: bytes, migration_id: str, args: list[bytes]
     ) -> Reply:
         job = self._jobs.get(migration_id)
-        export = job if isinstance(job, Export) else None
+        export = job if isinstance(job, ExportJob) else None
         match name, args:
             case handshake.REQUEST, [target_id, slots, max_bandwidth]:
                 self._check_unverified(migration_id)
                 task = self._parse_task(migration_id, slots, target_id, is_export=True)
                 task.max_bandwidth = handshake.parse_count(max_bandwidth)
                 self.check(task.slots, task.source_id, task.target_id)
-                self._add(Export(self._context, task, self._rdb, self._bandwidth, connection))
+                self._add(ExportJob(self._context, task, self._rdb, self._bandwidth, connection))
             case handshake.OFFER, [source_id, slots, token, is_requested]:
                 task = self._parse_task(migration_id, slots, source_id, is_export=False)
                 importer = self._import_for(task, is_requested=is_requested != b"0")
@@ -299,14 +299,14 @@ class Migrations:
         task = self._tasks.get(migration_id)
         return f"ERR {CANCELED}" if task is not None and task.state is TaskState.CANCELED else _UNKNOWN
 
-    def _import_for(self, offer: MigrationTask, *, is_requested: bool) -> Import:
+    def _import_for(self, offer: MigrationTask, *, is_requested: bool) -> ImportJob:
         """Returns the job that takes an offer: a new one, or the one that has requested the offer."""
         job = self._jobs.get(offer.id)
         if not is_requested:
             self._check_unverified(offer.id)
             job = self._new_import(offer, is_verified=False)
         elif not (
-            isinstance(job, Import)
+            isinstance(job, ImportJob)
             and job.awaits_offer
             and (job.task.slots, job.task.source_id) == (offer.slots, offer.source_id)
         ):
@@ -361,7 +361,7 @@ class Migrations:
         else:
             self._records.update()
         for job in self._jobs.values():
-            if isinstance(job, Import):
+            if isinstance(job, ImportJob):
                 job.replication_advanced()
 
     def _aof_synced(self) -> None:
@@ -402,7 +402,7 @@ class Migrations:
         tasks, queued_bytes, sent_bytes = 0, [0, 0], [self._ended_bytes[False], self._ended_bytes[True]]
         is_forked = False
         for job in self._jobs.values():
-            is_forked |= isinstance(job, Export) and job.is_forked
+            is_forked |= isinstance(job, ExportJob) and job.is_forked
             if job.is_verified:
                 tasks += 1
                 queued_bytes[job.task.is_export] += job.task.queued_bytes

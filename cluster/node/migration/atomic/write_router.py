@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.migration.atomic.exporting import Export
+from starling.cluster.node.migration.atomic.exporting import ExportJob
 from starling.cluster.node.migration.atomic.job import Job
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS
 from starling.protocol.gossip import slotset
@@ -43,7 +43,7 @@ class WriteRouter:
                 elif (job := self._by_slot.get(slot)) is not None:
                     routed.setdefault(job, []).append(argv)
             for job, writes in routed.items():
-                if isinstance(job, Export):
+                if isinstance(job, ExportJob):
                     job.add_writes(writes)
                 else:
                     job.abort("A command on the target changed a slot that was being imported")
@@ -58,7 +58,7 @@ class WriteRouter:
             self._abort_all("The data was flushed")
         elif spec.name.startswith("function|"):
             for job in self._jobs:
-                if isinstance(job, Export):
+                if isinstance(job, ExportJob):
                     job.libraries_changed()
 
     def _across_slots(self, argv: list[bytes]) -> None:
