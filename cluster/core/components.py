@@ -194,7 +194,7 @@ class Components(Queries):
         self._deadlines = tuple(each.deadline_ms for each in (*timed_components, *updated_components))
 
     def _restore(self, loaded: nodes_format.SavedView) -> None:
-        self.current_epoch = loaded.current_epoch
+        self.raise_epoch(loaded.current_epoch)
         self.last_vote_epoch = self.inherited_epoch = loaded.last_vote_epoch
         self.marks.restore(loaded.migrating, loaded.importing)
         self.me.incarnation = self.saved_incarnation = loaded.incarnation

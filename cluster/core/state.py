@@ -130,7 +130,7 @@ class State:
         self.failed_primaries: set[str] = set()
         self.replica_index = ReplicaIndex(base)
         self.changes = self.status_number = 0
-        self.current_epoch, self.last_vote_epoch = base.current_epoch, 0
+        self._current_epoch, self.last_vote_epoch = base.current_epoch, 0
         self.is_ok = False
         self.serving = bytearray(SLOTS)
         self.reading = bytearray(SLOTS)
@@ -442,13 +442,31 @@ class State:
         self.primary_ids = ids
         self.primaries = Ordered(self.peers, ids)
 
+    @property
+    def current_epoch(self) -> int:
+        """The greatest epoch that this node has seen. It never falls while the node keeps its id."""
+        return self._current_epoch
+
+    def raise_epoch(self, at_least: int) -> None:
+        """The caller saves the change, because callers differ in how soon it must be durable."""
+        self._current_epoch = max(self._current_epoch, at_least)
+
+    def new_epoch(self, *, skip: int = 0) -> int:
+        """Starts an epoch above all that this node has seen, and returns it. The caller saves it."""
+        self._current_epoch += 1 + skip
+        return self._current_epoch
+
+    def reset_epochs(self) -> None:
+        """Only for a node that takes a new id, which no earlier vote binds."""
+        self._current_epoch = self.last_vote_epoch = self.me.config_epoch = 0
+
     def sees_epoch(self, epoch: int) -> None:
         """Raises our currentEpoch to an epoch seen in a message. Above COUNTER_MAX it rises only in limited
         steps, so that a bogus message cannot exhaust the counter.
         """
         accepted = min(epoch, max(COUNTER_MAX, self.current_epoch + EPOCH_STEP_MAX))
         if accepted > self.current_epoch:
-            self.current_epoch = accepted
+            self.raise_epoch(accepted)
             self.save()
 
 

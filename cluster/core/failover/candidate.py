@@ -332,11 +332,9 @@ class Candidate:
     def _take_epoch(self, primary: Peer, *, skip: int = 0) -> None:
         state = self._state
         failed_ids = (peer.node_id for peer in state.failing.values() if peer.failed and peer.owned)
-        state.current_epoch += (
-            1 if self._manual.can_start else 1 + sum(node_id < primary.node_id for node_id in failed_ids)
-        )
-        state.current_epoch += skip
-        self._epoch, self._primary_id = state.current_epoch, primary.node_id
+        if not self._manual.can_start:
+            skip += sum(node_id < primary.node_id for node_id in failed_ids)
+        self._epoch, self._primary_id = state.new_epoch(skip=skip), primary.node_id
         self._votes.clear()
         self._refusals.clear()
         self._rivals.clear()
@@ -565,7 +563,7 @@ class Candidate:
         beaten = ranking.preferred_siblings(self._state) if is_automatic else frozenset()
         self.passed_over = beaten, self._state.now_ms
         self._state.promises.promoted(succeeds_replica_lease=succeeds_replica_lease)
-        self._state.current_epoch = max(self._state.current_epoch, config_epoch)
+        self._state.raise_epoch(config_epoch)
         self._state.trace("warning", f"configEpoch set to {config_epoch} after successful failover")
         self._roles.abandon_failover()
         self._roles.promote(slots, config_epoch)

@@ -93,8 +93,7 @@ class EpochGrants:
             self._reelection.start_soon()
         # Start over if the epoch is no longer the greatest, or if the grants are too old to count.
         if not self._epoch or self._epoch < state.current_epoch or state.now_ms >= self._expires_ms:
-            state.current_epoch += 1
-            self._epoch = state.current_epoch
+            self._epoch = state.new_epoch()
             self._grants = {state.me.node_id: ()}
             self._expires_ms = state.now_ms + state.settings.election_ms
             # Asking twice for one epoch after a crash is harmless, because it is saved when it is taken.

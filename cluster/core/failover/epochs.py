@@ -47,8 +47,7 @@ class Epochs:
             self.take_next()
 
     def take_next(self) -> None:
-        self._state.current_epoch += 1
-        self._state.me.config_epoch = self._state.current_epoch
+        self._state.me.config_epoch = self._state.new_epoch()
         self._state.save(durable=True)
 
     def outbid(self, other: Peer) -> bool:
@@ -85,7 +84,7 @@ class Epochs:
         if state.me.config_epoch != 0:
             raise CommandRefused("ERR Node config epoch is already non-zero")
         state.me.config_epoch = epoch
-        state.current_epoch = max(state.current_epoch, epoch)
+        state.raise_epoch(epoch)
         state.trace("warning", f"configEpoch set to {epoch} via CLUSTER SET-CONFIG-EPOCH")
         self._announcer.claim()
 

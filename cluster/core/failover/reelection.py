@@ -74,8 +74,8 @@ class Reelection:
         self._next_ms = state.now_ms + REPEAT_MS
         if state.now_ms >= self._ends_ms:
             self._ends_ms = state.now_ms + state.settings.election_ms
-            state.current_epoch = max(state.current_epoch, self.fenced_at) + 1
-            self._epoch = state.current_epoch
+            state.raise_epoch(self.fenced_at)
+            self._epoch = state.new_epoch()
             self._votes.clear()
             state.save(durable=True)
             text = f"Starting a re-election of this primary for epoch {self._epoch}."

@@ -559,8 +559,7 @@ class Membership:
 
     def _take_new_identity(self) -> None:
         state = self._state
-        state.current_epoch = state.last_vote_epoch = 0
-        state.me.config_epoch = 0
+        state.reset_epochs()
         state.remove(state.me)
         state.me.node_id = state.me.shard_id
         state.me.shard_id = ""

@@ -89,7 +89,7 @@ def test_a_winner_votes_only_above_the_epoch_it_won() -> None:
     core.me.config_epoch = 9
     assert sent(ask(core, 2, 8), bus.VoteRefused)
     assert sent(ask(core, 2, 9), bus.VoteRefused)
-    core.current_epoch = 10
+    core.raise_epoch(10)
     assert sent(ask(core, 2, 10), bus.Vote)
 
 
@@ -98,7 +98,7 @@ def test_votes_about_one_primary_need_increasing_epochs() -> None:
     assert sent(ask(core, 2, 9), bus.Vote)
     core.now_ms += 2000
     assert not sent(ask(core, 3, 8), bus.Vote)
-    core.current_epoch = 10
+    core.raise_epoch(10)
     assert sent(ask(core, 3, 10), bus.Vote)
 
 

@@ -265,14 +265,14 @@ def test_a_successors_replicas_are_judged_by_the_record_that_names_it() -> None:
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
     deliver(core, 3, rumor(3, bus.ClaimFact(node_id(3), 9, 0, node_id(2), 0)))
     core.peers[node_id(2)].failed = True
-    core.current_epoch = 10
+    core.raise_epoch(10)
     assert not sent(ask(core, 3, 10, config_epoch=9), bus.Vote)
 
 
 def taken_over(core: Core) -> None:
     """Gossips to the node under test that member 2 has taken over member 1's slots."""
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
-    core.current_epoch = 10
+    core.raise_epoch(10)
 
 
 def test_a_candidate_is_judged_by_the_slot_owners_record_not_its_last_known_primarys() -> None:
@@ -290,7 +290,7 @@ def test_a_candidate_is_judged_by_the_slot_owners_record_not_its_last_known_prim
 def test_a_vote_fences_any_later_known_owner_of_its_slots() -> None:
     core = voter()
     send_record(core, 1, record(1, 2, 3))
-    core.current_epoch = 10
+    core.raise_epoch(10)
     assert sent(ask(core, 3, 10), bus.Vote)
     taken_over(core)
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 9, 2, node_id(2), 0)))
