@@ -71,7 +71,6 @@ class State:
     - `reading`: has a 1 for each slot that this replica serves to READONLY clients without one.
     - `uncovered`: the slotset of unassigned slots.
     - `migrating`, `importing`: the open slots. Only `marks` changes them.
-    - `accepted`: the importing slots that were assigned to this node, which has yet to claim them.
     - `replicated_marks`: the open slots as of this node's replication offset, whatever its role.
     - `waits_for_replicas`: the node reports when its replicas have received slot marks (MarksReplicated).
     - `own_migrations`: this primary's atomic slot migrations, by id (migrations/).
@@ -139,7 +138,6 @@ class State:
         self.marks: Final = Marks()
         self.migrating: Final = self.marks.migrating
         self.importing: Final = self.marks.importing
-        self.accepted = 0
         self.replicated_marks: dict[int, SlotMark] = {}
         self.waits_for_replicas = False
         self.own_migrations: dict[str, SlotMigration] = {}

@@ -39,7 +39,7 @@ class Roles:
         self._state.set_primary(me, primary.node_id)
         me.claims, me.shard_id = 0, ""
         self._state.marks.close_all()
-        self._state.accepted, self._state.served_id = 0, ""
+        self._state.served_id = ""
         self.abandon_failover()
         # After a power cut a replica must not come back as a primary, with its shard's keys.
         self._state.save(durable=True)

@@ -6,6 +6,8 @@ from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple
 
+from starling.protocol.gossip.slotset import without
+
 
 class Marks:
     """The only writer of the marks. Each maps a slot to the primary on the other side of its migration.
@@ -19,6 +21,20 @@ class Marks:
         self._importing: dict[int, str] = {}
         self.migrating: Final[Mapping[int, str]] = self._migrating
         self.importing: Final[Mapping[int, str]] = self._importing
+        self._accepted = 0
+
+    @property
+    def accepted(self) -> int:
+        """The slotset of the importing slots that were assigned to this node, which has yet to claim them."""
+        return self._accepted
+
+    def accept(self, slot: int, source_id: str) -> None:
+        self._importing[slot] = source_id
+        self._accepted |= 1 << slot
+
+    def drop_accepted(self, slots: int) -> None:
+        """Notes that these slots have been claimed, or must not be. They stay open."""
+        self._accepted = without(self._accepted, slots)
 
     def restore(self, migrating: Mapping[int, str], importing: Mapping[int, str]) -> None:
         self._migrating.update(migrating)
@@ -38,6 +54,7 @@ class Marks:
     def close_all(self) -> None:
         self._migrating.clear()
         self._importing.clear()
+        self._accepted = 0
 
     def node_ids(self) -> set[str]:
         """Returns the nodes with which a slot is open."""

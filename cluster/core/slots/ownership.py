@@ -338,8 +338,7 @@ class Slots:
         state = self._state
         for slot in slotset.to_slots(slots):
             if owner_id := state.owners.id_of(slot) or state.importing.get(slot):
-                state.marks.set_importing((slot,), owner_id)
-                state.accepted |= 1 << slot
+                state.marks.accept(slot, owner_id)
         state.save(now=True)
         state.emit(ServingChanged())
 
@@ -504,7 +503,7 @@ class Slots:
     def claim(self, slots: int, *, imported: bool = False) -> None:
         """Announces to the cluster that this node owns these slots, and starts to serve them at once."""
         self._states.apply(SlotEvent.CLAIM, slots)
-        self._state.accepted = without(self._state.accepted, slots)
+        self._state.marks.drop_accepted(slots)
         if imported:
             self._note_sources(slots)
             if without(slots, self._states.slots_in(DEFENDED)) or not self._state.claims_need_consent():

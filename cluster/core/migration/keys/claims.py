@@ -43,31 +43,31 @@ class SlotClaims:
         majority of primaries allow it. Called after every message, command and timer.
         """
         state = self._state
-        if state.accepted:
+        if state.marks.accepted:
             self._drop_outdated()
-        self._replicated &= state.accepted
-        if not state.accepted:
+        self._replicated &= state.marks.accepted
+        if not state.marks.accepted:
             self._grants.cancel()
         elif state.claims_need_consent():
             self._claim_with_consent()
         else:
             self._grants.cancel()
             self._epochs.take_greatest()
-            self._slots.claim(state.accepted, imported=True)
+            self._slots.claim(state.marks.accepted, imported=True)
 
     def _drop_outdated(self) -> None:
         """Gives up a slot assigned by SETSLOT NODE if it is no longer importing or a third shard owns it."""
         state = self._state
-        for slot in slotset.to_slots(state.accepted):
+        for slot in slotset.to_slots(state.marks.accepted):
             source, owner = state.peers.get(state.importing.get(slot, "")), state.owners[slot]
             sides = (source, state.me) if source is not None else ()
             if not any(owner is None or shards.same_shard(state, owner, side) for side in sides):
-                state.accepted = slotset.without(state.accepted, 1 << slot)
+                state.marks.drop_accepted(1 << slot)
                 state.emit(ServingChanged())
 
     def _claim_with_consent(self) -> None:
         state = self._state
-        ready = self._replicated if state.waits_for_replicas else state.accepted
+        ready = self._replicated if state.waits_for_replicas else state.marks.accepted
         owners = (state.peers[node_id] for node_id in state.owners.among(ready))
         rival_epoch = max((owner.config_epoch for owner in owners), default=0)
         if not ready:

@@ -37,7 +37,7 @@ class SlotFailover:
         migrating = {**self._slots.handed_over(), **state.migrating}
         marks = {slot: SlotMark(MarkKind.MIGRATING, node_id) for slot, node_id in migrating.items()}
         for slot, node_id in state.importing.items():
-            is_accepted = slotset.contains(state.accepted, slot)
+            is_accepted = slotset.contains(state.marks.accepted, slot)
             marks[slot] = SlotMark(MarkKind.ACCEPTED if is_accepted else MarkKind.IMPORTING, node_id)
         return marks
 
@@ -63,7 +63,7 @@ class SlotFailover:
         if not state.me.is_replica and (count := self._open_marked_slots()):
             state.trace("notice", f"Reopened {count} slots that are open in the append only file")
         # The loaded data may be old, so claim nothing yet. The source will repeat its hand-over message.
-        state.accepted = 0
+        state.marks.drop_accepted(slotset.ALL_SLOTS)
 
     def _open_marked_slots(self) -> int:
         """Applies the marks from the replication stream or the AOF, and returns how many slots changed."""
@@ -75,9 +75,10 @@ class SlotFailover:
             is_mine = slotset.contains(state.me.owned, slot)
             if mark.kind is MarkKind.MIGRATING and is_mine:
                 state.marks.set_migrating((slot,), mark.node_id)
-            elif mark.kind is not MarkKind.MIGRATING and not is_mine:
+            elif mark.kind is MarkKind.IMPORTING and not is_mine:
                 state.marks.set_importing((slot,), mark.node_id)
-                state.accepted |= (mark.kind is MarkKind.ACCEPTED) << slot
+            elif mark.kind is MarkKind.ACCEPTED and not is_mine:
+                state.marks.accept(slot, mark.node_id)
         if count := len(state.migrating) + len(state.importing) - before:
             self._redirect_marks()
             state.save(durable=True)

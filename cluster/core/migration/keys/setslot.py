@@ -97,7 +97,7 @@ class SetslotCommands:
         if not command.keys_left:
             state.marks.close(migrating=(slot,))
         if target is not state.me:
-            state.accepted = slotset.without(state.accepted, 1 << slot)
+            state.marks.drop_accepted(1 << slot)
         if target is state.me and slot in state.importing and state.claims_need_consent():
             self._slots.accept(1 << slot)
             return

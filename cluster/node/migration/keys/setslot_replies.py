@@ -77,7 +77,7 @@ class OpenSlots:
         core, state = self._core, self._state
         if state.publish_marks(core.slot_marks()):
             self._offset = self._server.replication.offset
-            if core.accepted:
+            if core.marks.accepted:
                 state.written()
                 self._server.replication.ask_for_acks()
         if self._is_new_term:
@@ -124,7 +124,7 @@ class OpenSlots:
         until_ms = self._world.now_ms() + (
             wait_ms or (confirm_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
         )
-        request = Setslot(slot, self._offset, slotset.contains(core.accepted, slot), until_ms)
+        request = Setslot(slot, self._offset, slotset.contains(core.marks.accepted, slot), until_ms)
         request.has_timeout = wait_ms is not None
         if not may_wait or self._is_done(request):
             return OK
@@ -140,11 +140,11 @@ class OpenSlots:
         core = self._core
         if (self._state.in_doubt.by_slot or self._lost_ms) and self._may_write():
             self._expire_doubts()
-        self._reported &= core.accepted
-        is_published = core.accepted and self._state.marks == core.slot_marks()
-        if is_published and core.accepted != self._reported and self._replicas.have_marks(self._offset):
-            self._reported = core.accepted
-            core.execute(self._world.now_ms(), MarksReplicated(core.accepted))
+        self._reported &= core.marks.accepted
+        is_published = core.marks.accepted and self._state.marks == core.slot_marks()
+        if is_published and core.marks.accepted != self._reported and self._replicas.have_marks(self._offset):
+            self._reported = core.marks.accepted
+            core.execute(self._world.now_ms(), MarksReplicated(core.marks.accepted))
         for batch in list(self._batches):
             for request in batch.commands:
                 if request.reply is None:
