@@ -38,6 +38,7 @@ from starling.cluster.core.failover.sync_records import (
 from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
@@ -54,7 +55,6 @@ from starling.protocol.gossip.messages import (
 DELAY_MAX_MS = 500
 RANK_DELAY_MS = 1000
 FAST_RANK_DELAY_MS = 200
-REPEAT_MS = 100
 BACKOFF_MS = 200
 ANNOUNCE_MS = 1000
 """How long a winner assumes that its claim has not reached the voters."""
@@ -112,14 +112,15 @@ class Candidate:
         self._epoch: int | None = None
         self._rank = 0
         self._is_fast = False
-        self._votes: dict[str, Vote] = {}
+        self._request: QuorumRequest[Vote] = QuorumRequest(state)
+        self._votes = self._request.answers
         self._primary_id = ""
         self._backoffs = 0
         self._refusals: set[str] = set()
         self._rivals: dict[str, str] = {}
         """By voter, the other replica of our primary that has its vote."""
         self._has_asked = False
-        self._next_ask_ms = self._first_refusal_ms = 0
+        self._first_refusal_ms = 0
         self._refusal = ""
         self._is_left_out = False
         """Whether the voters' in-sync record for our primary is known to leave this replica out."""
@@ -153,7 +154,7 @@ class Candidate:
         state, primary = self._state, self._state.failing.get(self._primary_id)
         if primary is None or state.settings.write_acks:  # An overtaken winner gets no record agreed.
             return False
-        has_just_won = bool(state.me.owned) and state.now_ms - stall_ms < self._next_ask_ms + ANNOUNCE_MS
+        has_just_won = bool(state.me.owned) and state.now_ms - stall_ms < self._request.due_ms + ANNOUNCE_MS
         return (self._epoch is not None or has_just_won) and stall_ms > state.settings.candidate_silence_ms
 
     def note_doubts(self, voter: Peer, doubted: tuple[str, ...]) -> None:
@@ -187,7 +188,7 @@ class Candidate:
             else:
                 self._give_up()
         elif self._state.voters.include_me:
-            self._next_ask_ms = self._state.now_ms
+            self._request.due_ms = self._state.now_ms
             self.tick()
 
     def deadline_ms(self) -> int | None:
@@ -198,9 +199,9 @@ class Candidate:
         if self._start_ms is None:
             return self._state.now_ms if is_eligible else None
         if self._epoch is not None:
-            return self._next_ask_ms
+            return self._request.due_ms
         if self._is_in_progress():
-            due_ms = min(self._start_ms, self._next_ask_ms) if self._backoffs else self._due_ms()
+            due_ms = min(self._start_ms, self._request.due_ms) if self._backoffs else self._due_ms()
             return max(due_ms, self._state.now_ms)
         return self._start_ms + 2 * self._state.settings.election_ms
 
@@ -260,7 +261,7 @@ class Candidate:
         elif self._epoch <= primary.config_epoch:
             self._lose()
             self._take_epoch(primary)
-        if now_ms < self._next_ask_ms:
+        if not self._request.is_due:
             return
         if self._has_majority:
             self._win(primary)
@@ -268,8 +269,7 @@ class Candidate:
             self._request_votes(primary)
         elif self._backoffs:
             # Another election waits for our votes to be withdrawn, and the first request may have been lost.
-            self._next_ask_ms = now_ms + REPEAT_MS
-            for voter in self._state.voters.peers:
+            for voter in self._request.next_round():
                 self._release(voter, primary.node_id, self._state.current_epoch)
 
     def _is_hopeless(self, primary: Peer) -> bool:
@@ -335,11 +335,10 @@ class Candidate:
         if not self._manual.can_start:
             skip += sum(node_id < primary.node_id for node_id in failed_ids)
         self._epoch, self._primary_id = state.new_epoch(skip=skip), primary.node_id
-        self._votes.clear()
+        self._request.restart()
         self._refusals.clear()
         self._rivals.clear()
         self._has_asked = False
-        self._next_ask_ms = state.now_ms
         state.save(durable=True)
         text = f"Starting a failover election for epoch {self._epoch}."
         state.emit(ClusterEvent("warning", text, "election", state.me.node_id, primary.node_id, self._epoch))
@@ -348,7 +347,6 @@ class Candidate:
         state = self._state
         assert self._epoch is not None
         first, self._has_asked = not self._has_asked, True
-        self._next_ask_ms = state.now_ms + REPEAT_MS
         request = VoteRequest(
             state.me.node_id,
             state.current_epoch,
@@ -358,11 +356,9 @@ class Candidate:
             self._manual.can_start,
             state.voters.listed,
         )
-        voted = state.voters.settled(self._doubts())
-        for voter in state.voters.peers:
+        for voter in self._request.next_round(skip=state.voters.settled(self._doubts())):
             # Voters marked FAIL are usually dead, so they are asked only from the second round on.
-            can_skip = voter.node_id in voted or (first and voter.failed)
-            if not can_skip and (voter is not primary or self._asks_primary()):
+            if not (first and voter.failed) and (voter is not primary or self._asks_primary()):
                 if not first and voter is not state.me:
                     # The primary may have died before its latest claim reached this voter.
                     claim = primary.claim_fact()
@@ -481,7 +477,7 @@ class Candidate:
             return
         if state.voters.is_majority(votes):
             if state.voter_list.agreed.ids and primary.owned and not state.voters.include_me:
-                self._has_majority, self._next_ask_ms = True, state.now_ms + LISTING_WAIT_MS
+                self._has_majority, self._request.due_ms = True, state.now_ms + LISTING_WAIT_MS
                 self._agreement.ask_for_vote_of(primary.node_id)
             else:
                 self._win(primary)

@@ -18,12 +18,11 @@ from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.quorum import Doubts, QuorumRequest
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import EpochGrant, EpochRequest, Update
 from starling.protocol.gossip.slotset import without
-
-REPEAT_MS = 100
 
 
 class EpochGrants:
@@ -40,13 +39,12 @@ class EpochGrants:
         self._epochs = epochs
         self._reelection = reelection
         self._epoch = 0
-        self._grants: dict[str, tuple[str, ...]] = {}
-        self._next_ms = 0
+        self._request: QuorumRequest[Doubts] = QuorumRequest(state)
         self._expires_ms = 0
         self._sent_version = 0
 
     def deadline_ms(self) -> int | None:
-        return self._next_ms if self._epoch else None
+        return self._request.due_ms if self._epoch else None
 
     def cancel(self) -> None:
         """Cancels the pending request for a new config epoch, unless it is needed to resolve an epoch
@@ -85,7 +83,7 @@ class EpochGrants:
             self._take()
             return True
         # A voter may have refused because of our claim, so a new claim is sent at once.
-        if self._epoch and state.now_ms < self._next_ms and self._sent_version == state.me.claim_version:
+        if self._epoch and not self._request.is_due and self._sent_version == state.me.claim_version:
             return False
         if self._epoch and state.now_ms >= self._expires_ms and state.is_ok:
             # A reachable voter refuses only if it has voted about our slots in a later epoch. A re-election
@@ -94,23 +92,22 @@ class EpochGrants:
         # Start over if the epoch is no longer the greatest, or if the grants are too old to count.
         if not self._epoch or self._epoch < state.current_epoch or state.now_ms >= self._expires_ms:
             self._epoch = state.new_epoch()
-            self._grants = {state.me.node_id: ()}
+            self._request.restart()
+            self._request.answers[state.me.node_id] = ()
             self._expires_ms = state.now_ms + state.settings.election_ms
             # Asking twice for one epoch after a crash is harmless, because it is saved when it is taken.
             state.save()
-        self._next_ms, self._sent_version = state.now_ms + REPEAT_MS, state.me.claim_version
+        self._sent_version = state.me.claim_version
         message = EpochRequest(state.me.node_id, state.current_epoch, self._epoch, state.me.claim_fact())
-        for voter in state.voters.peers:
-            if voter is not state.me and voter.supports(Capability.SLOT_FAILOVER):
-                state.send(voter, message)
+        self._request.send(message, skip={state.me.node_id}, needs=Capability.SLOT_FAILOVER)
         return self._is_granted() and self.request()
 
     def _is_granted(self) -> bool:
         state = self._state
         is_current = self._epoch > state.me.config_epoch and state.now_ms < self._expires_ms
         if state.voters.keep_their_votes and self._records.has_voted_against(state.me):
-            self._grants.pop(state.me.node_id, None)
-        return is_current and (not state.voters.ids or state.voters.is_majority(self._grants))
+            self._request.answers.pop(state.me.node_id, None)
+        return is_current and (not state.voters.ids or state.voters.is_majority(self._request.answers))
 
     def _take(self) -> None:
         state = self._state
@@ -121,7 +118,7 @@ class EpochGrants:
 
     def receive_grant(self, source: Peer, message: EpochGrant) -> None:
         if message.config_epoch == self._epoch:
-            self._grants[source.node_id] = message.doubted
+            self._request.answers[source.node_id] = message.doubted
 
     def receive_request(self, source: Peer, message: EpochRequest) -> None:
         """Approves another primary's request for a new config epoch, unless that primary has been replaced or

@@ -17,6 +17,7 @@ from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.quorum import REPEAT_MS, Doubts, QuorumRequest
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
@@ -26,7 +27,6 @@ from starling.protocol.gossip.messages import (
     SyncRecord,
 )
 
-REPEAT_MS = 100
 REMIND_MS = 1000
 
 
@@ -46,8 +46,8 @@ class InSyncSets:
         self.agreed: tuple[str, ...] | None = None
         self.proposed: tuple[str, ...] | None = None
         self._record: SyncRecord | None = None
-        self._stored_by: dict[str, tuple[int, tuple[str, ...]]] = {}
-        self._next_ms = 0
+        self._request: QuorumRequest[tuple[int, Doubts]] = QuorumRequest(state)
+        """Has the voters that have stored `_record`, each with the time of its ack."""
         self._agreed_replica_lease = self._is_sole = False
         self._old_leases_ended = False
         """Whether the shard's earlier primaries are known to serve no more reads, or will once we propose."""
@@ -79,7 +79,7 @@ class InSyncSets:
         state = self._state
         if self._record is None:
             return not state.settings.write_acks
-        stored_by = dict.fromkeys((state.me.node_id, *self._stored_by), ())
+        stored_by = dict.fromkeys((state.me.node_id, *self._request.answers), ())
         return not self.is_proposing() and state.voters.is_majority(stored_by)
 
     def _propose(self, members: tuple[str, ...]) -> None:
@@ -103,7 +103,7 @@ class InSyncSets:
         self._record = SyncRecord(me.node_id, me.config_epoch, (version // step + 1) * step, fence, members)
         self._lease.follow(self._record, is_agreed=False)
         self.proposed = members
-        self._stored_by = {}
+        self._request.restart()
         self._records.store(self._record)
         self._send()
         self._count()
@@ -115,15 +115,14 @@ class InSyncSets:
     def _send(self) -> None:
         state = self._state
         assert self._record is not None
-        self._next_ms = state.now_ms + (REPEAT_MS if self.is_proposing() else REMIND_MS)
         message = InSync(state.me.node_id, state.current_epoch, self._record)
         self._is_sole = not self._old_leases_ended and self._is_sole_primary()
         extended = replace(message, is_sole_primary=self._is_sole, old_leases_ended=self._old_leases_ended)
         # Until there is agreement, ask every voter again. Its last ack may have disqualified another voter
         # because of a failover vote that has been withdrawn since.
-        for voter in state.voters.peers:
-            if voter is not state.me and (self.is_proposing() or voter.node_id not in self._stored_by):
-                state.send(voter, extended if voter.supports(Capability.EXTENSIBLE) else message)
+        settled, repeat_ms = ({}, REPEAT_MS) if self.is_proposing() else (self._request.answers, REMIND_MS)
+        for voter in self._request.next_round(skip={state.me.node_id, *settled}, repeat_ms=repeat_ms):
+            state.send(voter, extended if voter.supports(Capability.EXTENSIBLE) else message)
 
     def _is_sole_primary(self) -> bool:
         """Returns whether every earlier primary of this shard has stepped down, so that none can still serve
@@ -150,7 +149,7 @@ class InSyncSets:
         if record is None or (message.term, message.version) != (record.term, record.version):
             return
         if message.stored:
-            self._stored_by[source.node_id] = self._state.now_ms, message.doubted
+            self._request.answers[source.node_id] = self._state.now_ms, message.doubted
             self._count()
         else:
             self._reelection.fenced_at = max(self._reelection.fenced_at, message.vote_fence)
@@ -159,7 +158,7 @@ class InSyncSets:
         state = self._state
         since_ms = state.now_ms - state.settings.election_ms
         stored_by = {
-            node_id: doubts for node_id, (at_ms, doubts) in self._stored_by.items() if at_ms > since_ms
+            node_id: doubts for node_id, (at_ms, doubts) in self._request.answers.items() if at_ms > since_ms
         }
         replaced = state.voters.replaced({*self._records.doubted()}.union(*stored_by.values()))
         if self._records.counts_own_vote(may_skip_lease=self._old_leases_ended or self._is_sole):
@@ -178,7 +177,7 @@ class InSyncSets:
             state.emit(InSyncChanged())
 
     def voters_changed(self) -> None:
-        self._stored_by, self._next_ms = {}, 0
+        self._request.restart()
 
     # Timers
 
@@ -187,7 +186,7 @@ class InSyncSets:
         if self._record is None:
             return self._retry_ms
         is_current = state.can_be_failed_over() and not self._is_outdated(self._record)
-        return max(state.now_ms, self._next_ms) if is_current else state.now_ms
+        return max(state.now_ms, self._request.due_ms) if is_current else state.now_ms
 
     def _is_outdated(self, record: SyncRecord) -> bool:
         """Returns whether to propose the same replicas again, for a new term or for the other read lease."""
@@ -211,7 +210,7 @@ class InSyncSets:
             state.emit(InSyncChanged())
         elif self._is_outdated(record):
             self._propose(record.members)
-        elif state.now_ms >= self._next_ms:
+        elif self._request.is_due:
             self._send()
             self._count()
             if self.is_proposing() and (

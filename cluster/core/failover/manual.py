@@ -23,12 +23,12 @@ from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import PausedOffset, PauseRequest, TakeOverRequest
 
 TIMEOUT_MS = 5000
 PAUSE_FACTOR = 2
-REPEAT_MS = 100
 CATCH_UP_MS = 10
 SILENT_MS = 300
 AVOID_MS = 120_000

@@ -16,10 +16,9 @@ from __future__ import annotations
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.quorum import REPEAT_MS, Doubts, QuorumRequest
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import Vote, VoteRefused, VoteRequest
-
-REPEAT_MS = 100
 
 
 class Reelection:
@@ -30,8 +29,8 @@ class Reelection:
         self._announcer = announcer
         self.fenced_at = self.won_epoch = 0
         self._is_wanted = False
-        self._wanted_since_ms = self._epoch = self._ends_ms = self._next_ms = 0
-        self._votes: set[str] = set()
+        self._wanted_since_ms = self._epoch = self._ends_ms = 0
+        self._request: QuorumRequest[Doubts] = QuorumRequest(state)
 
     def abandon(self) -> None:
         self._epoch, self._is_wanted = 0, False
@@ -67,16 +66,15 @@ class Reelection:
         it. A re-election would void that one and disturb those of other shards, so it gives them time to end.
         """
         delay_ms = self._state.settings.election_ms if self._state.is_comparing_data else 0
-        return max(self._next_ms, self._wanted_since_ms + delay_ms)
+        return max(self._request.due_ms, self._wanted_since_ms + delay_ms)
 
     def _request_votes(self) -> None:
         state = self._state
-        self._next_ms = state.now_ms + REPEAT_MS
         if state.now_ms >= self._ends_ms:
             self._ends_ms = state.now_ms + state.settings.election_ms
             state.raise_epoch(self.fenced_at)
             self._epoch = state.new_epoch()
-            self._votes.clear()
+            self._request.restart()
             state.save(durable=True)
             text = f"Starting a re-election of this primary for epoch {self._epoch}."
             me = state.me.node_id
@@ -88,10 +86,9 @@ class Reelection:
             state.me.node_id, state.current_epoch, self._epoch, state.me.config_epoch,
             state.me.owned, force=True, voters=state.voters.listed,
         )  # fmt: skip
-        for voter in state.voters.peers:
-            # Without a list of voters, our vote may have passed to a successor.
-            if (voter is not state.me or state.voters.keep_their_votes) and voter.node_id not in self._votes:
-                state.send(voter, request)
+        # Without a list of voters, our vote may have passed to a successor.
+        myself = () if state.voters.keep_their_votes else (state.me.node_id,)
+        self._request.send(request, skip={*myself, *self._request.answers})
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         if self._epoch and message.election_epoch == self._epoch and self._state.can_be_failed_over():
@@ -106,8 +103,8 @@ class Reelection:
 
     def _count(self, voter_id: str) -> None:
         state = self._state
-        self._votes.add(voter_id)
-        if state.voters.is_majority(dict.fromkeys(self._votes, ())):
+        self._request.answers[voter_id] = ()
+        if state.voters.is_majority(self._request.answers):
             state.me.config_epoch, self._epoch = max(state.me.config_epoch, self._epoch), 0
             self._is_wanted, self.won_epoch = False, state.me.config_epoch
             text = f"configEpoch set to {state.me.config_epoch} after re-election"

@@ -34,7 +34,7 @@ RECONNECT_MS = 2000
 STUCK_CONNECT_MS = 7000
 """The extra time that a replica needs to reconnect if its last connection attempt must time out first."""
 CHECK_MS = 100
-REPEAT_MS = 500
+HAND_OVER_RETRY_MS = 500
 
 NO_DATA = DataReport(Position(), Content.NOTHING)
 
@@ -319,7 +319,7 @@ class Restart:
         state = self._state
         self._log("warning", f"Replica {successor.node_id} has newer data: asking it to take over.")
         if state.now_ms >= self._next_request_ms:
-            self._next_request_ms = state.now_ms + REPEAT_MS
+            self._next_request_ms = state.now_ms + HAND_OVER_RETRY_MS
             self._in_sync.allow_election_of(successor.node_id)
             state.send(successor, RestartedWithoutData(state.me.node_id, state.current_epoch))
 

@@ -20,7 +20,7 @@ from starling.cluster.core.state import State
 from starling.protocol.gossip.health import NodeHealth
 
 GRACE_MAX_MS = 2000
-REPEAT_MS = 500
+HAND_OVER_RETRY_MS = 500
 BACKOFF_MAX_MS = 60_000
 PROBATION_MS = 10_000
 PROBATION_MAX_MS = 300_000
@@ -88,7 +88,7 @@ class StepDown:
         state = self._state
         if self.deadline_ms() != state.now_ms:
             return
-        self._next_ms = state.now_ms + REPEAT_MS
+        self._next_ms = state.now_ms + HAND_OVER_RETRY_MS
         if self._manual_status.ends_ms is not None:
             # Each attempt pauses clients, so those that fail must become rare.
             self._next_ms = self._manual_status.ends_ms + self._backoff_ms

@@ -24,13 +24,13 @@ from dataclasses import dataclass, field, replace
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.voter_state import VoterStates
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.state import State
 from starling.cluster.core.voters import SavedVoterList, SlotOwners
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, VoterList
 from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
 
-REPEAT_MS = 100
 REPEAT_MAX_MS = 800
 DELAY_MS = 20
 """The least time before a node asks for its own vote to move. The claims of one move arrive meanwhile."""

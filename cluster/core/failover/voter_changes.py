@@ -31,7 +31,7 @@ from starling.cluster.core.state import State
 from starling.cluster.core.voters import ListedMembers
 from starling.protocol.gossip.messages import VoterList, VoterListAck, VoterListUpdate
 
-REPEAT_MS = 200
+SPREAD_MS = 200
 REMIND_MS = 1000
 """The interval for sending the list to members that are PFAIL or FAIL."""
 
@@ -141,7 +141,7 @@ class VoterChanges:
             self._planned = None
         if state.voters.listed is None or state.now_ms < self._next_ms:
             return
-        self._next_ms = state.now_ms + REPEAT_MS
+        self._next_ms = state.now_ms + SPREAD_MS
         if state.me.owned and state.voters.listed.term > state.me.config_epoch:
             # The list's author has won a later election, and may have died before anyone heard its claim.
             self._reelection.start_soon()

@@ -36,9 +36,10 @@ from starling.cluster.core.migration.atomic.records import (
     slots_of,
 )
 from starling.cluster.core.migration.atomic.source import Source
-from starling.cluster.core.migration.atomic.table import REPEAT_MS, MigrationTable, Task
+from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.migration.atomic.target import Target
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
 from starling.protocol.gossip import slotset
@@ -258,7 +259,11 @@ class AtomicMigrations:
     def _schedule(self) -> None:
         state = self._state
         undecided = [task for task in self._table.tasks.values() if task.record.phase in UNDECIDED]
-        due = [ms for task in undecided for ms in (task.status_ms, task.confirm_ms, task.timeout_ms or 0)]
+        due = [
+            ms
+            for task in undecided
+            for ms in (task.status_ms, task.confirmation.due_ms, task.timeout_ms or 0)
+        ]
         future = [ms for ms in due if ms > state.now_ms]
         self._due_ms = min([*future, state.now_ms + REPEAT_MS]) if undecided else None
 

@@ -22,13 +22,12 @@ from starling.cluster.core.migration.atomic.records import (
     slots_text,
 )
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.quorum import REPEAT_MS, Doubts, QuorumRequest
 from starling.cluster.core.slots.transitions import IllegalTransition
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import MigrationReport, MigrationStatus
 
-REPEAT_MS = 100
-"""The interval at which a status or a request for confirmation is repeated until it has had its effect."""
 _LOGGED_RANGES_CHARS = 60
 _REPORTS = {
     Phase.READY: MigrationReport.READY,
@@ -42,6 +41,8 @@ class Task:
     """A migration's record, and what this primary knows about it only in memory."""
 
     record: SlotMigration
+    confirmation: QuorumRequest[Doubts]
+    """On the target, asks the voters to store its claim of the slots."""
     version: int = 0
     """The value of `State.migrations_version` from which on the record is in its current state."""
     inherited_epoch: int = 0
@@ -68,9 +69,6 @@ class Task:
     """For each condition that must last a while before it is acted on, since when it has held."""
     claimed_version: int = 0
     """The version of our latest claim of the slots. A confirmation of an earlier one does not count."""
-    confirmations: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    """The voters that have stored that claim, each with the primaries that it has voted to replace."""
-    confirm_ms: int = 0
 
 
 class MigrationTable:
@@ -91,7 +89,7 @@ class MigrationTable:
         self._log(task.record, "migration", "notice", "has started")
 
     def add(self, record: SlotMigration) -> Task:
-        task = self.tasks[record.migration_id] = Task(record)
+        task = self.tasks[record.migration_id] = Task(record, QuorumRequest(self._state))
         self._store(task, record)
         return task
 

@@ -12,7 +12,7 @@ from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.migration.atomic.records import Phase
-from starling.cluster.core.migration.atomic.table import REPEAT_MS, MigrationTable, Task
+from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
@@ -62,7 +62,7 @@ class Target:
             is_source_gone = self._table.is_peer_shard_gone(task)
             self._table.send_status(task)
             if missing := without(task.record.slots, self._state.me.owned):
-                task.confirmations.clear()
+                task.confirmation.answers.clear()
                 task.waits_since_ms.pop("unconfirmed", None)
                 self._await_outcome(task, missing, is_source_gone)
             else:
@@ -128,7 +128,7 @@ class Target:
         is_live = source is not None and not source.failed
         if source and is_live and (task.report not in _RELEASES or source.claims & task.record.slots):
             return
-        voters = {state.me.node_id: self._records.doubted(), **task.confirmations}
+        voters = {state.me.node_id: self._records.doubted(), **task.confirmation.answers}
         may_lose = self._may_lose(state.me, task.record.slots)
         if not may_lose and state.voters.is_majority(voters):
             self._table.remove(task)
@@ -139,8 +139,7 @@ class Target:
             # Voters refuse while they have allowed a rival a greater epoch than we had.
             task.epoch_floor = None
             task.waits_since_ms.pop("unconfirmed", None)
-        if state.now_ms >= task.confirm_ms:
-            task.confirm_ms = state.now_ms + REPEAT_MS
+        if task.confirmation.is_due:
             self._ask_voters(task, state.voters.settled(voters))
 
     def _ask_voters(self, task: Task, skipped: frozenset[str]) -> None:
@@ -149,19 +148,16 @@ class Target:
         check = OwnerCheck(
             me.node_id, state.current_epoch, record.migration_id, record.slots, me.claim_fact()
         )
-        for voter in state.voters.peers:
-            if voter is not me and voter.node_id not in skipped and voter.supports(Capability.EXTENSIBLE):
-                state.send(voter, check)
+        task.confirmation.send(check, skip={me.node_id, *skipped}, needs=Capability.EXTENSIBLE)
 
     def voters_changed(self) -> None:
         for task in self._table.tasks.values():
-            task.confirmations.clear()
-            task.confirm_ms = 0
+            task.confirmation.restart()
 
     def receive_confirmation(self, voter: Peer, message: OwnerConfirmed) -> None:
         task = self._table.tasks.get(message.migration_id)
         if task is not None and message.claim_version >= task.claimed_version:
-            task.confirmations[voter.node_id] = message.doubted
+            task.confirmation.answers[voter.node_id] = message.doubted
 
     def receive_check(self, source: Peer, message: OwnerCheck) -> None:
         """Confirms that `source` owns the slots, unless we have allowed another node an epoch that would win

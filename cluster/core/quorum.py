@@ -1,0 +1,48 @@
+"""Repeats a request to the voters until a majority has answered, since the bus may lose either message."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from typing import Final, Generic, TypeVar
+
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import State
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.messages import Message
+
+REPEAT_MS: Final = 100
+"""How often an unanswered request is repeated while clients may be waiting for its outcome."""
+
+Doubts = tuple[str, ...]
+"""The primaries that a voter has voted to replace. Their own answers no longer count."""
+
+_Answer = TypeVar("_Answer")
+
+
+class QuorumRequest(Generic[_Answer]):
+    """The answers to one request, by voter, and when to ask again. Voters.is_majority() counts them."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self.answers: Final[dict[str, _Answer]] = {}
+        self.due_ms = 0
+
+    @property
+    def is_due(self) -> bool:
+        return self._state.now_ms >= self.due_ms
+
+    def restart(self) -> None:
+        """Forgets the answers, which were to an earlier request or from earlier voters."""
+        self.answers.clear()
+        self.due_ms = self._state.now_ms
+
+    def next_round(self, *, skip: Container[str] = (), repeat_ms: int = REPEAT_MS) -> list[Peer]:
+        """Returns the voters to ask now, and schedules the repetition."""
+        self.due_ms = self._state.now_ms + repeat_ms
+        return [voter for voter in self._state.voters.peers if voter.node_id not in skip]
+
+    def send(self, request: Message, *, skip: Container[str], needs: Capability | None = None) -> None:
+        """Runs a round in which all voters get the same message, unless their release lacks `needs`."""
+        for voter in self.next_round(skip=skip):
+            if needs is None or voter.supports(needs):
+                self._state.send(voter, request)
