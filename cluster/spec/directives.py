@@ -543,7 +543,7 @@ class Directives:
     cluster_port = Integer(0, 0, 65535, immutable=True)
     """Port of the cluster bus, for both TCP and UDP. 0 means the client port plus 10000."""
     cluster_gossip_fanout = Integer(3, 1, 64)
-    """How many members a node probes each period and relays each rumor to. A higher value spreads news in
+    """How many members a node probes each period and forwards each rumor to. A higher value spreads news in
     fewer hops and sends more messages per node."""
     cluster_secret = TextList(check=_bus_secrets, secret=True, shared=False)
     """Shared secret that authenticates and encrypts the cluster bus, of at least 16 characters. Up to 8 can

@@ -151,7 +151,7 @@ class FailFact:
 class UnknownFact:
     """A fact (a gossiped statement about a node) of a kind that only a later release understands.
 
-    This node acknowledges it, but neither stores nor relays it.
+    This node acknowledges it, but neither stores nor forwards it.
     """
 
     node_id: ClassVar[str] = ""
@@ -864,8 +864,8 @@ class PauseRequest(Message):
 class Published(Message):
     """A batch of Pub/Sub messages that clients of node `origin` have published.
 
-    The receiver delivers the messages to its subscribers. It also relays them to the next nodes in node id
-    order, wrapping around, up to and including node `until`. If the receiver is `until`, it relays nothing.
+    The receiver delivers the messages to its subscribers. It also forwards them to the next nodes in node id
+    order, wrapping around, up to and including node `until`. If the receiver is `until`, it forwards nothing.
 
     - `life` identifies the current run of `origin`, which numbers its messages from 1 after each restart.
     - `first` is the number of the first message in this batch.
@@ -894,7 +894,7 @@ class Published(Message):
 
 @value
 class ShardBatch(Published):
-    """A batch of SPUBLISH messages, sent directly to another node of the shard and never relayed.
+    """A batch of SPUBLISH messages, sent directly to another node of the shard and never forwarded.
 
     Its messages are numbered separately from PUBLISH messages. A node that does not advertise
     Capability.RELIABLE_PUBLISH is sent ShardPublished instead.

@@ -363,10 +363,10 @@ class Candidate:
                     # The primary may have died before its latest claim reached this voter.
                     claim = primary.claim_fact()
                     state.send(voter, Update(state.me.node_id, state.current_epoch, claim))
-                    self._relay_record(voter, primary)
+                    self._forward_record(voter, primary)
                 state.send(voter, request)
 
-    def _relay_record(self, voter: Peer, primary: Peer) -> None:
+    def _forward_record(self, voter: Peer, primary: Peer) -> None:
         """Forwards our primary's newest list of in-sync replicas to a voter that has not voted for us yet.
 
         That voter may have an older list that leaves this replica out, and would then refuse its vote

@@ -1,10 +1,10 @@
-"""Divides the recipients of a gossip message (a rumor) among relaying nodes, which forms a broadcast tree.
+"""Divides the recipients of a gossip message (a rumor) among forwarders, which forms a broadcast tree.
 
 A *duty* is the set of members that a node is responsible for sending a rumor to. In a small cluster it is a
 list of ids. In a large one it is a range of the ring of sorted ids, which two ids describe however many
-members it contains. A node splits its duty into one part per relay. The first member of each part is the
-relay, and the rest of the part becomes the relay's duty. Each member therefore receives the rumor once,
-within a logarithmic number of hops.
+members it contains. A node splits its duty into one part per forwarder. The first member of each part is the
+forwarder, and the rest of the part becomes the forwarder's duty. Each member therefore receives the rumor
+once, within a logarithmic number of hops.
 
 A range is bounded by ids rather than list indexes. Nodes with different member lists may split it
 differently, but each sends only within the range and reaches every member that it knows there.
@@ -42,7 +42,7 @@ class Arc:
 class Ring:
     """All members as the recipients of a gossip message, in id order from an index that `seed` determines.
 
-    Nodes that start to gossip the same update use the same seed, so they choose the same relaying nodes.
+    Nodes that start to gossip the same update use the same seed, so they choose the same forwarders.
     """
 
     seed: int
@@ -50,37 +50,39 @@ class Ring:
 
 Duty: TypeAlias = Names | Arc | Ring
 Part: TypeAlias = tuple[str, Names | Arc]
-"""The id of a node that relays a gossip message, and the members that it must forward the message to."""
+"""The id of a node that forwards a gossip message, and the members that it must forward the message to."""
 
 
 def split(
     duty: Duty,
     parts: int,
     member_ids: Sequence[str],
-    can_relay: Callable[[str], bool],
+    can_forward: Callable[[str], bool],
     is_leaf: Callable[[str], bool] = lambda _: False,
 ) -> list[Part]:
     """Splits the recipients of a gossip message (`duty`) into at most `parts` groups of about equal size.
 
-    Returns each group as its first member, which relays the message, and the rest. `member_ids` must be
-    sorted. A member for which the `can_relay` callback is false (this node, or a failing one) is skipped in
+    Returns each group as its first member, which forwards the message, and the rest. `member_ids` must be
+    sorted. A member for which the `can_forward` callback is false (this node, or a failing one) is skipped in
     favor of the next. If `is_leaf` is true for it, it is returned as well, with no members to forward to.
     """
     if isinstance(duty, Names):
-        relays = [node_id for node_id in duty.ids if can_relay(node_id)]
-        leaves = [(node_id, Names(())) for node_id in duty.ids if is_leaf(node_id) and not can_relay(node_id)]
-        return [*_split_names(relays, parts), *leaves]
+        forwarders = [node_id for node_id in duty.ids if can_forward(node_id)]
+        leaves = [
+            (node_id, Names(())) for node_id in duty.ids if is_leaf(node_id) and not can_forward(node_id)
+        ]
+        return [*_split_names(forwarders, parts), *leaves]
     start, count = _span(duty, member_ids)
     result: list[Part] = []
     for part in range(parts):
         first, end = count * part // parts, count * (part + 1) // parts
-        while first < end and not can_relay(node_id := member_ids[(start + first) % len(member_ids)]):
+        while first < end and not can_forward(node_id := member_ids[(start + first) % len(member_ids)]):
             if is_leaf(node_id):
                 result.append((node_id, Arc(node_id, node_id)))
             first += 1
         if first < end:
-            relay = member_ids[(start + first) % len(member_ids)]
-            result.append((relay, Arc(relay, member_ids[(start + end - 1) % len(member_ids)])))
+            forwarder = member_ids[(start + first) % len(member_ids)]
+            result.append((forwarder, Arc(forwarder, member_ids[(start + end - 1) % len(member_ids)])))
     return result
 
 

@@ -4,8 +4,8 @@ A *fact* is a versioned statement about one node: its address, its slot claim, o
 FAIL. A *rumor* is a fact that is being spread. This is rumor mongering (Demers et al., "Epidemic algorithms
 for replicated database maintenance", 1987) with explicit tracking of the recipients. It takes the place of
 SWIM's piggybacking on probes. A node that must send a rumor to a set of members (its *duty*, see
-delegation.py) splits the set among cluster-gossip-fanout relays. Each relay acks the rumor and immediately
-splits its own part in the same way.
+delegation.py) splits the set among cluster-gossip-fanout forwarders. Each forwarder acks the rumor and
+immediately splits its own part in the same way.
 
 Up to BITMAP_MEMBERS members, the recipients are tracked in a bitmap over the sorted member ids. In a rumor
 the bitmap marks every member that the receiver need not send to. In an ack it marks the members that the
@@ -15,10 +15,10 @@ end of the range that starts after the receiver.
 Failure handling:
 
 - A rumor or its ack is lost: the rumor is resent after a few round trips.
-- A relay has missed probes or is PFAIL: it gets the rumor with an empty duty, and fewer retries.
-- A relay is dead: after SENDS_BEFORE_TAKE_OVER attempts its part is split among the next relays, and after
-  SENDS_MAX the relay is given up. (At 5% loss, three attempts in a row fail for one node in 8000, which is
-  too often to give up.) If a relay acks and then dies, its part misses the rumor.
+- A forwarder has missed probes or is PFAIL: it gets the rumor with an empty duty, and fewer retries.
+- A forwarder is dead: after SENDS_BEFORE_TAKE_OVER attempts its part is split among the next forwarders, and
+  after SENDS_MAX the forwarder is given up. (At 5% loss, three attempts in a row fail for one node in 8000,
+  which is too often to give up.) If a forwarder acks and then dies, its part misses the rumor.
 - Member lists differ, during a join or FORGET: the receiver cannot interpret the bitmap and accepts no duty,
   so the sender reaches that part itself. A ring range means the same to every node, but a node cannot send to
   a member that it does not know.
@@ -114,7 +114,7 @@ class Spreading:
                 return None
             self.ranges.append(duty)
         # A Ring duty is not recorded. This node is on the ring too, and may later be handed a range of it by
-        # a relay that relies on it to cover that range.
+        # a forwarder that relies on it to cover that range.
         return duty
 
     def open_names(self, duty: Names) -> Names:
@@ -128,7 +128,7 @@ class _Batch:
     it to. The batch is kept for resending until it is acked.
     """
 
-    relay: str
+    forwarder: str
     items: list[tuple[Spreading, Names | Arc]]
     sent_ms: int
     due_ms: int
@@ -356,7 +356,7 @@ class Gossip:
 
     def receive_acks(self, source: Peer, message: RumorAcks) -> None:
         sent = self._batches.get(message.number)
-        if sent is None or sent.relay != source.node_id or len(message.acks) != len(sent.items):
+        if sent is None or sent.forwarder != source.node_id or len(message.acks) != len(sent.items):
             return
         del self._batches[message.number]
         if sent.sends == 1:
@@ -369,7 +369,7 @@ class Gossip:
         self, sent: _Batch, spreading: Spreading, part: Names | Arc, ack: RumorAck, members_hash: int
     ) -> None:
         if ack.has_fact:
-            spreading.has.add(sent.relay)
+            spreading.has.add(sent.forwarder)
         else:
             self._try_again(sent, spreading, part)
         if isinstance(part, Names):
@@ -385,8 +385,8 @@ class Gossip:
 
     def _try_again(self, sent: _Batch, spreading: Spreading, part: Names | Arc) -> None:
         """Schedules an update to be resent to a node that does not yet know the member it is about."""
-        without_duty = [(spreading, _empty_duty(part, sent.relay))]
-        self._await_ack(_Batch(sent.relay, without_duty, sent.sent_ms, 0, sent.sends))
+        without_duty = [(spreading, _empty_duty(part, sent.forwarder))]
+        self._await_ack(_Batch(sent.forwarder, without_duty, sent.sent_ms, 0, sent.sends))
 
     # Sending
 
@@ -440,13 +440,13 @@ class Gossip:
                 # Members that may be dead are not sent suspicions about other members.
                 is_leaf = _never if key[1] else self._is_leaf
                 fanout, member_ids = self._state.settings.gossip_fanout, self._state.member_ids
-                parts[key] = split(duty, fanout, member_ids, self._can_relay, is_leaf)
-            for relay, part in parts[key]:
-                loads.setdefault(relay, []).append((spreading, part))
-        for relay, items in loads.items():
-            self._send(relay, items)
+                parts[key] = split(duty, fanout, member_ids, self._can_forward, is_leaf)
+            for forwarder, part in parts[key]:
+                loads.setdefault(forwarder, []).append((spreading, part))
+        for forwarder, items in loads.items():
+            self._send(forwarder, items)
 
-    def _can_relay(self, node_id: str) -> bool:
+    def _can_forward(self, node_id: str) -> bool:
         state = self._state
         return node_id != state.me.node_id and node_id in state.peers and not self._is_doubtful(node_id)
 
@@ -464,30 +464,31 @@ class Gossip:
 
     def _repeat(self, number: int, sent: _Batch) -> None:
         items = [item for item in sent.items if self._is_current(item[0])]
-        # A relay that got the fact from another node has not agreed to forward it to these members, so choose
-        # new relays for them.
-        self._open += [item for item in items if sent.relay in item[0].has]
-        items = [item for item in items if sent.relay not in item[0].has]
-        if self._state.member(sent.relay) is None:
-            # The relay has been forgotten, but the members that it was to forward to still need the rumor.
+        # A forwarder that got the fact from another node has not agreed to forward it to these members, so
+        # choose new forwarders for them.
+        self._open += [item for item in items if sent.forwarder in item[0].has]
+        items = [item for item in items if sent.forwarder not in item[0].has]
+        if self._state.member(sent.forwarder) is None:
+            # The forwarder has been forgotten, but the members that it was to forward to still need the
+            # rumor.
             self._open += items
             return
-        if sent.sends <= SENDS_BEFORE_TAKE_OVER and self._is_doubtful(sent.relay):
+        if sent.sends <= SENDS_BEFORE_TAKE_OVER and self._is_doubtful(sent.forwarder):
             self._open += items
             if sent.sends >= SENDS_TO_DOUBTFUL:
                 return
-            items = [(spreading, _empty_duty(part, sent.relay)) for spreading, part in items]
+            items = [(spreading, _empty_duty(part, sent.forwarder)) for spreading, part in items]
         elif sent.sends == SENDS_BEFORE_TAKE_OVER:
-            # Reach the relay's recipients through other relays, so that they stop waiting for it.
+            # Reach the forwarder's recipients through other forwarders, so that they stop waiting for it.
             self._open += items
-            items = [(spreading, _empty_duty(part, sent.relay)) for spreading, part in items]
+            items = [(spreading, _empty_duty(part, sent.forwarder)) for spreading, part in items]
         if items and sent.sends < SENDS_MAX:
             sent.items = items
             sent.sends += 1
             self._send_batch(sent, [self._rumor(*item) for item in items], number)
 
-    def _send(self, relay: str, items: list[tuple[Spreading, Names | Arc]]) -> None:
-        """Sends `relay` updates, each with the members to forward it to, in as few datagrams as possible."""
+    def _send(self, forwarder: str, items: list[tuple[Spreading, Names | Arc]]) -> None:
+        """Sends updates, each with the members to forward it to, in as few datagrams as possible."""
         batch: list[tuple[Spreading, Names | Arc]] = []
         rumors: list[Rumor] = []
         bytes_left = DATAGRAM_BYTES_MAX - RUMORS_BYTES
@@ -496,16 +497,16 @@ class Gossip:
             size = rumor_bytes(rumor)
             is_full = size > bytes_left or len(batch) == RUMORS_MAX
             if batch and is_full and not (len(batch) == 1 and _share_link(rumors[0], rumor)):
-                self._send_batch(_Batch(relay, batch, self._state.now_ms, 0), rumors)
+                self._send_batch(_Batch(forwarder, batch, self._state.now_ms, 0), rumors)
                 batch, rumors, bytes_left = [], [], DATAGRAM_BYTES_MAX - RUMORS_BYTES
             batch.append(item)
             rumors.append(rumor)
             bytes_left -= size
-        self._send_batch(_Batch(relay, batch, self._state.now_ms, 0), rumors)
+        self._send_batch(_Batch(forwarder, batch, self._state.now_ms, 0), rumors)
 
     def _send_batch(self, sent: _Batch, rumors: Iterable[Rumor], number: int = 0) -> None:
         state = self._state
-        peer = state.member(sent.relay)
+        peer = state.member(sent.forwarder)
         if peer is None:
             return
         number = self._await_ack(sent, number)
@@ -549,9 +550,9 @@ class Gossip:
         return bitmap
 
 
-def _empty_duty(part: Names | Arc, relay: str) -> Names | Arc:
+def _empty_duty(part: Names | Arc, forwarder: str) -> Names | Arc:
     """Returns an empty set of recipients in the same form as `part`: an id list or an id range."""
-    return Names(()) if isinstance(part, Names) else Arc(relay, relay)
+    return Names(()) if isinstance(part, Names) else Arc(forwarder, forwarder)
 
 
 def _share_link(first: Rumor, second: Rumor) -> bool:

@@ -5,7 +5,7 @@ a message that it accepts but never sends: Rumors without a rumor. Every release
 RumorAcks. Later releases append their capabilities to the answer, which is safe because only they send the
 query. So an answer without capabilities identifies 41037ec, and no answer leaves them unknown.
 
-Nodes ask each other directly because an old node would not relay the information. A node asks:
+Nodes ask each other directly because an old node would not forward the information. A node asks:
 - every member after its own start, and each member that joins;
 - a member whose query says that it has just started: it may have been upgraded;
 - a member whose incarnation passes the `valid_until` of its last answer. That bound is stored in the member's
@@ -14,7 +14,7 @@ Nodes ask each other directly because an old node would not relay the informatio
 The previous answer stays in force until the new one arrives. A cluster at rest sends no queries.
 
 The answer also carries the address that the member announces to clients (`Peer.client_endpoint`), because old
-nodes would not relay that either. In an unsharded cluster it adds the standalone ports and the relay key.
+nodes would not forward that either. In an unsharded cluster it adds the standalone ports and the relay key.
 """
 
 from __future__ import annotations

@@ -21,8 +21,8 @@ GAP_MS = 3_000
 """How long to wait for a missing Pub/Sub message before skipping it.
 
 This applies to messages that may never be retransmitted: those published before this node started, and those
-relayed by the oldest supported Starling release. Any other message may still be held by a paused node, so the
-wait for it is extended to at least the node timeout.
+forwarded by the oldest supported Starling release. Any other message may still be held by a paused node, so
+the wait for it is extended to at least the node timeout.
 """
 
 LATE_MS = 100

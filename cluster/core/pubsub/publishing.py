@@ -1,19 +1,19 @@
 """Carries PUBLISH to all nodes, and SPUBLISH to the nodes of the publisher's shard.
 
 In a small cluster the publisher sends to every member. In a larger one PUBLISH follows the tree that rumors
-use (delegation.py): the ring of ids after the publisher is split among cluster-gossip-fanout relays, each of
-which splits its range again. All trees have the same shape, so a node keeps links to the same few others.
+use (delegation.py): the ring of ids after the publisher is split among cluster-gossip-fanout forwarders, each
+of which splits its range again. All trees have the same shape, so a node keeps links to the same few others.
 Either way a message costs one frame per node, and a frame holds all that was published in one loop iteration.
 
 Every hop keeps a frame until it is acknowledged (outbox.py), and the receiver restores the
-publisher's order (inbox.py). After two timeouts the range of a silent relay goes to the next ones,
+publisher's order (inbox.py). After two timeouts the range of a silent forwarder goes to the next ones,
 so that a paused or dead node delays only its own subscribers.
 
 Messages for a member are dropped, and counted, when:
 - it is marked FAIL, or acknowledges nothing for twice the node timeout;
 - its backlog exceeds cluster-link-sendbuf-limit;
 - it runs release 41037ec and the message needs more than one frame.
-A relay that dies loses what it had acknowledged but not forwarded. The receivers count that as a gap.
+A forwarder that dies loses what it had acknowledged but not forwarded. The receivers count that as a gap.
 """
 
 from __future__ import annotations
@@ -35,7 +35,8 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX
 
 DIRECT_NODES_MAX = 10
-"""In a cluster of up to this many nodes, PUBLISH is sent directly to every node instead of being relayed."""
+"""In a cluster of up to this many nodes, PUBLISH is sent directly to every node instead of being forwarded.
+"""
 
 ACK_DELAY_MS = 20
 """How long an ack is delayed, so that one ack can cover several frames."""
@@ -73,7 +74,7 @@ class _Receiver:
 
 
 class Publishing:
-    """Sends our clients' messages, relays those of other nodes, and delivers them to our subscribers."""
+    """Sends our clients' messages, forwards those of other nodes, and delivers them to our subscribers."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -122,7 +123,7 @@ class Publishing:
                 self._next[sharded] += len(batch)
                 message = kind(me, 0, me, self._life, first, batch, 0, me, 0, part, parts, *after)
                 if direct_ids is None:
-                    self._relay(message, Arc(me, state.member_ids[(state.member_index(me) or 0) - 1]))
+                    self._forward(message, Arc(me, state.member_ids[(state.member_index(me) or 0) - 1]))
                 for node_id in direct_ids or ():
                     self._send_to_leaf(state.peers[node_id], message)
         return self.deadline_ms()
@@ -131,7 +132,7 @@ class Publishing:
         """Returns the ids of the nodes to which this node sends a PUBLISH or, if `sharded`, an SPUBLISH
         directly.
 
-        Returns None if the cluster is so large that a PUBLISH is relayed through other nodes.
+        Returns None if the cluster is so large that a PUBLISH is forwarded through other nodes.
         """
         state = self._state
         ids: Iterable[str] = state.member_ids
@@ -144,12 +145,12 @@ class Publishing:
 
     # Sending
 
-    def _relay(self, message: bus.Published, duty: Arc) -> None:
-        """Forwards a frame to the id range `duty`, split among a few members that each relay a share."""
+    def _forward(self, message: bus.Published, duty: Arc) -> None:
+        """Forwards a frame to the id range `duty`, split among a few members that each forward a share."""
         state = self._state
         leaves: list[Peer] = []
 
-        def can_relay(node_id: str) -> bool:
+        def can_forward(node_id: str) -> bool:
             peer = state.member(node_id)
             if peer is None:
                 return False
@@ -158,7 +159,7 @@ class Publishing:
                 return False
             return True
 
-        for node_id, part in split(duty, state.settings.gossip_fanout, state.member_ids, can_relay):
+        for node_id, part in split(duty, state.settings.gossip_fanout, state.member_ids, can_forward):
             assert isinstance(part, Arc)
             self._enqueue(state.peers[node_id], message, part.until)
         for peer in leaves:
@@ -273,7 +274,7 @@ class Publishing:
             message = frame.message
             if message.until != node_id:
                 frame.message = replace(message, until=node_id)
-                self._relay(message, Arc(node_id, message.until))
+                self._forward(message, Arc(node_id, message.until))
 
     def _give_up(self, node_id: str, outbox: PublishOutbox) -> None:
         self._waiting.pop(node_id, None)
@@ -313,7 +314,7 @@ class Publishing:
         if message.origin == state.me.node_id:
             return
         if message.until != state.me.node_id and type(message) is bus.Published:
-            self._relay(message, Arc(state.me.node_id, message.until))
+            self._forward(message, Arc(state.me.node_id, message.until))
         if state.member(message.origin) is not None and message.life <= bus.COUNTER_MAX:
             self._inbox.take(source, message)
         else:

@@ -27,7 +27,7 @@ FAIL: Final = 3
 
 KINDS: Final[dict[int, tuple[type[Message], ...]]] = {
     0: (Probe,),  # PING
-    1: (Ack, IndirectAck),  # PONG, direct or relayed
+    1: (Ack, IndirectAck),  # PONG, direct or forwarded
     2: (Meet,),
     4: (Published,),
     5: (VoteRequest,),

@@ -317,7 +317,7 @@ def test_a_successors_record_is_rejected_while_the_old_primarys_lease_may_hold()
     assert is_stored(send_record(core, 2, record(2, 3, term=9)))
 
 
-def test_a_record_is_taken_only_from_its_primary_or_relayed_by_its_replica() -> None:
+def test_a_record_is_taken_only_from_its_primary_or_forwarded_by_its_replica() -> None:
     core = voter()
     assert not sent(send_record(core, 4, record(1, 2)), bus.InSyncAck)
     assert not is_stored(send_record(core, 2, record(2, 3)))

@@ -17,12 +17,12 @@ def everyone(node_id: str) -> bool:
 def reached(
     duty: Duty, parts: int, member_ids: tuple[str, ...], dead: frozenset[str] = frozenset()
 ) -> list[str]:
-    """Returns all members that a gossip message reaches when its recipients (`duty`) are split among relaying
-    nodes, each of which splits its share again.
+    """Returns all members that a gossip message reaches when its recipients (`duty`) are split among
+    forwarders, each of which splits its share again.
     """
     found = []
-    for relay, rest in split(duty, parts, member_ids, lambda node_id: node_id not in dead):
-        found.append(relay)
+    for forwarder, rest in split(duty, parts, member_ids, lambda node_id: node_id not in dead):
+        found.append(forwarder)
         found += reached(rest, parts, member_ids, dead)
     return found
 
@@ -61,8 +61,10 @@ def test_a_leaf_gets_the_rumor_with_an_empty_duty() -> None:
     parts = split(
         Arc("000", "029"), 3, member_ids, lambda node_id: node_id not in leaves, leaves.__contains__
     )
-    assert [(relay, rest) for relay, rest in parts if relay in leaves] == [
-        (leaf, Arc(leaf, leaf)) for leaf in ("001", "011", "012") if leaf in {relay for relay, _ in parts}
+    assert [(forwarder, rest) for forwarder, rest in parts if forwarder in leaves] == [
+        (leaf, Arc(leaf, leaf))
+        for leaf in ("001", "011", "012")
+        if leaf in {forwarder for forwarder, _ in parts}
     ]
     assert ("001", Arc("001", "001")) in parts
     named = split(
@@ -72,7 +74,7 @@ def test_a_leaf_gets_the_rumor_with_an_empty_duty() -> None:
     assert len(named) == 3
 
 
-def test_relays_get_about_equal_parts() -> None:
+def test_forwarders_get_about_equal_parts() -> None:
     member_ids = tuple(f"{number:03d}" for number in range(91))
     sizes = [
         len(reached(rest, 3, member_ids)) for _, rest in split(Arc("000", "090"), 3, member_ids, everyone)

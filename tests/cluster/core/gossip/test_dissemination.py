@@ -102,17 +102,17 @@ class RumorTracker:
         return self._known.setdefault(key, set())
 
     def _check(self, node: CoreNode, to: Address, message: Rumors) -> None:
-        relay = self._cluster.by_address[to]
-        self._in_flight[node.name, relay.core.me.node_id, message.number] = message.rumors
+        forwarder = self._cluster.by_address[to]
+        self._in_flight[node.name, forwarder.core.me.node_id, message.number] = message.rumors
         self.sends += len(message.rumors)
         for each in message.rumors:
-            if relay.core.me.node_id in self._of(node, each):
-                self.violations.append(f"{node.name} sends {relay.name} {each.fact}")
+            if forwarder.core.me.node_id in self._of(node, each):
+                self.violations.append(f"{node.name} sends {forwarder.name} {each.fact}")
             times = self._times.setdefault(_key(node, each), Counter())
-            times[relay.name] += 1
-            if times[relay.name] > SENDS_MAX:
+            times[forwarder.name] += 1
+            if times[forwarder.name] > SENDS_MAX:
                 self.violations.append(
-                    f"{node.name} sends {relay.name} {times[relay.name]} times {each.fact}"
+                    f"{node.name} sends {forwarder.name} {times[forwarder.name]} times {each.fact}"
                 )
 
 
@@ -199,7 +199,7 @@ def test_nodes_that_start_the_same_rumor_do_not_rely_on_each_other_in_a_cycle(si
         assert all(fact.node_id in node.core.failing for node in cluster.running())
 
 
-def test_dead_relays_are_bypassed() -> None:
+def test_dead_forwarders_are_bypassed() -> None:
     cluster = Cluster(4)
     cluster.load(80)
     cluster.run(1000)
@@ -209,14 +209,14 @@ def test_dead_relays_are_bypassed() -> None:
     assert cluster.run_until(lambda: equal(cluster), 500) < 300
 
 
-def test_the_duty_of_a_forgotten_relay_is_reassigned() -> None:
+def test_the_duty_of_a_forgotten_forwarder_is_reassigned() -> None:
     cluster = Cluster(4)
     cluster.load(80)
     cluster.run(1000)
     cluster.execute("n1", BumpEpoch())
-    relay = next(name for _, source, name, message in cluster.sent[::-1] if isinstance(message, Rumors))
-    cluster.kill(relay)
-    cluster.execute("n1", Forget(cluster.id(relay)))
+    forwarder = next(name for _, source, name, message in cluster.sent[::-1] if isinstance(message, Rumors))
+    cluster.kill(forwarder)
+    cluster.execute("n1", Forget(cluster.id(forwarder)))
     me, epoch = cluster.id("n1"), cluster.core("n1").me.config_epoch
     took_ms = cluster.run_until(
         lambda: all(node.core.peers[me].config_epoch == epoch for node in cluster.running()), 2000
@@ -323,7 +323,7 @@ def test_acks_that_match_no_sent_batch_are_ignored() -> None:
     assert not is_idle(core)
 
 
-def test_the_sender_covers_a_duty_that_the_relay_declines() -> None:
+def test_the_sender_covers_a_duty_that_the_forwarder_declines() -> None:
     core = make_core(gossip_fanout=1)
     for number in (1, 2, 3):
         add_member(core, number)
@@ -341,7 +341,7 @@ def test_the_sender_covers_a_duty_that_the_relay_declines() -> None:
     assert is_idle(core)
 
 
-def test_a_duplicate_rumor_is_acked_again_but_relayed_once() -> None:
+def test_a_duplicate_rumor_is_acked_again_but_forwarded_once() -> None:
     core = make_core()
     add_member(core, 1)
     add_member(core, 2)
@@ -365,7 +365,7 @@ def test_a_bitmap_over_a_different_member_list_is_not_used() -> None:
     assert not sent(effects, Rumors)
 
 
-def test_a_ring_range_is_relayed_only_once() -> None:
+def test_a_ring_range_is_forwarded_only_once() -> None:
     core = make_core()
     for number in range(1, 5):
         add_member(core, number)
@@ -378,13 +378,13 @@ def test_a_ring_range_is_relayed_only_once() -> None:
     assert not sent(deliver(core, 1, message), Rumors)
 
 
-def test_a_relay_that_acked_one_range_is_not_resent_another() -> None:
+def test_a_forwarder_that_acked_one_range_is_not_resent_another() -> None:
     core = make_core(gossip_fanout=1)
     for number in range(1, 5):
         add_member(core, number)
     mine = core.me.node_id
     around = sorted([mine, *(node_id(number) for number in range(1, 5))])
-    relay, second, third, fourth = [*around[around.index(mine) + 1 :], *around[: around.index(mine)]]
+    forwarder, second, third, fourth = [*around[around.index(mine) + 1 :], *around[: around.index(mine)]]
     fact = MemberFact(third, 9, "10.0.0.1", 7101, 17101)
     sends = []
     for source, until in ((third, second), (fourth, fourth)):
@@ -393,7 +393,7 @@ def test_a_relay_that_acked_one_range_is_not_resent_another() -> None:
     assert [send.to for send in sends] == [sends[0].to] * 2
     first = sends[0].message
     assert isinstance(first, Rumors)
-    deliver(core, int(relay, 16), RumorAcks(relay, 0, first.number, 0, (RumorAck(True, ALL),)))
+    deliver(core, int(forwarder, 16), RumorAcks(forwarder, 0, first.number, 0, (RumorAck(True, ALL),)))
     core.now_ms += PERIOD_MS * PERIODS_MIN // 2
     core._gossip.tick()
     core._gossip.flush()

@@ -243,7 +243,7 @@ def test_a_doubt_or_failure_report_makes_only_voters_probe_the_suspect() -> None
             assert [send.to.port for send in sent(effects, bus.Probe)] == probed
 
 
-def test_a_doubt_about_an_old_incarnation_is_not_relayed() -> None:
+def test_a_doubt_about_an_old_incarnation_is_not_forwarded() -> None:
     core = make_core()
     add_member(core, 1)
     add_member(core, 2)

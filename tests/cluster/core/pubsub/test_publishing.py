@@ -149,20 +149,20 @@ def test_breaking_links_neither_lose_nor_reorder_messages() -> None:
         assert pubsub.lists("n3") == [messages] * 11
 
 
-def test_members_behind_a_dead_relay_still_get_the_message() -> None:
+def test_members_behind_a_dead_forwarder_still_get_the_message() -> None:
     pubsub = PubSubCluster(12)
     pubsub.publish("n1", b"0")
     pubsub.cluster.run(300)
     ring = sorted(pubsub.cluster.nodes, key=pubsub.cluster.id)
-    # The publisher's successor on the ring is the relay for the first range.
-    relay = ring[(ring.index("n1") + 1) % 12]
-    pubsub.cluster.kill(relay)
+    # The publisher's successor on the ring is the forwarder for the first range.
+    forwarder = ring[(ring.index("n1") + 1) % 12]
+    pubsub.cluster.kill(forwarder)
     pubsub.publish("n1", b"1")
     pubsub.cluster.run(100)
     pubsub.publish("n1", b"2")
     pubsub.cluster.run(3000)
     assert pubsub.lists("n1") == [[b"0", b"1", b"2"]] * 10
-    # Later messages bypass the dead relay at once.
+    # Later messages bypass the dead forwarder at once.
     pubsub.publish("n1", b"3")
     pubsub.cluster.run(20)
     assert pubsub.lists("n1") == [[b"0", b"1", b"2", b"3"]] * 10
@@ -261,7 +261,7 @@ def test_an_ack_covers_one_range_of_consecutive_frames() -> None:
     ]  # fmt: skip
 
 
-def test_a_duplicate_frame_is_relayed_once_even_after_later_frames() -> None:
+def test_a_duplicate_frame_is_forwarded_once_even_after_later_frames() -> None:
     core = make_core()
     for number in range(1, 5):
         add_member(core, number)
@@ -291,7 +291,7 @@ def numbered(count, size):
 
 def next_on_the_ring(pubsub, name):
     """Returns the name of the node with the next higher id, wrapping around. In a large cluster it is the
-    first node that relays the messages published on `name`.
+    first node that forwards the messages published on `name`.
     """
     ring = sorted(pubsub.cluster.nodes, key=pubsub.cluster.id)
     return ring[(ring.index(name) + 1) % len(ring)]
@@ -324,15 +324,15 @@ def test_a_node_that_was_paused_gets_every_message(primaries, sharded):
     assert pubsub.cluster.core("n1").stats.publish_dropped == 0
 
 
-def test_a_relay_that_is_paused_after_it_acknowledged_loses_nothing():
+def test_a_forwarder_that_is_paused_after_it_acknowledged_loses_nothing():
     pubsub = PubSubCluster(16)
-    cluster, relay = pubsub.cluster, next_on_the_ring(pubsub, "n1")
+    cluster, forwarder = pubsub.cluster, next_on_the_ring(pubsub, "n1")
     pubsub.publish("n1", b"0")
     cluster.run(100)
-    cluster.cut = lambda source, target: source.name == relay and target.name != "n1"
+    cluster.cut = lambda source, target: source.name == forwarder and target.name != "n1"
     pubsub.publish("n1", b"1")
     cluster.run(100)
-    resume = pause(pubsub, relay)
+    resume = pause(pubsub, forwarder)
     cluster.heal()
     pubsub.publish("n1", b"2")
     cluster.run(6000)

@@ -61,7 +61,7 @@ def test_a_claim_that_needs_tcp_shares_its_message_with_the_member_fact():
     assert kinds_sent(core, core.me.node_id) == [{ClaimFact, MemberFact}]
 
 
-def test_a_relay_forwards_such_a_claim_and_member_fact_together():
+def test_a_forwarder_forwards_such_a_claim_and_member_fact_together():
     core = make_core()
     add_member(core, 1, slots=range(1), epoch=4)
     add_member(core, 2, slots=range(1, 2), epoch=5)
