@@ -20,7 +20,7 @@ _Answer = TypeVar("_Answer")
 
 
 class QuorumRequest(Generic[_Answer]):
-    """The answers to one request, by voter, and when to ask again. Voters.is_majority() counts them."""
+    """The answers to one request, by voter, and when to ask again. VoterSet.is_majority() counts them."""
 
     def __init__(self, state: State) -> None:
         self._state = state

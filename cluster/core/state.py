@@ -30,7 +30,7 @@ from starling.cluster.core.migration.atomic.records import HELD, SlotMigration, 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import Settings
 from starling.cluster.core.slots.marks import MarkKind, Marks, SlotMark
-from starling.cluster.core.voters import ListedMembers, ListedNodes, SavedVoterList, SlotOwners, Voters
+from starling.cluster.core.voters import ListedMembers, ListedNodes, SavedVoterList, SlotOwners, VoterSet
 from starling.protocol.gossip.autopilot_state import ClusterConfig
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Message, SyncRecord, VoterList
@@ -110,7 +110,7 @@ class State:
     - `removed`: the ids in `config.removed`, which never become members again.
     """
 
-    voters: Voters
+    voters: VoterSet
 
     def __init__(
         self, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: SharedView | None = None

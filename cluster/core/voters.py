@@ -44,7 +44,7 @@ class SavedVoterList:
         return self.accepted is None and version == self.stated_version
 
 
-class Voters(ABC):
+class VoterSet(ABC):
     """The current voters, in this node's view. `node_id in voters` tests for one."""
 
     noun = "primaries"
@@ -108,7 +108,7 @@ class Voters(ABC):
         return frozenset(answers if replaced.isdisjoint(answers) else ())
 
 
-class SlotOwners(Voters):
+class SlotOwners(VoterSet):
     """The voters of a sharded cluster without a list. A failover passes a primary's vote to its successor."""
 
     @property
@@ -127,7 +127,7 @@ class SlotOwners(Voters):
         return set(doubted)
 
 
-class ListedNodes(Voters):
+class ListedNodes(VoterSet):
     """Voters by node id."""
 
     keep_their_votes = True

@@ -13,7 +13,7 @@ from starling.cluster.core.nodes_format import SavedView
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
-from starling.cluster.core.voters import Voters
+from starling.cluster.core.voters import VoterSet
 from starling.protocol.gossip.messages import Vote
 from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.fault_search import Plan, run_checked, try_seed
@@ -75,7 +75,7 @@ def test_core_that_does_not_persist_its_votes_is_found(monkeypatch: pytest.Monke
 
 
 def test_core_with_too_small_a_quorum_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Voters, "quorum", property(lambda voters: len(voters.ids) // 2))
+    monkeypatch.setattr(VoterSet, "quorum", property(lambda voters: len(voters.ids) // 2))
     broken = next(found for found in map(try_seed, range(100)) if found is not None)
     assert "FAIL by" in broken.reason or "win epoch" in broken.reason
 
