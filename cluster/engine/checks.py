@@ -320,7 +320,7 @@ def check_read_only_replica(server: Server, request: Request) -> Reply:
     """Rejects writes on a read-only replica, and on a primary that is the target of an unfinished import."""
     if server.replication.primary is not None:
         return READ_ONLY if server.options.replica_read_only and request.any("write") else PASS
-    if not server.slot_state.import_stage or request.entry.name.startswith("cluster|import"):
+    if not server.import_stage.name or request.entry.name.startswith("cluster|import"):
         return PASS
     return IMPORTING if request.any("write") else PASS
 

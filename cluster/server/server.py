@@ -14,6 +14,7 @@ from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.server.cluster_events import ClusterEvents
 from starling.cluster.server.host import Host
+from starling.cluster.server.import_stage import ImportStage
 from starling.cluster.server.latency import slow_threshold_usec
 from starling.cluster.server.maintenance import MaintenanceNotifications
 from starling.cluster.server.memory_accounting import MemoryAccounting
@@ -388,6 +389,10 @@ class Server:
                 f"Failed to load a function library from the snapshot; keeping only its code: {reason}",
             )
 
+    @property
+    def import_stage(self) -> ImportStage:
+        return self.slot_state.import_stage
+
     def restore_slot_state(self, aux: dict[bytes, bytes]) -> None:
         """Restores which slots and keys were being migrated from the auxiliary fields of a loaded RDB file.
         Invalid data is logged and ignored.
@@ -563,7 +568,7 @@ class Server:
             or self.aof_buffer.error
             or self.tracking.exceeds(options.tracking_table_max_keys)
         )
-        self.refuses_writes = bool(self.lacks_in_sync_replicas or self.slot_state.import_stage)
+        self.refuses_writes = bool(self.lacks_in_sync_replicas or self.import_stage.name)
         self.fast_path_allowed = self.read_fast_path_allowed and not (
             self.refuses_writes or options.min_replicas_to_write
         )
@@ -575,7 +580,7 @@ class Server:
         self.replication.offset_frozen = not self._pauses.keys().isdisjoint(("failover", "shutdown"))
         is_replica = self.replication.primary is not None
         self._pauses_expiry = self._pauses_expiry and bool(self._pauses)
-        deletes = not (is_replica or self._pauses_expiry or self._loading or self.slot_state.import_stage)
+        deletes = not (is_replica or self._pauses_expiry or self._loading or self.import_stage.name)
         self.aof_buffer.has_timestamps = options.aof_timestamp_enabled
         self.events.configure(options.notify_keyspace_events)
         self.update_keyspace_hooks()

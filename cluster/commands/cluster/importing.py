@@ -26,14 +26,14 @@ _NOT_DATA_COMMANDS = ("eval", "fcall", "migrate", "cluster")
          complexity="O(N) for the N keys of an unfinished import")  # fmt: skip
 def cluster_import(ctx: Context, *args: bytes) -> Reply:
     """Starts, aborts, completes or ends the import of another server's data into an unsharded cluster."""
-    server, state = ctx.server, ctx.server.slot_state
+    server, stage = ctx.server, ctx.server.import_stage
     _require_primary(ctx)
     match [arg.upper() for arg in args]:
         case [b"START"]:
-            if not state.import_stage and (server.stored_count() or server.scripting.libraries.codes()):
+            if not stage.name and (server.stored_count() or server.scripting.libraries.codes()):
                 raise CommandError("ERR The cluster has keys or functions")
-            state.importer = ctx.session.id, server.replication.id
-            state.publish_import_stage(COPYING)
+            stage.importer = ctx.session.id, server.replication.id
+            stage.publish(COPYING)
             _apply(ctx, 0, _DISCARD)
         case [b"ABORT"]:
             _require_importer(ctx)
@@ -41,13 +41,13 @@ def cluster_import(ctx: Context, *args: bytes) -> Reply:
             # A replica that took over between the two must not accept writes with part of the data.
             server.runner.after_request(lambda: _end(server))
         case [b"COMPLETE"]:
-            if state.import_stage != COMPLETE:
+            if stage.name != COMPLETE:
                 _require_importer(ctx)
-            state.publish_import_stage(COMPLETE)
-        case [b"END"] if state.import_stage == COPYING:
+            stage.publish(COMPLETE)
+        case [b"END"] if stage.name == COPYING:
             raise CommandError("ERR The import is not complete")
         case [b"END"] | [b"END", b"FORCE"]:
-            state.publish_import_stage("")
+            stage.publish("")
         case _:
             raise CommandError(SYNTAX)
     ctx.session.write_offset = server.replication.offset
@@ -72,7 +72,7 @@ def cluster_importapply(ctx: Context, database: bytes, *args: bytes) -> Reply:
 
 
 def _end(server: Server) -> None:
-    server.slot_state.publish_import_stage("")
+    server.import_stage.publish("")
     server.refresh()
 
 
@@ -85,10 +85,10 @@ def _require_primary(ctx: Context) -> None:
 
 
 def _require_importer(ctx: Context) -> None:
-    state = ctx.server.slot_state
-    if state.import_stage != COPYING or not state.is_importer(ctx.session.id):
+    stage = ctx.server.import_stage
+    if stage.name != COPYING or not stage.is_importer(ctx.session.id):
         raise CommandError("ERR This connection has no import in progress; another one may have taken over")
-    if state.importer[1] != ctx.server.replication.id:
+    if stage.importer[1] != ctx.server.replication.id:
         # This node may have been a replica meanwhile, and lost some of the commands.
         raise CommandError("TRYAGAIN The primary has changed since the import started")
 

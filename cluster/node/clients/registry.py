@@ -183,7 +183,7 @@ class Clients:
             connection.note_progress()
             may_idle = session.kind is not Kind.NORMAL or session.monitors or session.waiting is not None
             if timeout_ms and not may_idle and now_ms - session.last_interaction_ms > timeout_ms:
-                if self.server.slot_state.is_importer(session.id):
+                if self.server.import_stage.is_importer(session.id):
                     continue  # An import cannot continue on another connection.
                 self.host.log("verbose", "Closing idle client")
                 session.close()

@@ -42,7 +42,7 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
     core = host.server.core
     if core is None:
         return b""
-    if host.server.slot_state.import_stage and not replica.node_id:
+    if host.server.import_stage.name and not replica.node_id:
         # The source of the import must keep its data until the import has ended.
         return b"NOMASTERLINK Can't SYNC until `starling import` has finished"
     loaded = core.loaded_data

@@ -7,7 +7,7 @@ replication stream, so a replica that has seen a key move away also knows where 
 *Migration records* describe the atomic slot migrations of the shard (core/migration/atomic). They say which
 keys are an incomplete or outdated copy, so they must always match the data.
 
-The stage of `starling import` is kept here for the same reason.
+The same records carry the stage of `starling import` (server/import_stage.py).
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from starling.cluster.core.server_reports import MarksChanged
 from starling.cluster.core.slots.marks import MarkKind, SlotMark
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
+from starling.cluster.server.import_stage import ImportStage
 from starling.cluster.server.migration.in_doubt import InDoubtKeys
 from starling.cluster.server.migration.restore_tokens import RestoreTokens, parse_token
 from starling.protocol import slot_records
@@ -47,6 +48,7 @@ class ReplicatedSlotState:
         self.migrations: dict[str, SlotMigration] = core.replicated_migrations if core is not None else {}
         self.in_doubt = InDoubtKeys(core, self._write)
         self.tokens = RestoreTokens(core, self._write_for_acks)
+        self.import_stage = ImportStage(self._write_for_acks)
         self.write_offset = 0
         self.import_counts: Counter[int] = Counter()
         """How often each slot has become IMPORTING since the start."""
@@ -62,10 +64,6 @@ class ReplicatedSlotState:
         """Whether keys may have come from another shard since the last request to save such keys."""
         self.unsaved_request = 0
         """The number of the oldest such request that this node is still working on, or 0."""
-        self.import_stage = ""
-        """The stage of an unfinished `starling import`. Clients cannot write then, and no key expires."""
-        self.importer = (0, "")
-        """The ID of the client that started the import on this node, and the replication ID at that time."""
         self.on_keys_arrived: Callable[[], None] = lambda: None
         self.on_save_requested: Callable[[int], object] = lambda _: None
 
@@ -111,14 +109,6 @@ class ReplicatedSlotState:
         text = migration_records.to_text(records.values())
         self._write(SlotRecord(claim=core.me.claim_fact(), migrations=text, owners=claims))
         return True
-
-    def is_importer(self, session_id: int) -> bool:
-        """Returns whether a client has started the unfinished import."""
-        return bool(self.import_stage) and self.importer[0] == session_id
-
-    def publish_import_stage(self, stage: str) -> None:
-        """The caller must then call Server.refresh()."""
-        self._write_for_acks(SlotRecord(import_stage=stage))
 
     def written(self) -> None:
         """Treats the latest change of slot migration state as a write: under `cluster-write-acks`, replies to
@@ -174,7 +164,7 @@ class ReplicatedSlotState:
         self.migrations.clear()
         self.in_doubt.by_slot.clear()
         self.tokens.newest.clear()
-        self.import_stage = ""
+        self.import_stage.clear()
         try:
             if self._core is not None and slot_records.RDB_FIELD in aux:
                 self._change(_decode(aux[slot_records.RDB_FIELD]))
@@ -192,7 +182,7 @@ class ReplicatedSlotState:
         return b"" if record is None else encode_command(slot_records.to_command(record))
 
     def _snapshot(self) -> SlotRecord | None:
-        if not (self.marks or self.in_doubt.by_slot or self.migrations or self.import_stage):
+        if not (self.marks or self.in_doubt.by_slot or self.migrations or self.import_stage.name):
             return None
         doubt = {slot: list(keys) for slot, keys in self.in_doubt.by_slot.items()}
         migrations = migration_records.to_text(self.migrations.values()) or None
@@ -201,7 +191,7 @@ class ReplicatedSlotState:
             doubt=doubt,
             restore_tokens=self.tokens.newest,
             migrations=migrations,
-            import_stage=self.import_stage or None,
+            import_stage=self.import_stage.name or None,
         )
 
     def _change(self, record: SlotRecord) -> None:
@@ -209,8 +199,7 @@ class ReplicatedSlotState:
             migrations = migration_records.from_text(record.migrations)
             self.migrations.clear()
             self.migrations.update(migrations)
-        if record.import_stage is not None:
-            self.import_stage = record.import_stage
+        self.import_stage.apply(record)
         for slot, mark in record.marks.items():
             if mark is None:
                 self.marks.pop(slot, None)
