@@ -14,6 +14,7 @@ from starling.hot_path import IS_COMPILED
 from starling.tools.admin.autopilot.subcommands import app as autopilot_app
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.nodes.preflight import with_directive
+from starling.tools.admin.settings.subcommands import app as settings_app
 from starling.tools.admin.subcommands import app as admin_app
 from starling.tools.admin.urls import redacted
 from starling.tools.backup.subcommands import app as backup_app
@@ -53,6 +54,7 @@ app = typer.Typer(
 app.add_typer(up_app)
 app.add_typer(autopilot_app)
 app.add_typer(admin_app)
+app.add_typer(settings_app)
 app.add_typer(backup_app)
 app.add_typer(top_app)
 app.add_typer(dashboard_app)

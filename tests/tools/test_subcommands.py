@@ -10,6 +10,7 @@ from starling.tools.cli import main
 
 SUBCOMMANDS = ["up", "down", "node", "create", "check", "info", "fix", "reshard", "rebalance"]
 SUBCOMMANDS += ["add-node", "del-node", "failover", "call", "events", "top", "bench", "chaos", "sim"]
+SUBCOMMANDS += ["config", "acl", "function"]
 
 
 def test_help_lists_every_subcommand(capsys: pytest.CaptureFixture[str]) -> None:

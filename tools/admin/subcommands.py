@@ -152,8 +152,8 @@ def check(
     """Check that the nodes agree on the slots, and that all slots are covered and none is open.
 
     Exits with code 1 if any of these fails, or if a primary is sick or needs an operator. A sick replica or a
-    node that is marked as failed causes only a warning, and so does a setting such as cluster-node-timeout or
-    cluster-write-acks that differs between nodes. Running atomic migrations are listed, and are no error.
+    node that is marked as failed causes only a warning, and so does a setting, user or function library
+    that differs between nodes. Running atomic migrations are listed, and are no error.
 
     With --data, it checks the data instead of the slots, also of a primary without cluster mode. Clients can
     keep writing. It names the keys that differ, and exits with code 1 if a replica differs or could not be
@@ -165,7 +165,8 @@ def check(
         autopilot = AutopilotInfo(cluster, say)
         _list_members(cluster, autopilot.spares())
         health = _check(cluster)
-        warnings = differences(map(cluster.client, cluster.members))
+        owners = {member.address for member in cluster.members if member.slots}
+        warnings = differences(map(cluster.client, cluster.members), owners)
         lines = (*health.lines(), *autopilot.lines(), *warnings)
         unfit = list(unfit_members(cluster))
     for line in lines:

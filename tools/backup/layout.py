@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -21,6 +20,7 @@ from starling.tools.admin.client import (
 from starling.tools.admin.common.refusals import hidden_cluster
 from starling.tools.admin.common.slots import SLOT_COUNT, show_ranges
 from starling.tools.admin.common.waiting import loaded_cluster_text, when_loaded
+from starling.tools.admin.nodes.replicas import listed_replicas
 from starling.tools.admin.nodes.topology import UNUSABLE_FLAGS, Member, parse_nodes
 
 ALL_SLOTS = frozenset(range(SLOT_COUNT))
@@ -113,9 +113,7 @@ class Nodes:
         self._wait_until_loaded(self.entry)
         if hidden_cluster(self.client(self.entry)):
             return Shard(self.entry, ALL_SLOTS, [])  # The replicas' standalone ports lead to the primary too.
-        text = self.client(self.entry).text("INFO", "replication")
-        online = re.findall(r"^slave\d+:ip=([^,]+),port=([1-9]\d*),state=online", text, re.MULTILINE)
-        return Shard(self.entry, ALL_SLOTS, [(host, int(port)) for host, port in online])
+        return Shard(self.entry, ALL_SLOTS, listed_replicas(self.client(self.entry), "online"))
 
     def _members(self) -> list[Member]:
         """Returns the members as the first known node that answers lists them."""

@@ -189,8 +189,8 @@ class FakeClient(Client):
 
     def _config(self, node: FakeNode, args: list[str]) -> Any:
         if args[0] == "GET":
-            value = {"cluster-secret": node.secret, "cluster-write-acks": str(node.write_acks)}.get(args[1])
-            return [] if value is None else [args[1].encode(), value.encode()]
+            values = {"cluster-secret": node.secret, "cluster-write-acks": str(node.write_acks)}
+            return [text.encode() for pair in values.items() if args[1] in ("*", pair[0]) for text in pair]
         if args[0] == "SET":
             node.secret = args[2]
         return b"OK"

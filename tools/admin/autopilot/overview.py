@@ -12,11 +12,13 @@ from starling.protocol.gossip.autopilot_state import Shape
 from starling.tools.admin.autopilot.control import HOW_TO_TURN_ON, NODE_TIMEOUT_S
 from starling.tools.admin.autopilot.problems import Diagnosis
 from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, read_status
+from starling.tools.admin.checks.settings import drift
 from starling.tools.admin.client import Access, AdminError, Client, ServerError, key_count, parse_fields
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.units import counted, show_bytes
 from starling.tools.admin.nodes.sickness import BUSY_SICKNESS, SICKNESS
 from starling.tools.admin.nodes.slot_usage import measured_bytes
+from starling.tools.admin.settings.state import NodeSettings, read_settings
 
 _THREADS_MAX = 32
 _FLAGGED_TIMEOUT_S = 1.0
@@ -34,7 +36,10 @@ _LINKS = {"down": "no link", "syncing": "syncing"}
 
 
 def read_overview(client: Client, access: Access, *, with_sizes: bool = True) -> AutopilotStatus:
-    """Returns the coordinator's status, completed with what each member says about itself."""
+    """Returns the coordinator's status, completed with what each member says about itself.
+
+    `with_sizes` includes what is costly to read: the sizes of the keys, and the settings.
+    """
     status = read_status(client, with_members=True)
     coordinator = status.member(status.coordinator)
     if coordinator is not None and coordinator.id != status.myself:
@@ -45,20 +50,27 @@ def read_overview(client: Client, access: Access, *, with_sizes: bool = True) ->
         replace(each, ip=each.ip or host) if each.id == status.myself else each for each in status.members
     ]
 
+    settings: list[NodeSettings] = []
+
     def ask(member: MemberStatus) -> tuple[MemberStatus, dict[str, str] | None]:
         address = client.address if member.id == status.myself else member.address
         timeout_s = _FLAGGED_TIMEOUT_S if member.health in ("fail", "pfail") else NODE_TIMEOUT_S
         with closing(Client(address, access, timeout_s=timeout_s)) as own:
             fields = _read_fields(own, member.id) if all(address) else None
             member = _with_fields(member, fields)
-            return _with_size(own, member, fields) if with_sizes and fields else member, fields
+            if with_sizes and fields:
+                member = _with_size(own, member, fields)
+                found = read_settings(own, with_libraries=member.slots > 0)
+                settings.append(replace(found, node=member.name))
+            return member, fields
 
     with ThreadPoolExecutor(_THREADS_MAX) as pool:
         answers = list(pool.map(ask, named))
     status = replace(status, members=tuple(member for member, _ in answers))
     diagnosis = Diagnosis(status, {member.id: fields for member, fields in answers if fields is not None})
+    drifted = drift(sorted(settings, key=lambda each: each.node)) if status.state != "founding" else []
     status = replace(
-        status, problems=diagnosis.problems(), warnings=(*status.warnings, *diagnosis.warnings())
+        status, problems=diagnosis.problems(), warnings=(*status.warnings, *diagnosis.warnings(), *drifted)
     )
     # The coordinator does not know whether what it waits for can happen.
     if status.problems and status.state in ("waiting", "founding", "no-coordinator"):

@@ -1,10 +1,15 @@
-"""Finds directives that should have one value throughout a cluster, but differ between its nodes."""
+"""Finds drift: directives, users and function libraries that differ between the nodes of a cluster."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Container, Iterable, Iterator, Sequence
 
-from starling.tools.admin.client import AdminError, Client, show
+from starling.cluster.spec.options import DIRECTIVES
+from starling.tools.admin.client import Address, Client
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.settings.state import DIRECTIVE, KINDS, USER, Deviation, NodeSettings, read_settings
+from starling.tools.admin.settings.values import are_equal, describe, printable, some_nodes, title
 
 _ACKS = "a failover changes which writes are accepted"
 _WHEN_DOWN = "the nodes behave differently while a shard is down"
@@ -29,38 +34,81 @@ _CONSEQUENCES = {
 }
 _IF_UNKNOWN = {"cluster-write-acks": "0", "cluster-databases": "1"}
 """The value that a server without the directive, such as Redis, behaves as if it had."""
-_NODES_SHOWN = 3
+_DEVIATIONS = {
+    "local": "was changed locally, which overrides the shared value until a restart,",
+    "edited": "was edited in a file or flag, which overrides the shared value,",
+    "failed": "is shared, but could not be applied",
+}
+OVERRIDDEN = {"overridden": "is shared, which overrides a file or flag"}
+_LINES_MAX = 20
 
 
-def differences(clients: Iterable[Client]) -> list[str]:
-    """Returns a [WARNING] line for each directive that differs between these nodes."""
-    found: dict[str, dict[str, list[str]]] = {name: {} for name in _CONSEQUENCES}
-    for client in clients:
-        for name, value in _settings(client).items():
-            found[name].setdefault(value, []).append(show(client.address))
-    return [
-        f"[WARNING] {name} differs, so {_CONSEQUENCES[name]}: {_describe(nodes)}."
-        for name, nodes in found.items()
-        if len(nodes) > 1
+def differences(clients: Iterable[Client], owners: Container[Address] = ()) -> list[str]:
+    """Returns [WARNING] lines about the drift between these nodes.
+
+    Libraries are compared only between the `owners` of slots: replicas may lag, and spares need none.
+    """
+    nodes = [read_settings(each, with_libraries=each.address in owners) for each in clients]
+    return [f"[WARNING] {text}." for text in drift(nodes)]
+
+
+def drift(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> list[str]:
+    """Describes what differs between the nodes, and between a node and the shared state."""
+    found = [
+        f"{each.node} is waiting for the cluster's shared state"
+        for each in nodes
+        if not each.shared.is_current
     ]
+    for kind in KINDS:
+        for name, by_node in differing(kind, nodes).items():
+            effect = f", so {_CONSEQUENCES[name]}" if kind == DIRECTIVE and name in _CONSEQUENCES else ""
+            found.append(
+                f"{title(kind, name)} differs{effect}: {describe(kind, name, by_node, in_full=in_full)}"
+            )
+    found += deviations(nodes, _DEVIATIONS, in_full=in_full)
+    if not in_full and (more := found[_LINES_MAX:]):
+        found[_LINES_MAX:] = [f"`starling config diff` shows {counted(len(more), 'more difference')}"]
+    return found
 
 
-def _settings(client: Client) -> dict[str, str]:
-    try:
-        *pairs, unsharded = client.call_all(
-            [("CONFIG", "GET", name) for name in (*_CONSEQUENCES, "cluster-unsharded")]
-        )
-    except AdminError:
-        return {}  # Some hosted services disable CONFIG.
-    values = {name: pair[1].decode() for name, pair in zip(_CONSEQUENCES, pairs, strict=True) if pair}
-    if b"yes" not in unsharded:
-        values.pop("databases", None)  # It has no effect in a sharded cluster.
-    return _IF_UNKNOWN | values
+def deviations(nodes: Iterable[NodeSettings], texts: dict[str, str], *, in_full: bool) -> Iterator[str]:
+    """Describes the nodes' own values of shared entries, in the states that `texts` has."""
+    groups: dict[Deviation, list[str]] = defaultdict(list)
+    for node in nodes:
+        for each in node.shared.deviations:
+            groups[each].append(node.node)
+    for (kind, name, state, detail), where in sorted(groups.items()):
+        if state in texts:
+            text = f"{title(kind, name)} {texts[state]} on {some_nodes(where, in_full=in_full)}"
+            yield text + (f" ({printable(detail)})" if detail else "")
 
 
-def _describe(nodes: dict[str, list[str]]) -> str:
-    """Lists each value with the nodes that have it, the rarest value first."""
-    return "; ".join(
-        f"{value} on {', '.join(addresses) if len(addresses) <= _NODES_SHOWN else f'{len(addresses)} nodes'}"
-        for value, addresses in sorted(nodes.items(), key=lambda item: len(item[1]))
-    )
+def differing(kind: str, nodes: Sequence[NodeSettings]) -> dict[str, dict[str, str | None]]:
+    """Returns each node's value for the names of one kind that differ."""
+    held = {each.node: _compared(kind, each.values[kind]) for each in nodes if kind in each.values}
+    releases = defaultdict(list)
+    for each in nodes:
+        releases[each.release].append(each.node)
+    found = {}
+    for name in sorted(set().union(*held.values()), key=lambda name: (name not in _CONSEQUENCES, name)):
+        # A server that lacks a directive has no opinion on it.
+        by_node = {node: own.get(name) for node, own in held.items() if name in own or kind != DIRECTIVE}
+        groups = ([by_node[node] for node in group if node in by_node] for group in releases.values())
+        is_equal = all(are_equal(kind, name, group) for group in groups)
+        if not (is_equal and are_equal(kind, name, by_node.values(), across_releases=True)):
+            found[name] = by_node
+    # ACL SETUSER leaves an outdated requirepass behind, which has no effect.
+    has_users = kind == DIRECTIVE and all(USER in each.values for each in nodes if each.node in held)
+    if has_users and "requirepass" in found and "default" not in differing(USER, nodes):
+        del found["requirepass"]
+    return found
+
+
+def _compared(kind: str, values: dict[str, str]) -> dict[str, str]:
+    """Leaves out the directives that are specific to a node."""
+    if kind != DIRECTIVE:
+        return values
+    names = {name for name, option in DIRECTIVES.items() if option.shared} | _CONSEQUENCES.keys()
+    if values.get("cluster-unsharded") != "yes":
+        names.remove("databases")  # It has no effect in a sharded cluster.
+    return _IF_UNKNOWN | {name: value for name, value in values.items() if name in names}

@@ -5,18 +5,17 @@ A primary with too few rejects writes, including the keys that a slot migration 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 
-from starling.tools.admin.client import Client, ServerError
+from starling.tools.admin.client import Address, Client, ServerError
 
 _LIMITS = ("cluster-write-acks", "min-replicas-to-write")
 
 
 def in_sync_replicas(primary: Client) -> list[int]:
     """Returns the ports of the replicas that the primary reports as online."""
-    lines = primary.text("INFO", "replication").splitlines()
-    found = [line for line in lines if line.startswith("slave") and "state=online" in line]
-    return sorted(int(line.split("port=")[1].split(",")[0]) for line in found)
+    return sorted(port for _, port in listed_replicas(primary, "online"))
 
 
 def shortage(primary: Client, replicas: int) -> str:
@@ -56,3 +55,10 @@ def _limits(primary: Client) -> dict[str, int]:
 
 def _describe_limits(limits: Mapping[str, int]) -> str:
     return " and ".join(f"{name} is {value}" for name, value in limits.items())
+
+
+def listed_replicas(primary: Client, state: str = "") -> list[Address]:
+    """Returns the replicas that INFO lists, or only those in a `state` such as online."""
+    pattern = rf"^slave\d+:ip=([^,]+),port=([1-9]\d*),state={state}"
+    found = re.findall(pattern, primary.text("INFO", "replication"), re.MULTILINE)
+    return [(host, int(port)) for host, port in found]

@@ -1,0 +1,79 @@
+"""Runs `starling config`, `acl` and `function`, and the drift checks, against simulated nodes."""
+
+import re
+
+import pytest
+
+from starling.tools.sim.nodes.cluster import SimCluster
+from tests.tools.admin.autopilot.test_subcommands import FIRST, at
+from tests.tools.backup.helpers import LIBRARY
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def manual():
+    """Three primaries that are managed by hand."""
+    cluster = SimCluster(1, 3)
+    cluster.form(3)
+    return cluster
+
+
+def values(cluster, name):
+    return {host.call("CONFIG", "GET", name)[1] for host in cluster.alive()}
+
+
+def test_drift_is_named_everywhere_without_secrets(starling, manual):
+    first, odd, _ = manual.hosts
+    odd.call("CONFIG", "SET", "replica-priority", "5", "availability-zone", "b")
+    assert starling(manual, f"config diff {FIRST}").code == 0
+    odd.call("CONFIG", "SET", "maxmemory", "1gb", "masterauth", "hunter2")
+    odd.call("FUNCTION", "LOAD", LIBRARY)
+    for host, password in ((first, ">hunter2"), (odd, ">hunter3")):
+        host.call("ACL", "SETUSER", "app", "on", password)
+    text = ""
+    for subcommand, code in (("check", 0), ("status --check", 0), ("status --json", 0), ("config diff", 1)):
+        result = starling(manual, f"{subcommand} {FIRST}")
+        assert result.code == code
+        assert re.findall(r"(\w+) differs", result.out) == ["masterauth", "maxmemory", "app", "greetings"]
+        assert f"1073741824 on {at(odd)}; 0 on" in result.out
+        text += result.out
+    for line in (f"config get {FIRST} '*'", f"acl list {FIRST}"):
+        text += (output := starling(manual, line).out)
+        assert "<secret 1>" in output
+    text += starling(manual, f"acl setuser {FIRST} app <hunter4").err
+    assert text.endswith("does not exist\n")
+    assert not re.search("hunter|[0-9a-f]{64}", text)
+
+
+def test_nodes_that_miss_a_change_are_named(starling, manual):
+    manual.hosts[1].call("CONFIG", "SET", "requirepass", "other")
+    manual.hosts[2].crash()
+    result = starling(manual, f"config set {FIRST} slowlog-log-slower-than -1")
+    assert (result.code, "1 node applied the change, and 2 missed it" in result.err) == (1, True)
+    assert all(text in result.out for text in (*map(at, manual.hosts[1:]), "will not inherit"))
+    assert starling(manual, f"config get {FIRST} slowlog-log-*").out == "slowlog-log-slower-than -1\n"
+    assert starling(manual, f"config diff {FIRST}").code == 1
+
+
+def test_a_library_that_some_primaries_missed_can_be_sent_again(starling, manual):
+    for command, line, count in (("LOAD", LIBRARY, 1), ("DELETE", "greetings", 0)):
+        manual.hosts[0].call("FUNCTION", command, line)
+        codes = [starling(manual, f'function {command.lower()} {FIRST} "{line}"').code for _ in range(2)]
+        assert codes == [0, 1]
+        assert {len(host.call("FUNCTION", "LIST")) for host in manual.hosts} == {count}
+
+
+def test_bad_input_changes_nothing(starling, manual):
+    for line, error in (
+        ("config set {} timeout 5 maxmemory", "needs one value"),
+        ("config set {} timeout 5 maxmemory much", "must be a memory value"),
+        ("config set {} timeout 5 PORT 1", "specific to each node"),
+        ("config unset {} nonsense", "not known"),
+        ("config get {} nonsense", "no directive"),
+        ("acl deluser {} default", "cannot be removed"),
+        ("function load {} absent.lua", "No such file"),
+    ):
+        result = starling(manual, line.format(FIRST))
+        assert (result.code != 0, error in result.err, result.out) == (True, True, ""), result
+    assert values(manual, "timeout") == {b"0"}

@@ -1,0 +1,197 @@
+"""Applies a change to a whole cluster: through its shared state if it has one, and otherwise node by node."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from functools import cached_property, partial
+from typing import Any
+
+from starling.cluster.spec.options import DIRECTIVES
+from starling.tools.admin.client import (
+    Access,
+    Address,
+    AdminError,
+    Client,
+    ServerError,
+    UnreachableError,
+    config,
+    show,
+)
+from starling.tools.admin.common.refusals import Refusal
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.common.waiting import when_loaded
+from starling.tools.admin.settings.servers import Servers, member_address
+from starling.tools.admin.settings.state import (
+    DIRECTIVE,
+    LIBRARY,
+    USER,
+    canonical_name,
+    read_settings,
+    read_shared_status,
+)
+from starling.tools.admin.settings.values import OTHER_DEFAULTS, accepts, default_of
+
+_REPLY_TIMEOUT_S = 30.0
+_NO_SHARED_STATE = (Refusal.UNKNOWN_SUBCOMMAND, Refusal.UNKNOWN_COMMAND, Refusal.NO_CLUSTER_MODE)
+_VARYING_DEFAULTS = {*OTHER_DEFAULTS, "cluster-fast-failover", "cluster-sick-failover"}
+
+
+class Changes:
+    """A series of changes. Its connections stay logged in when a change replaces the password.
+
+    With `saves`, a change that goes node by node is written to the nodes' files.
+    """
+
+    def __init__(
+        self, entry: Address, access: Access, report: Callable[[str], None], *, saves: bool = False
+    ) -> None:
+        self._entry, self._access, self._report, self._saves = entry, access, report, saves
+        self._opened = ExitStack()
+        self._changed: set[Address] = set()
+        self._warnings: dict[str, None] = {}
+
+    def close(self) -> None:
+        self._opened.close()
+
+    @cached_property
+    def client(self) -> Client:
+        """The connection to one member's own port."""
+        client = Client(self._entry, self._access)
+        self._opened.callback(client.close)
+        if (address := member_address(client, self._access)) != self._entry:
+            client = Client(address, self._access)
+            self._opened.callback(client.close)
+        return client
+
+    @cached_property
+    def servers(self) -> Servers:
+        found = Servers(self.client, self._access)
+        self._opened.callback(found.close)
+        return found
+
+    @cached_property
+    def unshared(self) -> str:
+        """Why changes go node by node, or "" if they are shared."""
+        try:
+            return when_loaded(partial(read_shared_status, self.client)).unavailable
+        except ServerError as error:
+            if not any(each.matches(error) for each in _NO_SHARED_STATE):
+                raise
+        return f"{show(self._entry)} has no shared state"
+
+    def apply(self, *command: str) -> Any:
+        """Runs a command that CLUSTER SHARED accepts, and returns its reply. Raises AdminError if it is
+        refused or a node misses it.
+        """
+        try:
+            if not self.unshared:
+                return self._share(command)
+        except ServerError as error:
+            if error.code != "NOSHARE":
+                raise ServerError(self._entry, _without_secrets(error.reply)) from None
+            self.unshared = error.reply.partition(" ")[2]
+        return self._apply_to_each(self._local_form(command))
+
+    def conclude(self, what: str = "") -> None:
+        """Reports how far the changes reach. `what` describes them, if they have succeeded."""
+        if what:
+            reach = f"on {counted(len(self._changed), 'node')}" if self.unshared else "for the whole cluster"
+            self._report(f"[OK] {what} {reach}.")
+        for text in self._warnings:
+            self._report(f"[WARNING] {text.rstrip('.')}.")
+        self._warnings.clear()
+
+    def _share(self, command: Sequence[str]) -> Any:
+        """The node waits for a coordinator. Nothing is repeated here, as that could add a selector twice."""
+        try:
+            return self.client.call("CLUSTER", "SHARED", *command, timeout_s=_REPLY_TIMEOUT_S)
+        except UnreachableError as error:
+            raise AdminError(f"{error}. The change may still take effect") from error
+
+    def _local_form(self, command: Sequence[str]) -> Sequence[str]:
+        if command[0] != "CONFIG":
+            return command
+        is_unset = command[1] == "UNSET"
+        names = [*map(canonical_name, command[2 :: 1 if is_unset else 2])]
+        for name in names:
+            if name in DIRECTIVES and not (DIRECTIVES[name].shared or DIRECTIVES[name].immutable):
+                raise AdminError(f"{name} is specific to each node; use CONFIG SET there, or `starling call`")
+            if is_unset and (name not in DIRECTIVES or name in _VARYING_DEFAULTS):
+                raise AdminError(f"the default of {name} is not known; use `starling config set`")
+        if not is_unset:
+            return command
+        for name in names:
+            self._report(
+                f"There is no shared {name} to remove, so it gets its default, '{default_of(name)}'."
+            )
+        return "CONFIG", "SET", *(arg for name in names for arg in (name, default_of(name)))
+
+    def _apply_to_each(self, command: Sequence[str]) -> Any:
+        servers, is_replicated = self.servers, command[0] == "FUNCTION"
+        replies: dict[Client, Any] = {}
+        errors: dict[Client, AdminError] = {}
+        for client in servers.clients:
+            try:
+                if client.address in servers.primaries or not is_replicated:
+                    replies[client] = when_loaded(partial(client.call, *command), self._report)
+            except AdminError as error:
+                errors[client] = error
+        if not replies:
+            raise AdminError(_without_secrets(str(next(iter(errors.values()), "no primary is reachable"))))
+        self._changed.update(each.address for each in replies)
+        self._warn(f"Nodes that join later will not inherit the change: {self.unshared}")
+        if not is_replicated:
+            self._save([*replies], command)
+        missed = [str(error) for client, error in errors.items() if not _has_result(client, command)]
+        if missed := missed + (servers.lost_owners if is_replicated else servers.lost):
+            for reason in missed:
+                self._report(f"[ERR] Not applied: {_without_secrets(reason)}")
+            self.conclude()
+            raise AdminError(
+                f"{counted(len(replies), 'node')} applied the change, and {len(missed)} missed it"
+            )
+        return max(replies.values())
+
+    def _save(self, clients: Sequence[Client], command: Sequence[str]) -> None:
+        if not self._saves:
+            self._warn("A restart loses the change, unless you save it (--save, CONFIG REWRITE or ACL SAVE)")
+            return
+        changes_users = command[0] == "ACL" or "requirepass" in map(canonical_name, command[2::2])
+        for client in clients:
+            try:
+                if has_acl_file := changes_users and config(client, "aclfile"):
+                    client.call("ACL", "SAVE")
+                if command[0] == "CONFIG" or not has_acl_file:
+                    client.call("CONFIG", "REWRITE")
+            except AdminError as error:
+                self._warn(f"Not saved, so a restart loses the change: {error}")
+
+    def check_replica_login(self) -> None:
+        """Adds a warning if replicas could not connect again. With a shared state they always can."""
+        if not self.unshared or len(self.servers.clients) == len(self.servers.primaries):
+            return
+        values = read_settings(self.client).values
+        if DIRECTIVE in values and USER in values:
+            user, password = (values[DIRECTIVE].get(name, "") for name in ("masteruser", "masterauth"))
+            if not accepts(values[USER].get(user or "default"), password):
+                self._warn("Replicas cannot reconnect until you set masterauth, and masteruser if needed")
+
+    def _warn(self, text: str) -> None:
+        self._warnings[text] = None
+
+
+def _has_result(client: Client, command: Sequence[str]) -> bool:
+    """Whether a node has refused to load or delete a library only because an earlier run did that."""
+    held = (
+        read_settings(client, with_libraries=True).values.get(LIBRARY) if command[0] == "FUNCTION" else None
+    )
+    return held is not None and (
+        command[-1] in held.values() if command[1] == "LOAD" else command[-1] not in held
+    )
+
+
+def _without_secrets(message: str) -> str:
+    """Servers quote a wrong ACL rule, and the arguments of a command that they do not know."""
+    return re.sub(r"(modifier '[<>#!]).*(': )", r"\1...\2", message.partition(", with args beginning")[0])

@@ -1,0 +1,53 @@
+"""Finds the servers that should have the same settings: a cluster, or a plain server and its replicas."""
+
+from __future__ import annotations
+
+from contextlib import closing, suppress
+
+from starling.protocol.data_check import OPTION
+from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, info
+from starling.tools.admin.common.refusals import hidden_cluster
+from starling.tools.admin.nodes.replicas import listed_replicas
+from starling.tools.admin.nodes.topology import Cluster
+from starling.tools.admin.settings.state import NodeSettings, read_settings
+from starling.tools.output import print_error
+
+
+def member_address(client: Client, access: Access) -> Address:
+    """Returns the primary's own port for a standalone port, and otherwise the client's address."""
+    with suppress(ServerError):
+        if info(client, "cluster").get("cluster_enabled") == "1":
+            return client.address
+    if not (advice := hidden_cluster(client)):
+        return client.address
+    with suppress(AdminError):
+        host, port = client.call("REPLCONF", OPTION, "address")
+        with closing(Client((host.decode() or client.address[0], port), access)) as member:
+            # From outside the cluster's network, that address may belong to another server.
+            if info(member, "replication")["master_replid"] == info(client, "replication")["master_replid"]:
+                return member.address
+    raise AdminError(advice)
+
+
+class Servers:
+    """`clients` has the servers that answer, and `lost` says why the others do not.
+
+    `primaries` and `owners` have the addresses of the primaries, and of those with slots.
+    """
+
+    def __init__(self, entry: Client, access: Access) -> None:
+        cluster = Cluster(
+            entry.address, access, report=print_error, allows_standalone=True, allows_errors=True
+        )
+        self.close = cluster.close
+        addresses = sorted(each.address for each in cluster.members)
+        if cluster.members[0].is_standalone:
+            addresses += listed_replicas(entry)
+        self.clients = [*map(cluster.client, addresses)]
+        self.primaries = {each.address for each in cluster.primaries}
+        self.owners = {each.address for each in cluster.primaries if each.slots}
+        self.lost = [*cluster.lost.values()]
+        self.lost_owners = [cluster.lost[each.id] for each in cluster.absent.values() if each.slots]
+
+    def read(self) -> list[NodeSettings]:
+        return [read_settings(each, with_libraries=each.address in self.owners) for each in self.clients]

@@ -1,0 +1,221 @@
+"""The arguments, output and exit codes of `starling config`, `acl` and `function`."""
+
+from __future__ import annotations
+
+import sys
+from collections import defaultdict
+from collections.abc import Iterable
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from starling.tools.admin.access import with_access
+from starling.tools.admin.checks.settings import OVERRIDDEN, deviations, differing, drift
+from starling.tools.admin.client import Access, AdminError, ServerError, parse_address, show
+from starling.tools.admin.common.units import counted
+from starling.tools.admin.settings.change import Changes
+from starling.tools.admin.settings.state import DIRECTIVE, USER, Entries, parse_values, read_shared
+from starling.tools.admin.settings.values import are_equal, describe, printable, shown, title
+from starling.tools.admin.subcommands import EntryNode
+from starling.tools.admin.verbatim import VerbatimCommand
+from starling.tools.output import print_error, say
+
+config = typer.Typer(no_args_is_help=True, help="Change and compare the directives of all nodes.")
+acl = typer.Typer(no_args_is_help=True, help="Change and list the ACL users of all nodes.")
+function = typer.Typer(no_args_is_help=True, help="Load and delete function libraries on all shards.")
+app = typer.Typer()
+app.add_typer(config, name="config")
+app.add_typer(acl, name="acl")
+app.add_typer(function, name="function")
+
+Save = Annotated[
+    bool, typer.Option("--save", help="Without shared state, also run CONFIG REWRITE or ACL SAVE.")
+]
+
+
+def _session(where: str, access: Access, *, save: bool = False) -> closing[Changes]:
+    return closing(Changes(parse_address(where), access, say, saves=save))
+
+
+def _change(where: str, access: Access, save: bool, command: Iterable[str], done: str) -> None:
+    with _session(where, access, save=save) as changes:
+        reply = changes.apply(*command)
+        changes.check_replica_login()
+        changes.conclude(f"{done} {counted(reply, 'user')}" if isinstance(reply, int) else printable(done))
+
+
+@config.command("set", cls=VerbatimCommand)
+@with_access
+def config_set(
+    where: EntryNode,
+    pairs: Annotated[list[str], typer.Argument(metavar="NAME VALUE...", help="As for CONFIG SET.")],
+    save: Save = False,
+    *,
+    access: Access,
+) -> None:
+    """Set directives."""
+    if len(pairs) % 2:
+        raise typer.BadParameter("each directive needs one value; quote a value that has spaces")
+    _change(where, access, save, ("CONFIG", "SET", *pairs), f"Set {', '.join(pairs[::2])}")
+
+
+@config.command("unset")
+@with_access
+def config_unset(
+    where: EntryNode,
+    names: Annotated[list[str], typer.Argument(metavar="NAME...", help="The directives.")],
+    save: Save = False,
+    *,
+    access: Access,
+) -> None:
+    """Return each node to its own value or, without shared state, to the default."""
+    _change(where, access, save, ("CONFIG", "UNSET", *names), f"Unset {', '.join(names)}")
+
+
+@config.command("get")
+@with_access
+def config_get(
+    where: EntryNode,
+    patterns: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="PATTERN...", help="As for CONFIG GET. Defaults to the shared directives."),
+    ] = None,
+    *,
+    access: Access,
+) -> None:
+    """Show the values in force, without passwords."""
+    found: dict[str, dict[str, str]] = defaultdict(dict)
+    with _session(where, access) as changes:
+        errors, shared = [*changes.servers.lost], _shared(changes, DIRECTIVE)
+        if not (patterns := patterns or [name for _, name in shared]):
+            say("No directive is shared. Pass a name or a pattern, such as 'maxmemory*'.")
+            return
+        for client in changes.servers.clients:
+            try:
+                for name, value in parse_values(DIRECTIVE, client.call("CONFIG", "GET", *patterns)).items():
+                    found[name][show(client.address)] = value
+            except AdminError as error:
+                errors.append(str(error))
+    _report_unread(errors)
+    if not found:
+        raise AdminError(f"found no directive that matches {printable(' '.join(patterns))}")
+    for name, by_node in sorted(found.items()):
+        if are_equal(DIRECTIVE, name, by_node.values()):
+            _print_entry(DIRECTIVE, name, shown(DIRECTIVE, name, min(by_node.values()), {}), shared)
+        else:
+            _print_entry(
+                DIRECTIVE, name, f"differs: {describe(DIRECTIVE, name, by_node, in_full=True)}", shared
+            )
+
+
+@config.command("diff")
+@with_access
+def config_diff(where: EntryNode, *, access: Access) -> None:
+    """Show the directives, users and function libraries that differ between nodes.
+
+    Exits with code 1 if any does, or if a node cannot be read.
+    """
+    with _session(where, access) as changes:
+        nodes = changes.servers.read()
+        errors = [*changes.servers.lost, *(error for each in nodes for error in each.errors.values())]
+    _report_unread(errors)
+    for text in (found := drift(nodes, in_full=True)):
+        say(f"[WARNING] {text}.")
+    for text in deviations(nodes, OVERRIDDEN, in_full=True):
+        say(f"[INFO] {text}.")
+    if found or errors:
+        raise typer.Exit(1)
+    say(f"[OK] The settings, users and function libraries are the same on {counted(len(nodes), 'node')}.")
+
+
+@acl.command("setuser", cls=VerbatimCommand)
+@with_access
+def acl_setuser(
+    where: EntryNode,
+    args: Annotated[list[str], typer.Argument(metavar="NAME [RULE]...", help="As for ACL SETUSER.")],
+    save: Save = False,
+    *,
+    access: Access,
+) -> None:
+    """Create or change a user."""
+    _change(where, access, save, ("ACL", "SETUSER", *args), f"Set the user {args[0]}")
+
+
+@acl.command("deluser")
+@with_access
+def acl_deluser(
+    where: EntryNode,
+    names: Annotated[list[str], typer.Argument(metavar="NAME...", help="The users.")],
+    save: Save = False,
+    *,
+    access: Access,
+) -> None:
+    """Delete users, and close their connections."""
+    _change(where, access, save, ("ACL", "DELUSER", *names), "Deleted")
+
+
+@acl.command("list")
+@with_access
+def acl_list(where: EntryNode, *, access: Access) -> None:
+    """Show the users and their rules, without password hashes."""
+    with _session(where, access) as changes:
+        nodes, shared = changes.servers.read(), _shared(changes, USER)
+        _report_unread([*changes.servers.lost, *(each.errors[USER] for each in nodes if USER in each.errors)])
+    users = {name: rules for each in nodes for name, rules in each.values.get(USER, {}).items()}
+    if not users:
+        raise AdminError("no node has listed its users")
+    drifted = differing(USER, nodes)
+    for name, rules in sorted(users.items()):
+        if name in drifted:
+            _print_entry(USER, name, f"differs: {describe(USER, name, drifted[name], in_full=True)}", shared)
+        else:
+            _print_entry(USER, name, shown(USER, name, rules, {}), shared)
+
+
+@function.command("load")
+@with_access
+def function_load(
+    where: EntryNode,
+    file: Annotated[str, typer.Argument(metavar="FILE", help="The library's code, or - for stdin.")],
+    replace: Annotated[bool, typer.Option("--replace", help="Overwrite a library of the same name.")] = False,
+    *,
+    access: Access,
+) -> None:
+    """Load a function library."""
+    if not (code := file).startswith("#!"):  # FUNCTION LOAD takes the code itself, so that is accepted too.
+        data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
+        code = data.decode("utf-8-sig", errors="surrogateescape")
+    with _session(where, access) as changes:
+        name = changes.apply("FUNCTION", "LOAD", *["REPLACE"] * replace, code)
+        changes.conclude(f"Loaded the library {name.decode()}")
+
+
+@function.command("delete")
+@with_access
+def function_delete(
+    where: EntryNode,
+    name: Annotated[str, typer.Argument(metavar="NAME", help="The library.")],
+    *,
+    access: Access,
+) -> None:
+    """Delete a function library."""
+    with _session(where, access) as changes:
+        changes.apply("FUNCTION", "DELETE", name)
+        changes.conclude(f"Deleted the library {name}")
+
+
+def _shared(changes: Changes, kind: str) -> Entries:
+    with suppress(ServerError):
+        return {key: value for key, value in read_shared(changes.client, kind).items() if value is not None}
+    return {}
+
+
+def _print_entry(kind: str, name: str, text: str, shared: Entries) -> None:
+    say(f"{title(kind, name)} {text}" + ("  # shared" if (kind, name) in shared else ""))
+
+
+def _report_unread(errors: Iterable[str]) -> None:
+    for error in dict.fromkeys(errors):
+        print_error(f"[WARNING] Not read: {error}")
