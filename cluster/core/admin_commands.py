@@ -9,6 +9,7 @@ from typing import TypeAlias
 from starling.cluster.core.autopilot.io import AutopilotCommand
 from starling.cluster.core.migration.atomic.commands import MigrationCommand
 from starling.cluster.core.server_reports import ServerReport
+from starling.cluster.core.shared.io import SharedCommand
 from starling.protocol.values import value
 
 
@@ -152,6 +153,7 @@ class Publish:
 AdminCommand: TypeAlias = (
     MigrationCommand
     | AutopilotCommand
+    | SharedCommand
     | ServerReport
     | Meet
     | Forget

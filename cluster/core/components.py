@@ -162,6 +162,7 @@ class Components(Queries):
         self.autopilot = Autopilot(
             self, self._records, participant, self._membership.drop_removed, self.discovery
         )
+        self.shared = self.autopilot.shared
 
     def _collect_timers(self) -> None:
         """Collects the tick() and deadline_ms() methods of the gossip, failover and other protocol objects,
@@ -190,7 +191,7 @@ class Components(Queries):
             self._capabilities,
         )
         self._ticks = tuple(component.tick for component in timed_components)
-        updated_components = (self._health, self._grants, self._atomic, self.autopilot)
+        updated_components = (self._health, self._grants, self._atomic, self.autopilot, self.shared)
         self._deadlines = tuple(each.deadline_ms for each in (*timed_components, *updated_components))
 
     def _restore(self, loaded: nodes_format.SavedView) -> None:

@@ -228,6 +228,7 @@ class Core(Dispatch):
             self._health.stalled(self._prober.next_number)
             self._prober.probe_all(self.voters.peers)
             self._anti_entropy.was_away()
+            self.shared.catch_up.was_away()
         self._deadline_ms = None
 
     def _settle(self) -> None:
@@ -240,6 +241,7 @@ class Core(Dispatch):
         self._slot_claims.update()
         self._atomic.update()
         self._capabilities.update()
+        self.shared.update()
         self._health.update()
         self._gossip.flush()
         if self.save_now or (self.save_due_ms is not None and self.now_ms >= self.save_due_ms):

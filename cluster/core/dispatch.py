@@ -46,6 +46,7 @@ from starling.cluster.core.server_reports import (
     ReplicationStatus,
     SeedResolved,
 )
+from starling.cluster.core.shared.io import SharedCommand
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage
@@ -238,6 +239,8 @@ class Dispatch(Components):
                 self._publishing.publish(command)
             case _ if isinstance(command, AutopilotCommand):
                 self.autopilot.execute(command)
+            case _ if isinstance(command, SharedCommand):
+                self.shared.execute(command)
             case _:
                 self._execute_slot_command(command)
         return "OK"
@@ -268,6 +271,7 @@ class Dispatch(Components):
             self._agreement.note_override()
         if revives:
             self._voter_changes.drop_unreachable()
+        self.shared.catch_up.took_over()
 
     def _execute_slot_command(self, command: AdminCommand) -> None:
         match command:

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Literal, NamedTuple, TypeAlias
 
 from starling.cluster.core.autopilot.io import AutopilotEffect
+from starling.cluster.core.shared.io import SaveShared, SharedEffect
 from starling.protocol.gossip.messages import Message
 from starling.protocol.values import value
 
@@ -204,4 +205,6 @@ Effect: TypeAlias = (
     | ClusterEvent
     | Deliver
     | AutopilotEffect
+    | SharedEffect
+    | SaveShared
 )

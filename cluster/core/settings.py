@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -68,6 +69,7 @@ class Settings:
     - `announce_bus_port`: the announced bus port. If it is 0, the current port stays.
     - `has_external_port`: cluster-external-port or cluster-external-tls-port is set.
     - `relay_key`: in an unsharded cluster, the secret that a member needs to relay clients to this node.
+    - `secret`: returns that many secure random bytes. Without it, as in simulations, keys are predictable.
     - `replicates_by_tls`: replicas connect to their primary's TLS port.
     - `preferred_endpoint`: cluster-preferred-endpoint-type, which is ip, hostname or unknown-endpoint.
     """
@@ -94,6 +96,7 @@ class Settings:
     client_endpoint: ClientEndpoint = NO_CLIENT_ENDPOINT
     standalone_ports: StandalonePorts = NO_STANDALONE_PORTS
     relay_key: bytes = b""
+    secret: Callable[[int], bytes] | None = None
     has_external_port: bool = False
     replicates_by_tls: bool = False
     preferred_endpoint: str = "ip"

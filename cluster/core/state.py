@@ -308,6 +308,10 @@ class State:
     def emit(self, effect: Effect) -> None:
         self.effects.append(effect)
 
+    def emit_first(self, effect: Effect) -> None:
+        """Queues an effect ahead of the others of this input, which may let postponed requests run."""
+        self.effects.insert(self._effects_seen, effect)
+
     def trace(self, level: str, text: str) -> None:
         self.effects.append(Trace(level, text))
 

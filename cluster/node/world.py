@@ -157,9 +157,9 @@ class Files(Protocol):
     def read(self, name: str) -> bytes | None:
         """Returns a file's contents, or None if it does not exist. Raises OSError."""
 
-    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes]) -> None:
+    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = False) -> None:
         """Writes a temporary file, fsyncs it, renames it to `name` and fsyncs the directory. On OSError the
-        old file remains, unless only the last step failed.
+        old file remains, unless only the last step failed. Only its owner can read a `private` file.
         """
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:

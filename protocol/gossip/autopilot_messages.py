@@ -10,15 +10,18 @@ from typing import ClassVar, Final
 from starling.protocol.gossip.autopilot_state import (
     CHANGE,
     CONFIG,
+    NO_STAMP,
     PROGRESS,
     RECORD,
     SHAPE,
+    STAMP,
     STEP,
     Change,
     ClusterConfig,
     Progress,
     Record,
     Shape,
+    Stamp,
     Step,
 )
 from starling.protocol.gossip.fields import (
@@ -81,7 +84,8 @@ class Poll(AutopilotMessage):
     """The coordinator's heartbeat, which every member answers with a Report.
 
     `number` is that of the coordinator's latest record. The `record` itself goes only to primaries that have
-    yet to store it, and the agreed `config` only to members with an older one.
+    yet to store it, and the agreed `config` only to members with an older one. Members fetch the agreed
+    `shared` state from the sender, and the `staged` draft of the next one.
     """
 
     kind: ClassVar[str] = "poll"
@@ -90,6 +94,8 @@ class Poll(AutopilotMessage):
     progress: Progress
     record: Record | None
     config: ClusterConfig | None
+    shared: Stamp = NO_STAMP
+    staged: Stamp = NO_STAMP
 
 
 class Outcome(IntEnum):
@@ -105,6 +111,19 @@ class StepResult:
     number: int = 0
     outcome: Outcome = Outcome.DONE
     error: str = ""
+
+
+@value
+class SharedStatus:
+    """The shared state that a member has, the draft on its disk, and what it could not apply or save."""
+
+    agreed: Stamp = NO_STAMP
+    staged: Stamp = NO_STAMP
+    is_applied: bool = False
+    error: str = ""
+
+
+NOTHING_SHARED: Final = SharedStatus()
 
 
 @value
@@ -132,6 +151,7 @@ class Condition:
     in_sync: tuple[str, ...]
     is_migrating: bool
     step: StepResult
+    shared: SharedStatus = NOTHING_SHARED
 
 
 @value
@@ -196,7 +216,8 @@ class ChangeReply(AutopilotMessage):
 
 
 _NODE_IDS = many(NODE_ID, 1 << 16)
-_WITNESS = record(Witness, {"voters": U64, "doubted": _NODE_IDS})
+WITNESS: Final = record(Witness, {"voters": U64, "doubted": _NODE_IDS})
+_SHARED_STATUS = record(SharedStatus, {"agreed": STAMP, "staged": STAMP, "is_applied": FLAG, "error": TEXT})
 _CONDITION = record(
     Condition,
     {
@@ -218,7 +239,12 @@ _CONDITION = record(
 
 AUTOPILOT_LAYOUTS: Final = {
     60: Layout(TermRequest, {"term": VERSION}),
-    61: Layout(TermReply, {"term": VERSION, "record": optional(RECORD), "witness": _WITNESS}),
+    61: Layout(
+        TermReply,
+        {"term": VERSION, "record": optional(RECORD), "witness": WITNESS},
+        added={"record.shared": STAMP},
+        nested_defaults={"record.shared": NO_STAMP},
+    ),
     62: Layout(
         Poll,
         {
@@ -229,6 +255,8 @@ AUTOPILOT_LAYOUTS: Final = {
             "record": optional(RECORD),
             "config": optional(CONFIG),
         },
+        added={"record.shared": STAMP, "shared": STAMP, "staged": STAMP},
+        nested_defaults={"record.shared": NO_STAMP},
     ),
     63: Layout(
         Report,
@@ -237,10 +265,12 @@ AUTOPILOT_LAYOUTS: Final = {
             "poll_ms": U64,
             "number": VERSION,
             "clock_ms": U64,
-            "witness": _WITNESS,
+            "witness": WITNESS,
             "condition": _CONDITION,
             "usage": USAGE,
         },
+        added={"condition.shared": _SHARED_STATUS},
+        nested_defaults={"condition.shared": NOTHING_SHARED},
     ),
     64: Layout(
         StepCommand, {"term": VERSION, "step": STEP, "request": enumeration(Request), "clock_ms": U64}

@@ -6,7 +6,7 @@ docs/internals/autopilot.md describes how they are used.
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 from starling.protocol.gossip.fields import (
     FLAG,
@@ -14,6 +14,7 @@ from starling.protocol.gossip.fields import (
     OPTIONAL_ID,
     TEXT,
     U32,
+    U64,
     VERSION,
     enumeration,
     many,
@@ -113,6 +114,17 @@ class Step:
     number: int = 0
 
 
+class Stamp(NamedTuple):
+    """Identifies one version of the shared users and settings. The greater stamp is the newer one."""
+
+    term: int = 0
+    version: int = 0
+    digest: int = 0
+
+
+NO_STAMP: Final = Stamp()
+
+
 @value
 class Record:
     """The coordinator's state. It is *agreed* once a majority of the primaries has it on disk.
@@ -127,6 +139,7 @@ class Record:
     step: Step | None = None
     is_cancelled: bool = False
     balancing: Balancing = Balancing.IDLE
+    shared: Stamp = NO_STAMP
 
     @property
     def version(self) -> tuple[int, int]:
@@ -208,6 +221,7 @@ STEP: Final = record(
         "number": VERSION,
     },
 )
+STAMP: Final = optional(record(Stamp, {"term": VERSION, "version": VERSION, "digest": U64}), NO_STAMP)
 RECORD: Final = record(
     Record,
     {
@@ -219,6 +233,7 @@ RECORD: Final = record(
         "balancing": BALANCING,
     },
 )
+"""It lacks `shared`, which each layout with a record must add."""
 PROGRESS: Final = record(
     Progress,
     {

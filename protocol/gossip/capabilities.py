@@ -54,6 +54,9 @@ class Capability(IntFlag):
     AGREED_VOTERS = 1 << 7
     """In a sharded cluster with cluster-write-acks, the node counts votes by an agreed list of voters."""
 
+    SHARED_STATE = 1 << 8
+    """The node stores and applies the shared users, directives and functions of a self-managing cluster."""
+
     STREAMED_PUBLISH = 1 << 11
     """The node skips PUBLISH and SPUBLISH in its primary's replication stream."""
 

@@ -28,7 +28,7 @@ from typing import Final
 
 from starling.protocol.gossip import discovery
 from starling.protocol.gossip.autopilot_messages import AUTOPILOT_LAYOUTS
-from starling.protocol.gossip.autopilot_state import RECORD
+from starling.protocol.gossip.autopilot_state import NO_STAMP, RECORD, STAMP
 from starling.protocol.gossip.fields import (
     BITMAP,
     BYTES,
@@ -107,6 +107,7 @@ from starling.protocol.gossip.messages import (
     VoterListUpdate,
     Welcome,
 )
+from starling.protocol.gossip.shared_messages import SHARED_LAYOUTS
 from starling.protocol.gossip.voter_messages import Lease, VoterPromise, VoterProposal, VoterState
 
 __all__ = [
@@ -269,7 +270,9 @@ _LAYOUTS: dict[int, Layout] = {
             **_BY_VOTER,
             "shard_record": optional(_SYNC_RECORD),
             "missed_ms": U64,
+            "coordinator_record.shared": STAMP,
         },
+        nested_defaults={"coordinator_record.shared": NO_STAMP},
     ),
     11: Layout(Update, {"claim": _CLAIM}),
     14: Layout(PauseRequest, {}),
@@ -314,6 +317,8 @@ _LAYOUTS: dict[int, Layout] = {
             "coordinator_term": VERSION,
             "coordinator_record": optional(RECORD),
         },
+        added={"coordinator_record.shared": STAMP},
+        nested_defaults={"coordinator_record.shared": NO_STAMP},
     ),
     43: Layout(ElectionEnded, {"primary_id": NODE_ID, "election_epoch": VERSION}),
     17: Layout(ShardPublished, _PUBLISHED),
@@ -350,6 +355,7 @@ _LAYOUTS: dict[int, Layout] = {
         },
     ),
     **AUTOPILOT_LAYOUTS,
+    **SHARED_LAYOUTS,
 }
 _NUMBERS = {layout.kind: number for number, layout in _LAYOUTS.items()}
 

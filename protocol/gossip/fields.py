@@ -9,7 +9,7 @@ from __future__ import annotations
 import string
 import struct
 from collections.abc import Callable
-from dataclasses import fields
+from dataclasses import fields, replace
 from enum import IntEnum
 from typing import Any
 
@@ -263,18 +263,18 @@ def many(item: Field, maximum: int) -> Field:
     return Field(write, read, size)
 
 
-def optional(item: Field) -> Field:
-    """Returns the field type for an item or None."""
+def optional(item: Field, absent: Any = None) -> Field:
+    """Returns the field type for an item or `absent`, which takes one byte."""
 
     def write(out: bytearray, value: Any) -> None:
-        _write_flag(out, value is not None)
-        if value is not None:
+        _write_flag(out, value != absent)
+        if value != absent:
             item.write(out, value)
 
     def read(reader: Reader) -> Any:
-        return item.read(reader) if _read_flag(reader) else None
+        return item.read(reader) if _read_flag(reader) else absent
 
-    return Field(write, read, lambda value: 1 if value is None else 1 + item.size_of(value))
+    return Field(write, read, lambda value: 1 if value == absent else 1 + item.size_of(value))
 
 
 def enumeration(kind: type[IntEnum]) -> Field:
@@ -328,25 +328,45 @@ class Layout:
     `added` holds the fields that later releases introduced, each of which needs a default in the dataclass.
     They are written only if one of them differs from its default, and a reader uses the default for those
     that are absent. Bytes after the last known field are skipped.
+
+    A nested record cannot grow on the wire. A field that it has gained is added here as "record.field", with
+    its default in `nested_defaults`.
     """
 
     def __init__(
-        self, kind: type[Any], required: dict[str, Field], added: dict[str, Field] | None = None
+        self,
+        kind: type[Any],
+        required: dict[str, Field],
+        added: dict[str, Field] | None = None,
+        nested_defaults: dict[str, Any] | None = None,
     ) -> None:
         self.kind = kind
         self._required = required
         self._added = added or {}
         self._defaults = [(each.name, each.default) for each in fields(kind) if each.name in self._added]
+        self._nested = {
+            name: (*name.split("."), default) for name, default in (nested_defaults or {}).items()
+        }
+        self._defaults += (nested_defaults or {}).items()
+        self._get: Callable[[Any, str], Any] = self._get_nested if self._nested else getattr
         self._required_size = layout_size(required)
+
+    def _get_nested(self, value: Any, name: str) -> Any:
+        if name not in self._nested:
+            return getattr(value, name)
+        outer, inner, default = self._nested[name]
+        return getattr(getattr(value, outer), inner, default)
 
     def uses_added(self, value: Any) -> bool:
         """Returns whether an optional trailing field differs from its default, so they must be written."""
-        return bool(self._added) and any(getattr(value, name) != default for name, default in self._defaults)
+        return bool(self._added) and any(
+            self._get(value, name) != default for name, default in self._defaults
+        )
 
     def write(self, out: bytearray, value: Any) -> None:
         layout = self._required | self._added if self.uses_added(value) else self._required
         for name, field in layout.items():
-            field.write(out, getattr(value, name))
+            field.write(out, self._get(value, name))
 
     def read_required(self, reader: Reader) -> dict[str, Any]:
         return {name: field.read(reader) for name, field in self._required.items()}
@@ -358,12 +378,15 @@ class Layout:
         for name, field in self._added.items():
             if not reader.is_at_end:
                 values[name] = field.read(reader)
+        for name, (outer, inner, default) in self._nested.items():
+            if (found := values.pop(name, default)) != default and values[outer] is not None:
+                values[outer] = replace(values[outer], **{inner: found})
         return values
 
     def size_of(self, value: Any) -> int:
         size = self._required_size if isinstance(self._required_size, int) else self._required_size(value)
         if self.uses_added(value):
-            size += sum(field.size_of(getattr(value, name)) for name, field in self._added.items())
+            size += sum(field.size_of(self._get(value, name)) for name, field in self._added.items())
         return size
 
 

@@ -20,11 +20,13 @@ from starling.cluster.core.autopilot.snapshot import Member
 from starling.cluster.core.autopilot.voters import Outbox, Voters
 from starling.cluster.core.discovery.discovery import Discovery
 from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.shared.member import SharedMember
 from starling.cluster.core.state import State
 from starling.protocol.gossip import autopilot_messages as bus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record, StepKind
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Vote
+from starling.protocol.gossip.shared_messages import EditRequest, StampRequest
 from starling.protocol.gossip.voter_messages import VoterState
 
 _FromVoter = TypeVar("_FromVoter", Vote, VoterState)
@@ -49,7 +51,8 @@ class Autopilot:
         self._discovery = discovery
         self._outbox = Outbox(state)
         self._voters = Voters(state, records)
-        self._reporter = Reporter(state, self._outbox, self._voters, participant, drop_removed)
+        self.shared = SharedMember(state, self._outbox, self._voters)
+        self._reporter = Reporter(state, self._outbox, self._voters, participant, self.shared, drop_removed)
         self._election = CoordinatorElection(state, self._outbox, self._voters, self._reporter)
         self._changes = ChangeForwarder(state, self._outbox, self._reporter)
         self._log = CoordinatorLog(state)
@@ -64,6 +67,7 @@ class Autopilot:
         self._state.autopilot_saved = saved
         self._state.removed = frozenset(saved.config.removed)
         self._election.restarted()
+        self.shared.catch_up.begin(is_new=not self._state.cluster_id)
 
     def reset(self) -> None:
         """Forgets the cluster, for CLUSTER RESET."""
@@ -72,6 +76,7 @@ class Autopilot:
         self._coordinator = self._reporter.poll = None
         self._outbox.local.clear()
         self.restore(SavedAutopilot())
+        self.shared.reset()
 
     def execute(self, command: AutopilotCommand) -> None:
         match command:
@@ -103,6 +108,12 @@ class Autopilot:
                 coordinator.receive_report(message)
             case bus.ChangeRequest() if coordinator is not None:
                 coordinator.receive_request(message)
+            case EditRequest() if coordinator is not None:
+                coordinator.receive_edits(message)
+            case _:
+                if coordinator is not None and isinstance(message, StampRequest):
+                    coordinator.polling.expect(message.sender)
+                self.shared.receive(message)
         if coordinator is not None and coordinator.polling.term != saved.term:
             self._resign("another term has begun")
 
@@ -114,12 +125,14 @@ class Autopilot:
 
     def update(self) -> None:
         """Does whatever is due. Called after every message, command and timer."""
-        state, local = self._state, self._outbox.local
-        if not (state.autopilot_saved.term or state.is_managed or self._changes.pending):
+        state, local, edits = self._state, self._outbox.local, self.shared.forwarder
+        if not (state.autopilot_saved.term or state.is_managed or self._changes.pending or edits.pending):
             return
         while True:
             self._participant.update()
             self._changes.update()
+            if edits.pending:
+                edits.update(self._reporter.coordinator_id)
             self._notice_changes()
             self._coordinate()
             if not local:
@@ -143,7 +156,7 @@ class Autopilot:
         view = state.view_hash, state.changes
         if view != self._seen_view and self._coordinator is not None:
             self._coordinator.wake()
-        own = state.migrations_version, self._participant.inputs()
+        own = state.migrations_version, self._participant.inputs(), self.shared.store.status
         if (view, own) != (self._seen_view, self._seen_own):
             self._seen_view, self._seen_own = view, own
             self._reporter.report_change()
@@ -163,7 +176,9 @@ class Autopilot:
             record = self._election.campaign()
             if record is None:
                 return
-            coordinator = Coordinator(state, self._outbox, self._voters, self._reporter, self._log, record)
+            coordinator = Coordinator(
+                state, self._outbox, self._voters, self._reporter, self._log, self.shared, record
+            )
             self._coordinator = coordinator
         if not state.me.owned or coordinator.polling.term != state.autopilot_saved.term:
             self._resign("its role has changed")

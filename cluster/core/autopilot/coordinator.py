@@ -21,6 +21,8 @@ from starling.cluster.core.autopilot.steps import OpenStep
 from starling.cluster.core.autopilot.timing import POLL_MS, REPEAT_MS
 from starling.cluster.core.autopilot.voters import Outbox, Voters
 from starling.cluster.core.membership.members import make_node_id
+from starling.cluster.core.shared.editor import Editor
+from starling.cluster.core.shared.member import SharedMember
 from starling.cluster.core.state import State
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest, Report
 from starling.protocol.gossip.autopilot_state import (
@@ -34,6 +36,7 @@ from starling.protocol.gossip.autopilot_state import (
     Shape,
     StepKind,
 )
+from starling.protocol.gossip.shared_messages import EditRequest
 from starling.protocol.gossip.usage import Balancing
 
 MEMBERS_PER_MS = 10
@@ -50,6 +53,7 @@ class Coordinator:
         voters: Voters,
         reporter: Reporter,
         log: CoordinatorLog,
+        shared: SharedMember,
         record: Record,
     ) -> None:
         self._state = state
@@ -58,6 +62,7 @@ class Coordinator:
         self._log = log
         self.polling = Polling(state, outbox, voters, record)
         self.observer = Observer(state, self.polling)
+        self._editor = Editor(state, outbox, voters, self.polling, shared)
         self._elected_ms = self.due_ms = self._decide_ms = state.now_ms
         self._open: OpenStep | None = None
         self._closed_with = ""
@@ -84,6 +89,10 @@ class Coordinator:
             self._requests[request.sender, request.request_id] = request
             self.wake()
 
+    def receive_edits(self, request: EditRequest) -> None:
+        if self._editor.receive(request):
+            self.wake()
+
     def wake(self) -> None:
         """Schedules a decision soon, because something has changed."""
         soon_ms = self._state.now_ms + 1 + len(self._state.member_ids) // MEMBERS_PER_MS
@@ -100,7 +109,7 @@ class Coordinator:
             if may_decide and polling.is_agreed:
                 self._decide(polling.agreed)
             is_idle = may_decide and polling.is_agreed and polling.progress.activity is not Activity.WORKING
-            self._decide_ms = now_ms + (POLL_MS if is_idle else REPEAT_MS)
+            self._decide_ms = now_ms + (POLL_MS if is_idle and not self._editor.is_busy else REPEAT_MS)
         self.due_ms = min(self._decide_ms, polling.send_polls())
 
     def _agreed(self, before: Record, record: Record) -> None:
@@ -125,6 +134,9 @@ class Coordinator:
 
     def _decide(self, record: Record) -> None:
         """Proposes at most one change to the record."""
+        if record.config.revision and (shared := self._editor.advance(record.shared)) != record.shared:
+            self.polling.propose(replace(record, shared=shared))
+            return
         snapshot = self.observer.snapshot()
         has_reports = self._state.now_ms >= self._reports_due_ms or not self.observer.awaits_reports()
         config, problem = self._next_config(snapshot, has_reports=has_reports)
@@ -135,7 +147,7 @@ class Coordinator:
         elif not config.shape.shards:
             self._publish(record, Plan(reason=problem or "waiting for the reports of all nodes"))
         elif has_reports:
-            self._plan(record, snapshot, problem)
+            self._plan(record, snapshot, self._editor.warning or problem)
 
     # Steps
 

@@ -8,6 +8,7 @@ from starling.cluster.core.state import State
 from starling.protocol.gossip import autopilot_messages as bus
 from starling.protocol.gossip.autopilot_state import Record
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Vote
+from starling.protocol.gossip.shared_messages import Chunk
 from starling.protocol.gossip.voter_messages import VoterState
 
 
@@ -40,8 +41,12 @@ def _counters(message: bus.AutopilotMessage | Vote | VoterState) -> Iterator[int
         case bus.Poll():
             yield from _in_record(message.record)
             yield message.config.revision if message.config is not None else 0
+            yield from (*message.shared[:2], *message.staged[:2])
         case bus.Report():
             yield from (message.condition.revision, message.condition.step.number)
+            yield from message.condition.shared.agreed[:2]
+        case Chunk():
+            yield from message.stamp[:2]
         case bus.StepCommand():
             yield message.step.number
 
@@ -49,4 +54,5 @@ def _counters(message: bus.AutopilotMessage | Vote | VoterState) -> Iterator[int
 def _in_record(record: Record | None) -> tuple[int, ...]:
     if record is None:
         return ()
-    return record.term, record.number, record.config.revision, record.step.number if record.step else 0
+    step_number = record.step.number if record.step else 0
+    return record.term, record.number, record.config.revision, step_number, *record.shared[:2]

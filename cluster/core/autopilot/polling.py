@@ -8,8 +8,9 @@ from dataclasses import dataclass, replace
 from starling.cluster.core.autopilot.timing import COORDINATOR_LEASE_MS, POLL_MS, REPEAT_MS
 from starling.cluster.core.autopilot.voters import Outbox, Voters
 from starling.cluster.core.state import State
-from starling.protocol.gossip.autopilot_messages import Poll, Report
-from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record
+from starling.protocol.gossip.autopilot_messages import Poll, Report, SharedStatus
+from starling.protocol.gossip.autopilot_state import NO_RECORD, NO_STAMP, Progress, Record, Stamp
+from starling.protocol.gossip.capabilities import Capability
 
 BATCH = 64
 BATCH_PERIOD_MS = 20
@@ -23,6 +24,7 @@ class _Contact:
     sent_version: int = -1
     report: Report | None = None
     received_ms: int = 0
+    expected_until_ms: int = 0
 
 
 class Polling:
@@ -38,6 +40,7 @@ class Polling:
         self.agreed = NO_RECORD
         self._contacts: dict[str, _Contact] = {}
         self._progress = Progress(reason="the coordinator has just been elected", step=inherited.step)
+        self._shared = self._staged = NO_STAMP
         self._version = 0
         """Counts the changes that members must hear of before their next regular poll."""
         self._confirmed_ms = state.now_ms
@@ -126,6 +129,22 @@ class Polling:
         is_recent = contact is not None and self._state.now_ms - contact.received_ms <= COORDINATOR_LEASE_MS
         return contact.report if contact is not None and is_recent else None
 
+    def expect(self, node_id: str) -> _Contact:
+        """Notes that a member is new or has just returned, so that it should report soon."""
+        contact = self._contacts.setdefault(node_id, _Contact())
+        contact.expected_until_ms = self._state.now_ms + COORDINATOR_LEASE_MS
+        return contact
+
+    def expects_report(self, node_id: str) -> bool:
+        state, contact = self._state, self._contacts.get(node_id)
+        if (
+            contact is not None
+            and state.now_ms < contact.expected_until_ms
+            and not self.recent_report(node_id)
+        ):
+            return True
+        return node_id not in state.failing and (contact is None or self.recent_report(node_id) is not None)
+
     def voter_reports(self) -> Iterator[Report]:
         return filter(None, map(self.recent_report, self._state.voters.ids))
 
@@ -140,6 +159,11 @@ class Polling:
         before, self._progress = self._progress, progress
         self._version += replace(before, reason=progress.reason, warnings=progress.warnings) != progress
 
+    def announce_shared(self, agreed: Stamp, staged: Stamp) -> None:
+        """Sets the versions of the shared state that members should fetch from this node."""
+        self._version += (agreed, staged) != (self._shared, self._staged)
+        self._shared, self._staged = agreed, staged
+
     def send_polls(self) -> int:
         """Polls the members that are due, and returns when the next one is."""
         state = self._state
@@ -148,7 +172,7 @@ class Polling:
         due = []
         for node_id in state.member_ids:
             if node_id not in state.failing or not state.failing[node_id].failed:
-                contact = self._contacts.get(node_id) or self._contacts.setdefault(node_id, _Contact())
+                contact = self._contacts.get(node_id) or self.expect(node_id)
                 due.append((self._due_ms(node_id, contact), contact.sent_ms or 0, node_id))
         overdue = sorted((sent_ms, node_id) for due_ms, sent_ms, node_id in due if due_ms <= state.now_ms)
         for _, node_id in overdue[:BATCH]:
@@ -167,8 +191,15 @@ class Polling:
             or report.number != self.record.number
             or report.condition.revision < self.agreed.config.revision
             or self._lacks_record(node_id, report)
+            or self._lacks_shared(node_id, report.condition.shared)
         )
         return contact.sent_ms + (REPEAT_MS if is_behind else POLL_MS)
+
+    def _lacks_shared(self, node_id: str, status: SharedStatus) -> bool:
+        is_current = self._shared == NO_STAMP or (status.agreed >= self._shared and status.is_applied)
+        if is_current and self._staged in (NO_STAMP, status.staged):
+            return False
+        return self._state.peers[node_id].supports(Capability.SHARED_STATE)
 
     def _lacks_record(self, node_id: str, report: Report | None) -> bool:
         if node_id not in self._state.voters:
@@ -184,5 +215,8 @@ class Polling:
         has_config = (report.condition.revision if report is not None else 0) >= config.revision
         record = self.record if self._lacks_record(node_id, report) else None
         header, number = self._outbox.header(), self.record.number
-        poll = Poll(*header, contact.sent_ms, number, self._progress, record, None if has_config else config)
+        news = None if has_config else config
+        poll = Poll(
+            *header, contact.sent_ms, number, self._progress, record, news, self._shared, self._staged
+        )
         self._outbox.send(node_id, poll)

@@ -8,6 +8,7 @@ from starling.cluster.core.autopilot.participant import Participant
 from starling.cluster.core.autopilot.timing import COORDINATOR_LEASE_MS
 from starling.cluster.core.autopilot.voters import Outbox, Voters
 from starling.cluster.core.failover.sync_records import is_obsolete
+from starling.cluster.core.shared.member import SharedMember
 from starling.cluster.core.state import State
 from starling.protocol.gossip.autopilot_messages import Condition, Poll, Report
 from starling.protocol.gossip.autopilot_state import ClusterConfig
@@ -22,12 +23,14 @@ class Reporter:
         outbox: Outbox,
         voters: Voters,
         participant: Participant,
+        shared: SharedMember,
         drop_removed: Callable[[], None],
     ) -> None:
         self._state = state
         self._outbox = outbox
         self._voters = voters
         self._participant = participant
+        self._shared = shared
         self._drop_removed = drop_removed
         self.poll: Poll | None = None
         self._heard_ms = 0
@@ -60,6 +63,7 @@ class Reporter:
         if saved.inherit(poll.term, poll.record):
             state.save(durable=poll.record is not None)
         self._participant.polled(poll)
+        self._shared.transfer.polled(poll)
         self._report(poll)
 
     def apply(self, config: ClusterConfig) -> None:
@@ -108,6 +112,7 @@ class Reporter:
             in_sync=participant.in_sync(),
             is_migrating=has_open_slots or participant.status.is_migrating,
             step=participant.result,
+            shared=self._shared.store.status,
         )
 
     def _busy_with(self) -> str:

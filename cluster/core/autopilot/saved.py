@@ -10,7 +10,9 @@ from starling.protocol.gossip.autopilot_state import (
     CONFIG,
     NO_CONFIG,
     NO_RECORD,
+    NO_STAMP,
     RECORD,
+    STAMP,
     ClusterConfig,
     Record,
     StepKind,
@@ -62,6 +64,8 @@ _LAYOUT: Final = Layout(
         "attached_step": VERSION,
         "is_released": FLAG,
     },
+    added={"record.shared": STAMP},
+    nested_defaults={"record.shared": NO_STAMP},
 )
 _EMPTY: Final = SavedAutopilot()
 

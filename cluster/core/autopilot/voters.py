@@ -41,13 +41,13 @@ class Voters:
             self._hashed_ids, self._hash = state.voters.ids, digest("".join(state.voters.ids))
         return Witness(self._hash ^ state.voter_list.stated_version, self._records.doubted())
 
-    def is_majority(self, answers: Mapping[str, Witness]) -> bool:
-        """Returns whether these members, by id, are a majority together with this node."""
+    def is_majority(self, answers: Mapping[str, Witness], *, implies_self: bool = True) -> bool:
+        """Returns whether these members, by id, are a majority, by default together with this node."""
         state, own = self._state, self.witness()
+        if implies_self:
+            answers = {**answers, state.me.node_id: own}
         doubts = {
-            node_id: witness.doubted
-            for node_id, witness in (*answers.items(), (state.me.node_id, own))
-            if witness.voters == own.voters
+            node_id: witness.doubted for node_id, witness in answers.items() if witness.voters == own.voters
         }
         return bool(state.me.owned) and state.voters.is_majority(doubts)
 
@@ -65,6 +65,13 @@ class Outbox:
         """Returns the first three fields of a message: the sender, its epoch and its term."""
         state = self._state
         return state.me.node_id, state.current_epoch, state.autopilot_saved.term
+
+    def answer(self, node_id: str, message: AutopilotMessage) -> None:
+        """Sends to a member whose own message has shown its capabilities, which may not be stored yet."""
+        if (peer := self._state.member(node_id)) is not None:
+            self._state.answer(peer, message)
+        else:
+            self.send(node_id, message)
 
     def send(self, node_id: str, message: AutopilotMessage) -> None:
         state = self._state

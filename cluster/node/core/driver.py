@@ -40,7 +40,9 @@ from starling.cluster.core.server_reports import (
     SeedResolved,
     ServerReport,
 )
+from starling.cluster.core.shared.io import SaveShared, SharedEffect, SharedSaved
 from starling.cluster.node.bus.bus import Bus
+from starling.cluster.node.core.nodes_conf import SHARED_SUFFIX
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, is_shortage, run_guarded
 from starling.cluster.node.world import Timer, World
 from starling.protocol.gossip.messages import (
@@ -108,6 +110,8 @@ class CoreHost(Protocol):
 
     def autopilot_effect(self, effect: AutopilotEffect) -> None: ...
 
+    def shared_effect(self, effect: SharedEffect) -> None: ...
+
     def published(self, delivery: Deliver) -> None: ...
 
     def fatal(self, text: str) -> None:
@@ -165,6 +169,8 @@ class CoreDriver:
             SetDataAside: lambda effect: host.set_data_aside(effect.node_id),
             Trace: self._trace,
             ClusterEvent: self._event,
+            SaveShared: self._save_shared,
+            **dict.fromkeys(get_args(SharedEffect), lambda effect: host.shared_effect(effect)),
             Deliver: host.published,
             **dict.fromkeys(get_args(AutopilotEffect), lambda effect: host.autopilot_effect(effect)),
         }
@@ -389,6 +395,14 @@ class CoreDriver:
         if not self._stopped and not run_guarded(self._world, "the fsync of the cluster config file", sync):
             self._sync_later()
 
+    def _save_shared(self, effect: SaveShared) -> None:
+        name, problem = self._config_file + SHARED_SUFFIX, ""
+        try:
+            self._world.files.write_atomically(name, effect.data, private=True)
+        except RESOURCE_ERRORS as error:
+            problem = f"could not write {name}: {error_text(error)}"
+        self._report(SharedSaved(problem))
+
     def _role_changed(self, effect: RoleChanged) -> None:
         self._role = effect
         self._apply_role(effect)
@@ -413,7 +427,7 @@ class CoreDriver:
     def _resolve_seed(self, effect: ResolveSeed) -> None:
         self._world.resolve(effect.name, lambda hosts: self._report(SeedResolved(effect.name, hosts)))
 
-    def _report(self, report: ServerReport) -> None:
+    def _report(self, report: ServerReport | SharedSaved) -> None:
         if not self._stopped:
             self._core.execute(self._world.now_ms(), report)
             self.settle()

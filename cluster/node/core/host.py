@@ -10,6 +10,7 @@ from typing import Protocol
 from starling.cluster.core.autopilot.io import AutopilotEffect
 from starling.cluster.core.effects import Address, ClusterEvent, Deliver
 from starling.cluster.core.server_reports import DataSetAside, ReplicationStatus
+from starling.cluster.core.shared.io import SharedEffect
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.autopilot.host import AutopilotHost
@@ -78,6 +79,7 @@ class NodeCoreHost:
         """The driver that calls this host, set once it has been created."""
         self.on_serving_changed: Callable[[], None] = lambda: None
         """Called when the primary may have changed, before any client learns of that."""
+        self.on_shared_effect: Callable[[SharedEffect], None] = lambda _effect: None
 
     def receive(self, source: Address, message: Message) -> None:
         """Passes a cluster bus message to the gossip and failover state machine, unless DEBUG
@@ -172,6 +174,9 @@ class NodeCoreHost:
     def autopilot_effect(self, effect: AutopilotEffect) -> None:
         if self._autopilot is not None:
             self._autopilot.execute(effect)
+
+    def shared_effect(self, effect: SharedEffect) -> None:
+        self.on_shared_effect(effect)
 
     def in_sync_changed(self) -> None:
         """Re-checks the replies and requests that wait for replica acks, after a change in the set of

@@ -1,4 +1,4 @@
-"""Loads nodes.conf at startup. Later changes are written by driver.py."""
+"""Loads nodes.conf and the shared state at startup. Later changes are written by driver.py."""
 
 from __future__ import annotations
 
@@ -11,6 +11,10 @@ from starling.cluster.node.config.text_files import NotTextError, decode_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import SYNCED, World
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.gossip.fields import MalformedFrame
+
+SHARED_SUFFIX = ".shared"
+"""The shared state's file has the name of nodes.conf with this suffix."""
 
 
 def load_core(world: World, log: Log, options: ServerOptions, settings: Settings, bus_port: int) -> Core:
@@ -18,6 +22,7 @@ def load_core(world: World, log: Log, options: ServerOptions, settings: Settings
     file. Raises StartError if the file is locked, unreadable, corrupt or of the other kind of cluster.
     """
     files, name = world.files, options.cluster_config_file
+    settings.secret = world.secret
     try:
         # Lock a separate file, because nodes.conf itself is replaced on every change.
         if not files.lock(f"{name}.lock"):
@@ -53,4 +58,18 @@ def load_core(world: World, log: Log, options: ServerOptions, settings: Settings
         raise StartError(f"Can't open {name} in order to acquire a lock: {error.strerror}") from error
     found = "Node configuration loaded" if text is not None else "No cluster configuration found"
     log("notice", f"{found}, I'm {core.me.node_id}")
+    _load_shared(world, log, core, name + SHARED_SUFFIX)
     return core
+
+
+def _load_shared(world: World, log: Log, core: Core, name: str) -> None:
+    try:
+        if (data := world.files.read(name)) is not None:
+            core.shared.store.load(data)
+    except MalformedFrame as error:
+        log(
+            "warning",
+            f"{name} is damaged ({error}). Fetching the shared users and settings from other members.",
+        )
+    except OSError as error:
+        raise StartError(f"Can't read {name}: {error.strerror}") from error

@@ -71,14 +71,17 @@ class OsFiles:
             _relink(name, f"{name}.kept")
             Path(f"{name}.kept").rename(name + SYNCED)
 
-    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes]) -> None:
+    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = False) -> None:
         path = _file(name)
         temporary = temporary_path(path, os.getpid())
         try:
+            if private:
+                # A mode that is set later would not shut out a reader that has opened the file by then.
+                os.close(open_file(temporary, _WRITE_OR_CREATE, 0o600))
             with open(temporary, "wb", opener=open_file) as file:
                 with contextlib.suppress(FileNotFoundError):
                     # Keep the old file's permissions, because it may contain passwords.
-                    os.fchmod(file.fileno(), stat.S_IMODE(path.stat().st_mode))
+                    os.fchmod(file.fileno(), 0o600 if private else stat.S_IMODE(path.stat().st_mode))
                 if isinstance(chunks, bytes):
                     file.write(chunks)
                 else:

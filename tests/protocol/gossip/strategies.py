@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from starling.protocol.gossip import autopilot_messages as autopilot
 from starling.protocol.gossip import autopilot_state, slotset, voter_messages
 from starling.protocol.gossip import messages as bus
+from starling.protocol.gossip import shared_messages as shared
 from starling.protocol.gossip.usage import Metric, Move, Usage
 
 ids = st.integers(0, (1 << 160) - 1).map(lambda number: f"{number:040x}")
@@ -48,7 +49,10 @@ moves = st.builds(Move, st.sampled_from(Metric), u64)
 steps = st.builds(
     autopilot_state.Step, st.sampled_from(autopilot_state.StepKind), ids, ids, texts, moves, versions
 )
-records = st.builds(autopilot_state.Record, versions, versions, configs, st.none() | steps, flags)
+stamps = st.just(autopilot_state.NO_STAMP) | st.builds(autopilot_state.Stamp, versions, versions, u64)
+records = st.builds(
+    autopilot_state.Record, versions, versions, configs, st.none() | steps, flags, shared=stamps
+)
 progress = st.builds(
     autopilot_state.Progress,
     versions,
@@ -60,14 +64,33 @@ progress = st.builds(
 witnesses = st.builds(autopilot.Witness, u64, many_ids)
 results = st.builds(autopilot.StepResult, versions, st.sampled_from(autopilot.Outcome), texts)
 conditions = st.builds(
-    autopilot.Condition, *[versions] * 4, shapes, texts, texts, u32, texts, versions, many_ids, flags, results
+    autopilot.Condition,
+    *[versions] * 4,
+    shapes,
+    texts,
+    texts,
+    u32,
+    texts,
+    versions,
+    many_ids,
+    flags,
+    results,
+    st.builds(autopilot.SharedStatus, stamps, stamps, flags, texts),
 )
 changes = st.builds(autopilot_state.Change, st.sampled_from(autopilot_state.ChangeKind), shapes, ids)
 header = (ids, versions, versions)
 autopilot_messages = st.one_of(
     st.builds(autopilot.TermRequest, *header),
     st.builds(autopilot.TermReply, *header, st.none() | records, witnesses),
-    st.builds(autopilot.Poll, *header, u64, versions, progress, st.none() | records, st.none() | configs),
+    st.builds(
+        autopilot.Poll, *header, u64, versions, progress, st.none() | records, st.none() | configs, stamps
+    ),
+    st.builds(shared.StampRequest, *header, u64),
+    st.builds(shared.StampReply, *header, u64, witnesses, u32, stamps, versions, versions, stamps),
+    st.builds(shared.ChunkRequest, *header, stamps, versions, u32, st.binary(max_size=32)),
+    st.builds(shared.Chunk, *header, stamps, versions, u32, st.binary(max_size=80)),
+    st.builds(shared.EditRequest, *header, u64, st.binary(max_size=80)),
+    st.builds(shared.EditReply, *header, u64, st.sampled_from(shared.EditOutcome), stamps, texts),
     st.builds(
         autopilot.Report, *header, u64, versions, u64, witnesses, conditions, st.builds(Usage, u64, u64)
     ),

@@ -107,7 +107,7 @@ def test_many_slot_ranges_are_encoded_as_a_bitmap() -> None:
 def test_every_kind_has_a_layout_with_the_fields_of_its_class() -> None:
     for layout in codec._LAYOUTS.values():
         names = [field.name for field in dataclasses.fields(layout.kind)]
-        assert [*layout._required, *layout._added] == names[2:]
+        assert [each for each in (*layout._required, *layout._added) if "." not in each] == names[2:]
 
 
 @given(rumors)

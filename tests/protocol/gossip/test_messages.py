@@ -76,6 +76,12 @@ def test_wire_numbers_and_kind_names_are_stable() -> None:
         84: "voters-propose",
         85: "voters-promise",
         86: "voters-state",
+        87: "shared-req",
+        88: "shared-ack",
+        89: "chunk-req",
+        90: "chunk",
+        91: "edit-req",
+        92: "edit-ack",
     }
     assert bus.UnknownMessage.kind == "unknown"
 

@@ -140,7 +140,7 @@ class SimFiles:
         self._check("files.read")
         return self._disk.contents.get(name)
 
-    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes]) -> None:
+    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = False) -> None:  # noqa: ARG002
         self._check("files.write_atomically")
         self._write("file", name, chunks if isinstance(chunks, bytes) else b"".join(chunks))
         self._check("files.sync_folder")

@@ -78,7 +78,7 @@ def test_overlapping_steps_are_found_when_the_coordinator_does_not_wait_for_a_mo
 
 
 def test_a_record_that_only_the_coordinator_has_stored_is_found(monkeypatch):
-    monkeypatch.setattr(Voters, "is_majority", lambda _self, _answers: True)
+    monkeypatch.setattr(Voters, "is_majority", lambda _self, _answers, **_: True)
     assert is_violated(4, "scale")
 
 

@@ -1,0 +1,163 @@
+"""Finds out, without a coordinator, whether this node has every shared change that has been answered.
+
+An answered change is in the record of a majority of the voters, so the newest record of any majority names
+that version or a later one.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import Final
+
+from starling.cluster.core.autopilot.timing import REPEAT_MS
+from starling.cluster.core.autopilot.voters import Outbox, Voters
+from starling.cluster.core.gossip.view_hash import digest
+from starling.cluster.core.shared.io import SharedChanged
+from starling.cluster.core.shared.store import Store
+from starling.cluster.core.shared.transfer import Transfer
+from starling.cluster.core.state import State
+from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.shared_messages import StampReply, StampRequest
+
+FIRST_REPEAT_MS: Final = 10
+"""A node that has just started or joined knows the voters, and is known to them, only a moment later."""
+TAKEOVER_MS: Final = 60_000
+BATCH: Final = 64
+"""How many voters are asked at once, so that their replies fit into the UDP buffer."""
+
+
+class CatchUp:
+    """While `is_current` is False, the server must not serve clients."""
+
+    def __init__(
+        self, state: State, outbox: Outbox, voters: Voters, store: Store, transfer: Transfer
+    ) -> None:
+        self._state = state
+        self._outbox = outbox
+        self._voters = voters
+        self._store = store
+        self._transfer = transfer
+        self.is_current = True
+        self.due_ms: int | None = None
+        self.needed: Stamp | None = None
+        """The version to wait for, once a majority has answered."""
+        self._is_needed = self._is_new = not state.members
+        self._was_primary = self._had_majority = True
+        self._nonce = self._cursor = self._forced_until_ms = 0
+        self._repeat_ms = FIRST_REPEAT_MS
+        self._replies: dict[str, StampReply] = {}
+        self._older: set[str] = set()
+        """The voters whose release shares nothing."""
+
+    def begin(self, *, is_new: bool = False) -> None:
+        """Starts over, because this node may have missed changes. One that `is_new` is in no cluster yet."""
+        self._is_needed, self._is_new = True, is_new
+        self.due_ms = self.needed = None
+        self._replies.clear()
+
+    def was_away(self) -> None:
+        """Checks again after a stall or a partition. Clusters that share nothing are spared the wait."""
+        if self._store.content.version:
+            self.begin()
+
+    def took_over(self) -> None:
+        self._forced_until_ms = self._state.now_ms + TAKEOVER_MS
+
+    @property
+    def is_forced(self) -> bool:
+        """Whether an operator has just given up what only absent members have, by a takeover."""
+        return self._state.now_ms < self._forced_until_ms
+
+    def update(self) -> None:
+        state = self._state
+        if state.cluster_id:
+            self._notice_changes()
+        if not self._is_needed:
+            return
+        is_in_cluster = bool(state.primary_ids and (state.members or not state.uncovered))
+        if state.is_founding and self._is_new:
+            self._finish()
+        elif not state.cluster_id:
+            # Nothing is shared without a cluster id, but a lone node may yet join a cluster that has one.
+            self._is_needed = not (is_in_cluster and state.members)
+            self._set(is_current=not (state.settings.seeds and state.is_blank))
+        elif self.needed is not None and self.needed <= self._store.stamp:
+            self._finish()
+        else:
+            self._set(is_current=False)
+            if is_in_cluster if self.due_ms is None else state.now_ms >= self.due_ms:
+                self._ask()
+
+    def _notice_changes(self) -> None:
+        state = self._state
+        is_primary = not state.me.is_replica and bool(state.me.owned)
+        # The failover votes have brought the record of a majority, so a promotion costs no round trip.
+        if is_primary and not self._was_primary and state.autopilot_saved.record.shared > self._store.stamp:
+            self.begin()
+        has_majority = not state.failing or state.voters.can_reach_majority()
+        if has_majority and not self._had_majority:
+            self.was_away()
+        self._was_primary, self._had_majority = is_primary, has_majority
+
+    def _finish(self) -> None:
+        self._is_needed, self.due_ms = False, None
+        self._replies.clear()
+        self._set(is_current=True)
+
+    def _set(self, *, is_current: bool) -> None:
+        if is_current != self.is_current:
+            self.is_current = is_current
+            self._state.emit_first(SharedChanged())
+
+    def _ask(self) -> None:
+        state, me = self._state, self._state.me
+        if self.due_ms is None:
+            self._nonce = digest(f"{me.node_id} {me.incarnation} {state.now_ms}")
+            self._repeat_ms = FIRST_REPEAT_MS
+        self.due_ms = state.now_ms + self._repeat_ms
+        self._repeat_ms = min(2 * self._repeat_ms, REPEAT_MS)
+        # This node's list of voters may be outdated or missing.
+        ids = state.member_ids if state.settings.unsharded else {*state.voters.ids, *state.primary_ids}
+        peers = list(filter(None, map(state.member, sorted(ids))))
+        self._older = {each.node_id for each in peers if each.lacks(Capability.SHARED_STATE)}
+        self._cursor = self._cursor + BATCH if self._cursor + BATCH < len(peers) else 0
+        for peer in peers[self._cursor : self._cursor + BATCH]:
+            if peer.supports(Capability.SHARED_STATE):
+                state.send(peer, StampRequest(*self._outbox.header(), self._nonce))
+        self.receive_reply(self._reply(self._nonce))
+        self.update()
+
+    def receive_request(self, request: StampRequest) -> None:
+        self._outbox.answer(request.sender, self._reply(request.nonce))
+
+    def _reply(self, nonce: int) -> StampReply:
+        state, record = self._state, self._state.autopilot_saved.record
+        quorum = state.voters.quorum if state.voters.include_me and state.voter_list.accepted is None else 0
+        header, witness = self._outbox.header(), self._voters.witness()
+        return StampReply(*header, nonce, witness, quorum, self._store.stamp, *record.version, record.shared)
+
+    def receive_reply(self, reply: StampReply) -> None:
+        if self.due_ms is None or reply.nonce != self._nonce:
+            return
+        self._replies[reply.sender] = reply
+        self._transfer.obtain(reply.agreed, reply.sender)
+        replies = self._replies.values()
+        if len(replies) + len(self._older) >= reply.quorum and self._is_majority():
+            newest = max(replies, key=lambda each: (each.record_term, each.record_number, each.recorded))
+            # A takeover or a coordinator of an earlier release can leave the record behind the members.
+            needed = max(NO_STAMP if self.is_forced else newest.recorded, *(each.agreed for each in replies))
+            self.needed = needed if self.needed is None else min(self.needed, needed)
+
+    def _is_majority(self) -> bool:
+        """Returns whether the answers are a majority by their senders' view of the voters."""
+        voters = self._state.voters
+        older = {each for each in self._older if each in voters or not voters.ids}
+        views: dict[tuple[int, int], list[StampReply]] = defaultdict(list)
+        for reply in self._replies.values():
+            views[reply.witness.voters, reply.quorum].append(reply)
+        for (_, quorum), replies in views.items():
+            replaced = voters.replaced(node_id for each in replies for node_id in each.witness.doubted)
+            if 0 < quorum <= len(older.union(each.sender for each in replies) - replaced):
+                return True
+        return len(older) >= voters.quorum

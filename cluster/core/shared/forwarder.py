@@ -1,0 +1,118 @@
+"""Forwards edits of the shared state from any member to the coordinator, and returns its answers."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Final
+
+from starling.cluster.core.admin_commands import CommandRefused
+from starling.cluster.core.autopilot.timing import POLL_MS, REPEAT_MS
+from starling.cluster.core.autopilot.voters import Outbox
+from starling.cluster.core.shared.content import REQUESTS_MAX, SIZE_MAX, TOO_LARGE, encode_edits
+from starling.cluster.core.shared.encryption import Encryption
+from starling.cluster.core.shared.io import NOT_SHARED, EditShared, SharedAnswered
+from starling.cluster.core.shared.transfer import Transfer
+from starling.cluster.core.state import State
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.fields import MalformedFrame
+from starling.protocol.gossip.shared_messages import EditOutcome, EditReply, EditRequest
+
+TIMEOUT_MS: Final = 8000
+"""Long enough for the election of another coordinator."""
+PENDING_BYTES_MAX: Final = 2 * SIZE_MAX
+
+
+def why_unavailable(state: State) -> str:
+    """Returns the error reply of a cluster that cannot share changes, or ""."""
+    if not state.is_managed:
+        return f"{NOT_SHARED} This cluster is not self-managing"
+    for peer in state.members:
+        if peer.lacks(Capability.SHARED_STATE):
+            return f"{NOT_SHARED} {peer.client_address} runs a release without shared users and settings"
+    return ""
+
+
+@dataclass(slots=True)
+class _Pending:
+    command_id: int
+    edits: bytes = field(repr=False)
+    expires_ms: int
+    due_ms: int
+    sent_ms: int | None = None
+    reply: EditReply | None = None
+
+
+class EditForwarder:
+    def __init__(self, state: State, outbox: Outbox, transfer: Transfer, encryption: Encryption) -> None:
+        self._state = state
+        self._outbox = outbox
+        self._transfer = transfer
+        self._encryption = encryption
+        self.pending: dict[int, _Pending] = {}
+
+    def request(self, command: EditShared) -> None:
+        """Raises CommandRefused, or answers later with a SharedAnswered effect."""
+        state, edits = self._state, encode_edits(command.edits)
+        if error := why_unavailable(state):
+            raise CommandRefused(error)
+        if len(edits) > SIZE_MAX:
+            raise CommandRefused(TOO_LARGE)
+        if not state.primary_ids:
+            raise CommandRefused("CLUSTERDOWN This node is not in a cluster yet")
+        if state.voters.ids and not state.voters.can_reach_majority():
+            raise CommandRefused(f"CLUSTERDOWN A majority of the {state.voters.noun} is not reachable")
+        pending_bytes = len(edits) + sum(len(each.edits) for each in self.pending.values())
+        if len(self.pending) >= REQUESTS_MAX or pending_bytes > PENDING_BYTES_MAX:
+            raise CommandRefused("TRYAGAIN Too many changes are waiting for the coordinator")
+        pending = _Pending(command.request_id, edits, state.now_ms + TIMEOUT_MS, state.now_ms)
+        self.pending[state.rng.getrandbits(63)] = pending
+
+    def reset(self) -> None:
+        """Ends all requests, so that none reaches another cluster."""
+        for request_id in list(self.pending):
+            self._answer(request_id)
+
+    def receive(self, reply: EditReply) -> None:
+        state, pending = self._state, self.pending.get(reply.request_id)
+        # The refusal of an earlier coordinator says nothing about the copy that its successor may have.
+        if pending is None or pending.reply is not None or reply.term < state.autopilot_saved.term:
+            return
+        if reply.outcome is not EditOutcome.SEND_EDITS:
+            pending.reply = reply
+        elif pending.sent_ms is None or state.now_ms >= pending.sent_ms + POLL_MS:
+            with suppress(MalformedFrame):
+                edits = self._encryption.encrypt(reply.key, pending.edits)
+                self._outbox.answer(
+                    reply.sender, EditRequest(*self._outbox.header(), reply.request_id, edits)
+                )
+                pending.sent_ms = state.now_ms
+
+    def update(self, coordinator_id: str) -> None:
+        now_ms = self._state.now_ms
+        for request_id, pending in list(self.pending.items()):
+            # The answer waits for its version, so that the client can read its change here.
+            reply = pending.reply
+            if now_ms >= pending.expires_ms or (reply and self._transfer.obtain(reply.stamp, reply.sender)):
+                self._answer(request_id)
+            elif now_ms >= pending.due_ms:
+                pending.due_ms = now_ms + REPEAT_MS
+                if reply is None:
+                    self._outbox.send(coordinator_id, EditRequest(*self._outbox.header(), request_id))
+
+    def _answer(self, request_id: int) -> None:
+        pending = self.pending.pop(request_id)
+        if (reply := pending.reply) is None:
+            outcome = "Nothing was changed" if pending.sent_ms is None else "It may still take effect"
+            error = f"TRYAGAIN No coordinator has confirmed the change in time. {outcome}."
+            answer = SharedAnswered(pending.command_id, error)
+        else:
+            answer = SharedAnswered(
+                pending.command_id,
+                reply.error,
+                reply.stamp.version,
+                is_conflict=reply.outcome is EditOutcome.CONFLICT,
+                failures=tuple((each.address, each.error) for each in reply.unconfirmed if each.error),
+                unreached=tuple(each.address for each in reply.unconfirmed if not each.error),
+            )
+        self._state.emit(answer)

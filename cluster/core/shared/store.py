@@ -1,0 +1,102 @@
+"""This node's copy of the shared state, and the format of its file."""
+
+from __future__ import annotations
+
+import hashlib
+from collections import deque
+from typing import Final
+
+from starling.cluster.core.shared.content import EMPTY, Content
+from starling.cluster.core.shared.io import SaveShared, SharedApplied, SharedChanged
+from starling.cluster.core.state import State
+from starling.protocol.gossip.autopilot_messages import NOTHING_SHARED, SharedStatus
+from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
+from starling.protocol.gossip.fields import BYTES, MalformedFrame, Reader
+
+SAVE_RETRY_MS: Final = 1000
+_MAGIC: Final = b"STARLING-SHARED1"
+_CHECKSUM_BYTES: Final = 32
+
+
+class Store:
+    """`content` is agreed and in effect. `staged` is a successor that may never be agreed, or EMPTY."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self.content = self.staged = EMPTY
+        self.applied = SharedApplied(0)
+        self._staged_on_disk = NO_STAMP
+        self._saving: deque[Stamp] = deque()
+        self._save_error = ""
+        self.retry_ms: int | None = None
+
+    @property
+    def stamp(self) -> Stamp:
+        """That of `content`, unless it is left over from another cluster, which must not spread here."""
+        return self.content.stamp if self.content.header.cluster_id == self._state.cluster_id else NO_STAMP
+
+    @property
+    def status(self) -> SharedStatus:
+        if self.content is self.staged:
+            return NOTHING_SHARED
+        is_applied = self.applied.version == self.content.version and not self._saving
+        error = self._save_error or self.applied.error
+        return SharedStatus(self.stamp, self._staged_on_disk, is_applied, error)
+
+    def find(self, stamp: Stamp) -> Content | None:
+        return next((each for each in (self.content, self.staged) if each.stamp == stamp), None)
+
+    def stage(self, content: Content) -> None:
+        self.staged = content
+        self._save()
+
+    def commit(self, content: Content) -> None:
+        """Puts agreed content into effect, unless newer content is."""
+        if content.stamp > self.stamp:
+            self._replace(content, self.staged if self.staged.stamp > content.stamp else EMPTY)
+
+    def _replace(self, content: Content, staged: Content) -> None:
+        self.content, self.staged, self.applied = content, staged, SharedApplied(0)
+        self._state.emit_first(SharedChanged())
+        self._save()
+
+    def update(self) -> None:
+        state, cluster_id = self._state, self.content.header.cluster_id
+        # A node that has merely been reset keeps its users and its password, as in Redis.
+        if cluster_id not in ("", state.cluster_id) and (
+            state.cluster_id or (state.members and not state.is_managed)
+        ):
+            state.trace("warning", f"Dropping the shared users and settings of former cluster {cluster_id}")
+            self._replace(EMPTY, EMPTY)
+        elif self.retry_ms is not None and state.now_ms >= self.retry_ms:
+            self._save()
+
+    # The file
+
+    def load(self, data: bytes) -> None:
+        """Raises MalformedFrame if the file is damaged."""
+        reader = Reader(body := data[:-_CHECKSUM_BYTES])
+        if reader.take(len(_MAGIC)) != _MAGIC or hashlib.sha256(body).digest() != data[-_CHECKSUM_BYTES:]:
+            raise MalformedFrame("wrong checksum")
+        self.content, self.staged = (_decode(BYTES.read(reader)) for _ in range(2))
+        self._staged_on_disk = self.staged.stamp
+
+    def _save(self) -> None:
+        body = bytearray(_MAGIC)
+        for each in (self.content, self.staged):
+            BYTES.write(body, each.encoded)
+        self.retry_ms = None
+        self._saving.append(self.staged.stamp)
+        self._state.emit(SaveShared(bytes(body) + hashlib.sha256(body).digest()))
+
+    def saved(self, error: str) -> None:
+        staged = self._saving.popleft()
+        if error and error != self._save_error:
+            self._state.trace("warning", f"The shared users and settings are only in memory: {error}")
+        self._save_error = error
+        self._staged_on_disk = NO_STAMP if error else staged
+        self.retry_ms = self._state.now_ms + SAVE_RETRY_MS if error else None
+
+
+def _decode(data: bytes) -> Content:
+    return EMPTY if data == EMPTY.encoded else EMPTY.with_changes(data)
