@@ -17,6 +17,8 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import MULTIBULK_MAX, read_ahead
 from starling.protocol.values import value
 
+SHARDING_COUNTS = b"sharding-counts:"
+"""Starts the `REPLCONF capa` argument in which an unsharded primary sends two of its statistics."""
 MARKER_BYTES = 40
 LINE_BYTES_MAX = 64 * 1024
 BULK_BYTES_MAX = 4 * 1024**3

@@ -26,6 +26,7 @@ from starling.protocol.psync import (
     LINE_BYTES_MAX,
     RDB_CHANNEL_CAPABILITY,
     RDB_CHANNEL_SYNC,
+    SHARDING_COUNTS,
     SKIPS_PUBLISH_CAPABILITY,
     CommandStream,
     Continue,
@@ -533,6 +534,8 @@ class PrimaryLink:
                 elif slot_records.is_record(argv):
                     self._batch.append(argv)
                     self._batch_bytes = len(self._raw) + len(raw)
+                elif argv[-1].startswith(SHARDING_COUNTS):
+                    self._replication.sharding_counts = argv[-1]
                 elif self._replication.awaited_marker and argv[-1].startswith(
                     self._replication.awaited_marker
                 ):

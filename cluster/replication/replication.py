@@ -161,6 +161,7 @@ class Replication:
         """Called when an AOF fsync advances `synced_offset`, so that a replica can report it to its
         primary.
         """
+        self.sharding_counts = b""  # The primary's last REPLCONF argument with SHARDING_COUNTS.
         self.awaited_marker = b""
         """The start of the REPLCONF argument that a data check awaits in the primary's stream, or b""."""
         self.on_marker: Callable[[bytes], None] = lambda _: None

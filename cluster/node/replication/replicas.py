@@ -13,6 +13,7 @@ from starling.cluster.node.replication.admission import describe_data, older_dat
 from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.primary_connection import PrimaryConnection
+from starling.cluster.node.replication.sharding_counts import ShardingCounts
 from starling.cluster.node.replication.sync_sender import POLL_MS, ReplicaChannel, SyncSender
 from starling.cluster.replication.primary import (
     FUNCTIONS,
@@ -64,6 +65,7 @@ class ReplicaLinks:
         self._is_poll_scheduled = False
         self._primary_connection: PrimaryConnection | None = None
         self._data_check = DataCheck(host, self._reconnect)
+        self._sharding_counts = ShardingCounts(host.server)
 
     # The connection to the primary
 
@@ -110,6 +112,7 @@ class ReplicaLinks:
         self.flush()
         was_discarded = self._replication.data_discarded
         self._replication.promote(self._host.world.unix_ms())
+        self._sharding_counts.promoted()
         if was_discarded:
             self._host.data_replaced()  # Otherwise new writes would be appended to the discarded data's AOF.
         self._host.engine.restart_stream()
@@ -139,6 +142,7 @@ class ReplicaLinks:
             self._primary_connection.tick()
         self._sync_sender.tick()
         self._data_check.tick()
+        self._sharding_counts.tick(self._host.world.now_ms())
         self._host.server.publications.release(self._host.world.now_ms())
         had_backlog = self._replication.backlog is not None
         self._replication.tick(now_ms)

@@ -164,3 +164,25 @@ def test_slots_cannot_be_moved(cluster, call):
         for host in (cluster.primary, cluster.replica):
             assert b"unsharded cluster" in host.call("CLUSTER", *request.split())
     assert call("CLUSTER", "MIGRATION", "STATUS", "ALL") == []
+
+
+@pytest.mark.parametrize("meanwhile", ["nothing", "full syncs", "reset"])
+def test_a_new_primary_continues_the_counts_of_requests_that_need_one_shard(cluster, meanwhile):
+    old = cluster.primary
+    call = cluster.client(old.host).call
+    for request in (("MGET", "a", "b"), ("MSET", "a", "1", "b", "2"), ("SELECT", "1")):
+        call(*request)
+    cluster.run(200)
+    others = [host for host in cluster.hosts if host is not old]
+    if meanwhile == "reset":
+        call("CONFIG", "RESETSTAT")
+    elif meanwhile == "full syncs":
+        for host in others:
+            cluster.restart(host)
+            cluster.settle()
+    cluster.run(2000)
+    old.crash()
+    cluster.until(lambda: any(host.node.replication.primary is None for host in others), 30_000)
+    [stats] = (host.node.server.statistics for host in others if host.node.replication.primary is None)
+    expected = (0, 0) if meanwhile == "reset" else (2, 1)
+    assert (stats.cross_slot_requests, stats.other_database_requests) == expected

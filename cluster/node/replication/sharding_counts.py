@@ -1,0 +1,42 @@
+"""Passes cross_slot_requests and other_database_requests on to the next primary of an unsharded cluster.
+
+They would otherwise read 0 after a failover, which says that the application could use a sharded cluster.
+"""
+
+from __future__ import annotations
+
+import re
+
+from starling.cluster.server.server import Server
+from starling.protocol.psync import SHARDING_COUNTS
+
+INTERVAL_MS = 1000
+_FORMAT = re.compile(SHARDING_COUNTS + rb"(\d{1,18}):(\d{1,18})")
+
+
+class ShardingCounts:
+    def __init__(self, server: Server) -> None:
+        self._server = server
+        self._sent = (0, 0)
+        self._syncs = self._next_ms = 0
+
+    def tick(self, now_ms: int) -> None:
+        """On a primary, sends the counts if they have changed or a replica may lack them."""
+        statistics, replication = self._server.statistics, self._server.replication
+        may_send = replication.primary is None and replication.replicas and not replication.offset_frozen
+        if not (self._server.options.cluster_unsharded and may_send) or now_ms < self._next_ms:
+            return
+        counts = statistics.cross_slot_requests, statistics.other_database_requests
+        syncs = replication.full_syncs + replication.partial_syncs
+        # What is sent before a replica's snapshot starts never reaches that replica.
+        is_online = all(replica.is_online for replica in replication.replicas)
+        if counts != self._sent or (any(counts) and is_online and syncs != self._syncs):
+            self._sent, self._syncs, self._next_ms = counts, syncs if is_online else -1, now_ms + INTERVAL_MS
+            # Redis and older releases ignore a capability that they do not know.
+            replication.feed_control([b"REPLCONF", b"capa", SHARDING_COUNTS + b"%d:%d" % counts])
+
+    def promoted(self) -> None:
+        statistics, replication = self._server.statistics, self._server.replication
+        if match := _FORMAT.fullmatch(replication.sharding_counts):
+            statistics.cross_slot_requests, statistics.other_database_requests = map(int, match.groups())
+        replication.sharding_counts = b""
