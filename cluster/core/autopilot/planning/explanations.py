@@ -56,6 +56,7 @@ def absences(survey: Survey) -> Iterator[str]:
     """The dead members other than spares, the one that has been down longest first."""
     spares = {each.node_id for each in survey.idle}
     shards = {each.node_id: shard for shard in survey.kept for each in shard.members}
+    replacements = len(survey.free)
     for member in sorted(filter(is_down, survey.snapshot.members), key=lambda each: -each.down_ms):
         if member.node_id in spares:
             continue
@@ -66,7 +67,10 @@ def absences(survey: Survey) -> Iterator[str]:
             if (shard := shards.get(member.node_id)) is None:
                 fate = "; removing"
             elif len(shard.active) < survey.shard_size:
-                fate = "; replacing"
+                if not replacements:
+                    yield f"{member.address} is down, and no spare can replace it; restart it or add a node"
+                    continue
+                fate, replacements = "; replacing", replacements - 1
             else:
                 fate = " and its shard is complete again; removing"
             yield with_countdown(f"{member.address} is down{fate} it", seconds)

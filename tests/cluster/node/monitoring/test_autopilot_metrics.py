@@ -7,8 +7,8 @@ from tests.support.managed import coordinator_of, core_of, stable_cluster
 
 
 def test_the_reason_label_has_no_countdown() -> None:
-    cluster = stable_cluster(6, 1)
+    cluster = stable_cluster(7, 1)
     coordinator = coordinator_of(cluster)
     next(host for host in cluster.hosts if core_of(host).me.is_replica).crash()
-    cluster.until(lambda: "replacing it in" in core_of(coordinator).autopilot.reason, 30_000)
-    assert b'is down; replacing it"' in b"".join(exposition(coordinator.node.server))
+    cluster.until(lambda: "removing it in" in core_of(coordinator).autopilot.reason, 30_000)
+    assert b'; removing it"' in b"".join(exposition(coordinator.node.server))

@@ -15,7 +15,7 @@ from tests.cluster.core.autopilot.planning.zones import is_safe
         ("0 3 | 1 4 | 2 5 ; 6", ""),
         # Repair
         ("0 3! | 1 4 | 2 5 ; 6", "ATTACH 6 0"),
-        ("0 3! | 1 4 | 2 5", "n3 is down; replacing it in 300 s"),
+        ("0 3! | 1 4 | 2 5", "n3 is down, and no spare can replace it; restart it or add a node"),
         ("0 3!! | 1 4 | 2 5", "needs 1 more node"),
         ("0 | 1 | 2 5 ; 6-", "needs 2 more nodes"),
         ("0 3? | 1 4 | 2 5 ; 6", "waiting for n3 to respond"),
