@@ -23,8 +23,8 @@ from starling.tools.admin.settings.state import NodeSettings, read_settings
 _THREADS_MAX = 32
 _FLAGGED_TIMEOUT_S = 1.0
 _MEASURED_KEYS_MAX = 1_000_000
-_HEADINGS = ("shard", "node", "id", "role", "zone", "slots", "keys", "memory", "state")
-_NUMERIC = {"slots", "keys", "memory"}
+_HEADINGS = ("shard", "node", "id", "role", "zone", "slots", "keys", "data", "state")
+_NUMERIC = {"slots", "keys", "data"}
 _NEEDS_OPERATOR = "needs an operator"
 _STATES = {
     "off": "off: this cluster does not manage itself",

@@ -76,7 +76,7 @@ def test_the_overview_groups_the_members_by_shard() -> None:
         "Coordinator: s-0.svc:7000 (aaaaaaaa), term 2",
         "Warning:     one zone holds a whole shard",
         "",
-        "shard  node           id        role        zone  slots   keys  memory  state",
+        "shard  node           id        role        zone  slots   keys    data  state",
         "1      s-0.svc:7000   aaaaaaaa  primary     z1    16384  1,200  2.0 kB  ok",
         "       10.0.0.2:7000  bbbbbbbb  replica     z1                          syncing",
         "       10.0.0.2:7000  dddddddd  ex-primary                              FAIL",
