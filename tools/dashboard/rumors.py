@@ -134,7 +134,10 @@ def _holds(fields: Mapping[str, Any], members: Mapping[str, Member]) -> bool:
 
 def _to_json(rumor: Rumor, names: Mapping[str, str]) -> dict[str, Any]:
     fields, origin_ms = rumor.fields, _origin_ms(rumor)
-    deliveries = sorted(rumor.deliveries.values(), key=lambda delivery: delivery.at_ms)
+    # A node that has just started records nothing until it is polled, but its receivers name it.
+    unreported = {each.sender for each in rumor.deliveries.values()} - {"", *rumor.deliveries}
+    deliveries = [Delivery(sender, "", origin_ms) for sender in sorted(unreported)]
+    deliveries += sorted(rumor.deliveries.values(), key=lambda delivery: delivery.at_ms)
     return {
         "key": f"{fields['rumor']} {fields['node']} {fields['version']}",
         "kind": fields["rumor"],

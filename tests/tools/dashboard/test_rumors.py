@@ -47,6 +47,14 @@ def test_path_of_a_rumor_is_reconstructed() -> None:
     ]
 
 
+def test_a_sender_counts_as_reached_without_its_own_report() -> None:
+    fake, rumors = three_primaries(), Rumors()
+    a, b = fake.nodes[1].id, fake.nodes[2].id
+    fake.nodes[2].rumors = [{"id": 5, "time": 1004, "rumor": "fail", "node": "x", "version": 7, "from": a}]
+    poll(rumors, fake, 1, 2)
+    assert rumors.to_json({}, 2, [])[0]["tellings"] == [(a, "", 0), (b, a, 0)]
+
+
 def test_each_poll_resumes_after_the_nodes_last_rumor() -> None:
     fake, rumors = three_primaries(), Rumors()
     fake.nodes[1].rumors = [{"id": 5, "time": 1, "rumor": "member", "node": "x", "version": 1}]
