@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -13,13 +13,16 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, expect
 
-from starling.tools.admin.client import show
+from starling.testing import Cluster
+from starling.tools.admin.client import Client, show
 from starling.tools.admin.common.slots import even_shares
 from starling.tools.dashboard.feed import Feed
+from starling.tools.dashboard.page_state import PageState
 from starling.tools.dashboard.server import PageServer
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.conftest import plain_and_tls
 from tests.support.browser import browsing, dashboard, needs_browser
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_browser]
 
@@ -215,3 +218,32 @@ def test_the_page_can_be_read_at_any_width(width: int) -> None:
         assert about["width"] > 250
         is_above = about["y"] + about["height"] <= side["y"]
         assert is_above or about["x"] + about["width"] <= side["x"]
+
+
+def test_an_unsharded_cluster_is_shown_as_tables():
+    with Cluster(unsharded=True, cluster_write_acks=1, maxmemory="100mb") as cluster, fed() as (feed, page):
+        primary = cluster.primary()
+        with closing(Client(primary.address, cluster.access)) as client:
+            client.call_all([("SELECT", 3), ("SET", "a", 1), ("SET", "b", 1, "EX", 1000)])
+        replica = next(node for node in cluster.nodes if node is not primary)
+        state = PageState(replica.address, lambda address: Client(address, cluster.access))
+
+        def wait_for(table, text):
+            def is_shown():
+                feed.publish(state.parts())
+                return text in " ".join(page.locator(table).inner_text().split())
+
+            until(text, is_shown)
+
+        try:
+            ports = f"{replica.standalone_port} standalone {replica.sentinel_port} Sentinel"
+            wait_for("#members", f"{replica.port} replica ok {ports} yes 0B")
+            wait_for("#members", "of 100MB")
+            wait_for("#databases", "with a TTL 3 2 1")
+            expect(page.locator("#nodes")).to_be_hidden()
+            page.get_by_role("button", name=show(replica.address)).click()
+            expect(page.locator("#details")).to_contain_text("replica of")
+            replica.kill()
+            wait_for("#members", f"replica FAIL {ports} no")
+        finally:
+            state.monitor.stop()

@@ -14,6 +14,7 @@ from starling.tools.admin.nodes.topology import Member
 from starling.tools.dashboard.charts import Charts
 from starling.tools.dashboard.moves import Moves
 from starling.tools.dashboard.rumors import Rumors
+from starling.tools.dashboard.unsharded import UnshardedTables
 from starling.tools.live.autopilot import summarize
 from starling.tools.live.monitor import ClusterMonitor, NodeStatus
 from starling.tools.live.names import short_names
@@ -32,6 +33,7 @@ class PageState:
         self._rumors = Rumors()
         self._moves = Moves()
         self._charts = Charts()
+        self._unsharded = UnshardedTables()
         self._play = play
         self.monitor = ClusterMonitor(entry, connect, self._on_poll)
 
@@ -39,6 +41,7 @@ class PageState:
         if "cluster_state" in node.fields:
             self._rumors.poll(node, client)
             self._moves.poll(node, client)
+            self._unsharded.poll(node, client)
 
     def parts(self) -> dict[str, Any]:
         """Returns the dashboard's current data as named parts (`cluster`, `events`, ...). `cluster` comes
@@ -60,6 +63,8 @@ class PageState:
                 names, sum(row.requests is not None for row in rows), monitor.members
             ),
         }
+        if tables := self._unsharded.to_json(monitor):
+            found["unsharded"] = tables
         if self._play is not None:
             found |= {"plays": self._play.describe(), "play": self._play.state()}
         return found

@@ -64,6 +64,10 @@ class NodeStatus:
         return self.fields.get("cluster_state") == "ok"
 
     @property
+    def is_unsharded(self) -> bool:
+        return self.fields.get("cluster_unsharded") == "1"
+
+    @property
     def keys(self) -> int:
         """The number of keys in all databases."""
         return key_count(self.fields)
@@ -249,11 +253,13 @@ class ClusterMonitor:
         current choice is kept as long as no other node is better.
         """
 
-        def rank(node: NodeStatus) -> tuple[bool, bool, int, bool]:
+        def rank(node: NodeStatus) -> tuple[bool, bool, int, bool, bool]:
             return (
                 not node.error,
                 node.is_ok,
                 node.number("cluster_current_epoch"),
+                # Only this node knows which replicas are in sync.
+                node.is_unsharded and node.fields.get("cluster_autopilot_role") == "primary",
                 node.address == self._reference,
             )
 

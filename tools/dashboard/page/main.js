@@ -7,6 +7,7 @@ import "./gossip.js";
 import "./heat.js";
 import "./migrations.js";
 import "./ring.js";
+import "./unsharded.js";
 import { byId, bytes, count, html, short, timeOf } from "./dom.js";
 import { isHealthy, isServing } from "./health.js";
 import { SLOTS, slotsIn } from "./layout.js";
