@@ -21,6 +21,8 @@ Results: TypeAlias = Mapping[str, Sequence[Row]]
 _WORST = 15
 _SHORT_WAIT_MS = 10
 """A shorter wait meets its target whatever the peers' is."""
+_ADMIN_TARGETS = {"info": 0.2, "cluster-slots": 0.5, "cluster-shards": 0.5}
+"""The rows that are not data commands, with the lowest acceptable speed of each."""
 _TARGET_COLUMNS = ("", "result", "target", "")
 
 
@@ -117,22 +119,28 @@ def _command_headlines(ratios: dict[str, float]) -> Iterator[Headline]:
     if commands:
         title = f"speed, geometric mean of {len(commands)} commands in {len(ratios)} rows"
         yield Headline("commands-mean", title, geometric_mean(map(geometric_mean, commands.values())), 0.9)
-    if others := [row for row in ratios if row != "info"]:
+    if others := [row for row in ratios if row not in _ADMIN_TARGETS]:
         worst = min(others, key=ratios.__getitem__)
-        yield Headline("commands-worst", "speed, worst", ratios[worst], 0.5, row=worst)
-    if "info" in ratios:
-        yield Headline("info", "speed, INFO", ratios["info"], 0.2)
+        yield Headline("commands-worst", "speed, slowest data command", ratios[worst], 0.5, row=worst)
+    for row, target in _ADMIN_TARGETS.items():
+        if row in ratios:
+            yield Headline(row, f"speed, {row.upper().replace('-', ' ')}", ratios[row], target)
 
 
 def _production_headlines(ratios: dict[str, float]) -> Iterator[Headline]:
+    # The costs of the settings add up, so a mean of single settings would flatter a node that has them all.
+    prefix, single = ALL_SETTINGS.row_id(""), {}
+    for row, ratio in ratios.items():
+        if row.startswith(prefix):
+            yield Headline(row, f"speed with all production settings, {row.removeprefix(prefix)}", ratio, 0.9)
+        else:
+            single[row] = ratio
+    if single:
+        title = f"speed with one setting, geometric mean of {len(single)} rows"
+        yield Headline("production-mean", title, geometric_mean(single.values()), 1.05)
     if ratios:
-        title = f"speed in production, geometric mean of {len(ratios)} rows"
-        yield Headline("production-mean", title, geometric_mean(ratios.values()), 1.05)
         worst = min(ratios, key=ratios.__getitem__)
         yield Headline("production-worst", "speed in production, worst", ratios[worst], 0.6, row=worst)
-    for row, ratio in ratios.items():
-        if row.startswith(ALL_SETTINGS.row_id("")):
-            yield Headline(row, f"speed, {row}", ratio, 0.9)
 
 
 def columns(servers: Sequence[str]) -> Cells:

@@ -39,6 +39,19 @@ def test_each_command_counts_once_and_info_has_its_own_target() -> None:
     }
 
 
+def test_cluster_slots_is_not_the_slowest_data_command() -> None:
+    found = {
+        each.id: each for each in headlines({"commands": [row("get", 2, 1), row("cluster-slots", 4, 1)]})
+    }
+    assert (found["commands-worst"].row, found["cluster-slots"].value) == ("get", 0.25)
+
+
+def test_all_production_settings_together_are_not_averaged_with_single_ones() -> None:
+    rows = [row("production:tls:cache", 1, 1), row("production:all:cache", 4, 1)]
+    found = {each.id: each.value for each in headlines({"production": rows})}
+    assert found == {"production:all:cache": 0.25, "production-mean": 1, "production-worst": 0.25}
+
+
 def test_memory_is_summed_up_as_a_multiple_of_the_leaner_peer() -> None:
     rows = [row("memory:a", 40, 20, 30), row("memory:b", 10, 30, 20)]
     found = [(each.value, each.row, each.cells()[-1]) for each in headlines({"shapes": rows})]

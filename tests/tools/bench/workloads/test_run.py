@@ -81,7 +81,7 @@ def test_only_a_complete_run_is_written_to_a_page(tmp_path: Path, monkeypatch: p
     assert main(["bench", "--workloads", "--write", str(page)]) == 0
     text = page.read_text()
     assert text.startswith("before\n") and text.endswith("\nafter\n") and "\nold\n" not in text
-    assert "| any | us | 2.00 | 4.00 | 2.00 |" in text and "| speed, worst (any) | 2.00 |\n" in text
+    assert "| any | us | 2.00 | 4.00 | 2.00 |" in text and "data command (any) | 2.00 |\n" in text
     assert page.with_suffix(".csv").read_text().count(",any,us,2.00,4.00,,2.00,") == len(WORKLOADS) - 1
     page.with_suffix(".svg").unlink()
     monkeypatch.setitem(sys.modules, "matplotlib.figure", None)
