@@ -40,15 +40,22 @@ def _split(page: Path, suite: str) -> tuple[str, str, str]:
     return before, found, after
 
 
-def write_section(page: Path, machine: str, new: Sequence[Record], titles: Sequence[str]) -> None:
-    """Replaces one section of the benchmark, and orders the sections by `titles`.
+def merged(
+    page: Path, suite: str, machine: str, new: Sequence[Record], titles: Sequence[str]
+) -> list[Record]:
+    """Returns the new rows and those of the suite's other sections, in the order of the sections' `titles`.
 
     Results from another machine or other software versions are dropped.
     """
-    old = records.read(page.with_suffix(".csv")) if machine in _split(page, BENCHMARK)[1] else []
+    old = records.read(page.with_suffix(".csv")) if machine in _split(page, suite)[1] else []
     replaced = {each.section for each in new}
-    kept = [each for each in old if each.suite == BENCHMARK and each.section not in replaced]
-    rows = [each for title in titles for each in (*kept, *new) if each.section == title]
+    kept = [each for each in old if each.suite == suite and each.section not in replaced]
+    return [each for title in titles for each in (*kept, *new) if each.section == title]
+
+
+def write_section(page: Path, machine: str, new: Sequence[Record], titles: Sequence[str]) -> None:
+    """Replaces one section of the benchmark."""
+    rows = merged(page, BENCHMARK, machine, new, titles)
     parts = [f"{machine}.", _worst_rows(rows, _WORST)]
     parts += [f"{each.section} ended early: {each.row}" for each in rows if not each.starling]
     _write(page, BENCHMARK, rows, parts)

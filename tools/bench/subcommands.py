@@ -147,8 +147,8 @@ def bench(
     report = _ignore if as_json else say
     pure_python = [PURE_PYTHON] if interpreted and IS_COMPILED else []
     if names[0] in WORKLOADS:
-        if write is not None and (only or rows or keys == 0):
-            raise typer.BadParameter("--write records a whole run of the workloads, so it cannot select rows")
+        if write is not None and rows:
+            raise typer.BadParameter("--write records whole sections, so it cannot select rows")
         plan = replace(default_plan(quick=quick, rows=patterns), programs=pure_python)
         found = run_workloads(names, _sized(plan, rounds, requests, keys), node, report, write)
     elif node:

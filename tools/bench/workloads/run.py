@@ -14,13 +14,16 @@ import typer
 from starling.tools.admin.client import AdminError
 from starling.tools.bench import page, records
 from starling.tools.bench.json_output import row_json
-from starling.tools.bench.results import Plan, Row, matches
+from starling.tools.bench.results import Plan, Reading, Row, matches
 from starling.tools.bench.run import BUILD, run, single_interrupt, system
 from starling.tools.bench.servers import PURE_PYTHON, STARLING
 from starling.tools.bench.workloads import report
-from starling.tools.bench.workloads.peers import newest_peers
+from starling.tools.bench.workloads.peers import PEERS, newest_peers
 from starling.tools.bench.workloads.sections import WORKLOADS, row_ids
 from starling.tools.drawing import require_matplotlib
+
+_FIELDS = {name: name.lower() for name in (STARLING.name, *PEERS)} | {PURE_PYTHON.name: "pure_python"}
+"""The CSV file's column for each server."""
 
 
 def default_plan(*, quick: bool, rows: Sequence[str]) -> Plan:
@@ -92,19 +95,31 @@ def run_workloads(
 def _write(
     path: Path, machine: str, results: report.Results, servers: Sequence[str], say: Callable[[str], None]
 ) -> None:
-    fields = [*("pure_python" if name == PURE_PYTHON.name else name.lower() for name in servers), "ratio"]
+    servers = [name for name in servers if name in _FIELDS]
+    fields = [*(_FIELDS[name] for name in servers), "ratio"]
     rows = [
         records.record(records.WORKLOADS, WORKLOADS[name].title, fields, report.cells(row, servers))
         for name, section in results.items()
         for row in section
     ]
-    page.write_workloads(path, machine, rows, [each.cells()[:2] for each in report.headlines(results)])
+    rows = page.merged(path, records.WORKLOADS, machine, rows, [each.title for each in WORKLOADS.values()])
+    stored = {
+        name: [_as_row(each) for each in rows if each.section == section.title and not each.outdated]
+        for name, section in WORKLOADS.items()
+    }
+    page.write_workloads(path, machine, rows, [each.cells()[:2] for each in report.headlines(stored)])
     try:
         require_matplotlib()
     except AdminError as error:
         say(f"The plot was not updated, because {error}")
     else:
         page.draw(path)
+
+
+def _as_row(record: records.Record) -> Row:
+    figures = {name: getattr(record, field) for name, field in _FIELDS.items()}
+    readings = {name: Reading(record.row, float(text)) for name, text in figures.items() if text}
+    return Row(record.row, record.unit, [readings], record.row)
 
 
 def _command(text: str) -> tuple[str, ...]:

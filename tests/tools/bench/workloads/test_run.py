@@ -73,7 +73,7 @@ def one_row(plan: Plan) -> Generator[Row, None, None]:
     yield Row("any", " us", [readings], "any")
 
 
-def test_only_a_complete_run_is_written_to_a_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_complete_sections_are_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in WORKLOADS:
         monkeypatch.setitem(WORKLOADS, name, Section(name, one_row, math.inf))
     page = tmp_path / "page.md"
@@ -83,6 +83,8 @@ def test_only_a_complete_run_is_written_to_a_page(tmp_path: Path, monkeypatch: p
     assert text.startswith("before\n") and text.endswith("\nafter\n") and "\nold\n" not in text
     assert "| any | us | 2.00 | 4.00 | 2.00 |" in text and "data command (any) | 2.00 |\n" in text
     assert page.with_suffix(".csv").read_text().count(",any,us,2.00,4.00,,2.00,") == len(WORKLOADS) - 1
+    assert main(["bench", "--only", "waits", "--write", str(page)]) == 0
+    assert page.read_text() == text
     page.with_suffix(".svg").unlink()
     monkeypatch.setitem(sys.modules, "matplotlib.figure", None)
     assert main(["bench", "--workloads", "--write", str(page)]) == 0
