@@ -41,7 +41,8 @@ class Program:
 REFERENCE = "redis-server"
 STARLING = Program("Starling", NODE_COMMAND)
 PURE_PYTHON = Program("interpreted", ("env", f"{VARIABLE}=interpreted", *NODE_COMMAND))
-BUILDS = (STARLING.name, PURE_PYTHON.name)
+BASELINE = "baseline"
+BUILDS = (STARLING.name, PURE_PYTHON.name, BASELINE)
 """The names of Starling's builds. Every other server is a peer."""
 
 

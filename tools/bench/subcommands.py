@@ -82,6 +82,12 @@ Node = Annotated[
         help="Run the workloads on another build of Starling, such as '/opt/old/bin/starling node'.",
     ),
 ]
+Baseline = Annotated[
+    str,
+    typer.Option(
+        metavar="COMMAND", help="Also run the workloads on this earlier build, and compare the means with it."
+    ),
+]
 Page = Annotated[
     Path | None,
     typer.Option(
@@ -125,6 +131,7 @@ def bench(
         bool, typer.Option("--interpreted", help="Also measure the pure-Python build.")
     ] = False,
     node: Node = "",
+    baseline: Baseline = "",
     write: Page = None,
     as_json: Annotated[
         bool, typer.Option("--json", help="Print the readings of all rounds as JSON instead of the table.")
@@ -150,9 +157,9 @@ def bench(
         if write is not None and rows:
             raise typer.BadParameter("--write records whole sections, so it cannot select rows")
         plan = replace(default_plan(quick=quick, rows=patterns), programs=pure_python)
-        found = run_workloads(names, _sized(plan, rounds, requests, keys), node, report, write)
-    elif node:
-        raise typer.BadParameter("--node applies only to the workloads")
+        found = run_workloads(names, _sized(plan, rounds, requests, keys), node, baseline, report, write)
+    elif node or baseline:
+        raise typer.BadParameter(f"--{'node' if node else 'baseline'} applies only to the workloads")
     else:
         if write is not None:
             page.require(write, BENCHMARK)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from statistics import geometric_mean
 from typing import TypeAlias
 
 from starling.hot_path import IS_COMPILED
 from starling.tools.bench.results import Row
-from starling.tools.bench.servers import PURE_PYTHON, STARLING
+from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING
 from starling.tools.bench.table import Cells, figure
 from starling.tools.bench.workloads.aged import ERROR
 from starling.tools.bench.workloads.large import CPU, PEAK
@@ -19,6 +19,8 @@ Results: TypeAlias = Mapping[str, Sequence[Row]]
 """The rows of each section that has run, by the section's name."""
 
 _WORST = 15
+_REGRESSION = 0.03
+"""The share by which a mean may be worse than that of --baseline."""
 _SHORT_WAIT_MS = 10
 """A shorter wait meets its target whatever the peers' is."""
 _ADMIN_TARGETS = {"info": 0.2, "cluster-slots": 0.5, "cluster-shards": 0.5}
@@ -50,6 +52,23 @@ def _ratios(rows: Sequence[Row]) -> dict[str, float]:
 
 def headlines(results: Results) -> list[Headline]:
     """Returns the figures that sum up the rows that were measured."""
+    found = _peer_headlines(results)
+    for each in _peer_headlines({name: list(map(_against_baseline, rows)) for name, rows in results.items()}):
+        if each.id.endswith("-mean"):
+            limits = (1 - _REGRESSION, None) if each.at_least else (None, 1 + _REGRESSION)
+            found.append(
+                Headline(f"baseline-{each.id}", f"{each.id} against the baseline", each.value, *limits)
+            )
+    return found
+
+
+def _against_baseline(row: Row) -> Row:
+    """Returns the row with the earlier build as its only peer."""
+    names = {STARLING.name: STARLING.name, BASELINE: "peer"}
+    return replace(row, rounds=[{names[of]: each[of] for of in names if of in each} for each in row.rounds])
+
+
+def _peer_headlines(results: Results) -> list[Headline]:
     ratios = {name: _ratios(rows) for name, rows in results.items()}
     found = list(_command_headlines(ratios.get("commands", {})))
     for name, target in (("mixes", 1.0), ("lua", 0.7)):

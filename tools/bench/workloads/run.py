@@ -16,7 +16,7 @@ from starling.tools.bench import page, records
 from starling.tools.bench.json_output import row_json
 from starling.tools.bench.results import Plan, Reading, Row, matches
 from starling.tools.bench.run import BUILD, run, single_interrupt, system
-from starling.tools.bench.servers import PURE_PYTHON, STARLING
+from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING, Program
 from starling.tools.bench.workloads import report
 from starling.tools.bench.workloads.peers import PEERS, newest_peers
 from starling.tools.bench.workloads.sections import WORKLOADS, row_ids
@@ -49,18 +49,19 @@ def sections_with(patterns: Sequence[str], names: Sequence[str]) -> list[str]:
 
 
 def run_workloads(
-    names: Sequence[str], plan: Plan, node: str, say: Callable[[str], None], write: Path | None
+    names: Sequence[str], plan: Plan, node: str, baseline: str, say: Callable[[str], None], write: Path | None
 ) -> dict[str, object]:
     """Runs the named sections, and returns the data for --json.
 
     Starling and its peers are measured besides `plan.programs`. `node` is the command that starts Starling,
-    if it is not this build.
+    if it is not this build, and `baseline` that of an earlier build to compare with.
     """
     if write is not None:
         page.require(write, records.WORKLOADS)
     peers = newest_peers()
     starling = replace(STARLING, command=_command(node)) if node else STARLING
-    plan = replace(plan, programs=[starling, *peers, *plan.programs])
+    earlier = [Program(BASELINE, _command(baseline))] if baseline else []
+    plan = replace(plan, programs=[starling, *earlier, *peers, *plan.programs])
     servers = [program.name for program in plan.programs]
     versions = [f"{peer.name} {version}" for peer, version in peers.items()]
     machine = ", ".join([system(), f"Starling as `{node}`" if node else BUILD, *versions])
@@ -127,4 +128,4 @@ def _command(text: str) -> tuple[str, ...]:
         # Servers are started with this copy of Starling on PYTHONPATH, where it would hide the other build.
         return ("env", f"PYTHONPATH={os.environ.get('PYTHONPATH', '')}", *shlex.split(text))
     except ValueError as error:
-        raise typer.BadParameter(f"--node is not a valid command: {error}") from error
+        raise typer.BadParameter(f"{text!r} is not a valid command: {error}") from error

@@ -7,7 +7,7 @@ import pytest
 from starling.tools.bench.results import Reading, Row, matches
 from starling.tools.bench.workloads.report import headlines, summary
 
-SERVERS = ("Starling", "Redis", "Valkey", "interpreted")
+SERVERS = ("Starling", "Redis", "Valkey", "interpreted", "baseline")
 
 
 def row(row_id: str, *values: float | None) -> Row:
@@ -50,6 +50,14 @@ def test_all_production_settings_together_are_not_averaged_with_single_ones() ->
     rows = [row("production:tls:cache", 1, 1), row("production:all:cache", 4, 1)]
     found = {each.id: each.value for each in headlines({"production": rows})}
     assert found == {"production:all:cache": 0.25, "production-mean": 1, "production-worst": 0.25}
+
+
+def test_the_baseline_has_its_own_means_and_is_not_a_peer() -> None:
+    results = {"commands": [row("get", 100, 200, None, None, 96)], "shapes": [row("a", 102, 1, 1, 1, 100)]}
+    found = {each.id: each.cells()[1:] for each in headlines(results)}
+    assert found["commands-mean"][0] == "2.00"
+    assert found["baseline-commands-mean"] == ("0.96", ">= 0.97", "missed")
+    assert found["baseline-memory-mean"] == ("1.02", "<= 1.03", "")
 
 
 def test_memory_is_summed_up_as_a_multiple_of_the_leaner_peer() -> None:
