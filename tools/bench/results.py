@@ -11,7 +11,7 @@ from statistics import median
 from typing import Protocol, TypeAlias, TypeVar
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.servers import BUILDS, REFERENCE, STARLING, Program
+from starling.tools.bench.servers import BUILDS, STARLING, Program
 
 
 @dataclass(frozen=True)
@@ -32,6 +32,10 @@ class Plan:
     """The number of unpipelined requests in one throughput measurement, or 0 to measure for `seconds`."""
     rows: Sequence[str] = ()
     """Glob patterns for the IDs of the workload rows to measure. Without any, all are measured."""
+
+    @property
+    def peers(self) -> list[Program]:
+        return [each for each in self.programs if not each.is_starling]
 
     def selects(self, row_id: str) -> bool:
         """Whether a workload row is to be measured."""
@@ -118,11 +122,14 @@ class Row:
         return min(filter(None, ratios), default=None)
 
     def cpu_ratio(self, name: str) -> float | None:
-        """Returns redis-server's CPU time divided by the named server's, as the median of all repetitions, or
-        None if CPU time was not measured.
+        """Returns the better peer's CPU time divided by the named server's, as the median of all repetitions,
+        or None if CPU time was not measured.
         """
-        rounds = [each for each in self.rounds if name in each and REFERENCE in each]
-        pairs = [(each[name].cpu_s, each[REFERENCE].cpu_s) for each in rounds]
+        pairs = [
+            (each[name].cpu_s, min((each[of].cpu_s for of in each if of not in BUILDS), default=0))
+            for each in self.rounds
+            if name in each
+        ]
         ratios = [theirs / ours for ours, theirs in pairs if ours and theirs]
         return median(ratios) if ratios else None
 

@@ -7,7 +7,7 @@ import platform
 import re
 import signal
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from types import FrameType
 from typing import NoReturn
@@ -16,7 +16,7 @@ from starling.cluster.node.os.system import processor_name
 from starling.hot_path import FORM, IS_COMPILED
 from starling.tools.bench.results import Plan, Row
 from starling.tools.bench.sections import Section
-from starling.tools.bench.servers import REFERENCE, redis_server
+from starling.tools.bench.servers import Program
 
 BUILD = f"Starling's {'compiled' if IS_COMPILED else 'pure-Python'} build"
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -65,16 +65,18 @@ def single_interrupt() -> Iterator[None]:
             signal.signal(each, handler)
 
 
-def machine(*, for_json: bool = False) -> str:
+def machine(peers: Sequence[Program], *, for_json: bool = False) -> str:
     """Describes the hardware and the software versions that the benchmark results depend on, in one line.
 
     With `for_json`, Starling's build (compiled or pure-Python) is described in the fixed wording of `--json`
     output.
     """
-    text = subprocess.run([*redis_server().command, "--version"], capture_output=True, text=True).stdout
-    version = re.search(r"v=(\S+)", text)
-    starling = f"Starling with its hot path {FORM}" if for_json else BUILD
-    return f"{system()}, {starling}, {REFERENCE} {version[1] if version else 'of unknown version'}"
+    parts = [system(), f"Starling with its hot path {FORM}" if for_json else BUILD]
+    for peer in peers:
+        text = subprocess.run([*peer.command, "--version"], capture_output=True, text=True).stdout
+        version = re.search(r"v=(\S+)", text)
+        parts.append(f"{peer.name} {version[1] if version else 'of unknown version'}")
+    return ", ".join(parts)
 
 
 def system() -> str:

@@ -20,7 +20,8 @@ from starling.tools.bench.records import BENCHMARK, Record, record
 from starling.tools.bench.results import Plan, Row
 from starling.tools.bench.run import machine, run, single_interrupt
 from starling.tools.bench.sections import SECTIONS, Section
-from starling.tools.bench.servers import PURE_PYTHON, STARLING, redis_server
+from starling.tools.bench.servers import PURE_PYTHON, STARLING, Program, redis_server
+from starling.tools.bench.workloads.peers import newest_peers
 from starling.tools.bench.workloads.run import default_plan, run_workloads, sections_with
 from starling.tools.bench.workloads.sections import OPTIONAL, WORKLOADS
 from starling.tools.drawing import require_matplotlib
@@ -74,6 +75,15 @@ RowPatterns = Annotated[
         "--rows", metavar="GLOB,...", help="Measure only these workload rows, such as set:ex,'z*',mix:cache."
     ),
 ]
+Peers = Annotated[
+    bool,
+    typer.Option(
+        "--peers", help="Compare with the newest installed Redis and Valkey, not the redis-server on PATH."
+    ),
+]
+Quick = Annotated[
+    bool, typer.Option("--quick", help="Run one short round per row. The results are only a rough check.")
+]
 Rounds = Annotated[int | None, typer.Option(min=1, help="How often each row is measured.")]
 Node = Annotated[
     str,
@@ -121,9 +131,8 @@ def bench(
     only: Only = "",
     workloads: Workloads = False,
     rows: RowPatterns = "",
-    quick: Annotated[
-        bool, typer.Option("--quick", help="Run one short round per row. The results are only a rough check.")
-    ] = False,
+    peers: Peers = False,
+    quick: Quick = False,
     rounds: Rounds = None,
     requests: Requests = None,
     keys: Keys = None,
@@ -141,8 +150,8 @@ def bench(
 
     The servers are measured alternately over several rounds, and each row shows the round with the median
     ratio. The ratio is Starling / redis-server for throughput and redis-server / Starling for time and
-    memory, so above 1 always means that Starling is better. With --workloads, the ratio is to the better of
-    Redis and Valkey.
+    memory, so above 1 always means that Starling is better. With --peers or --workloads, the ratio is to the
+    better of Redis and Valkey.
     """
     patterns = [pattern.strip().lower() for pattern in rows.split(",")] if rows else []
     names = _names(only, workloads=workloads or bool(rows))
@@ -164,15 +173,22 @@ def bench(
         if write is not None:
             page.require(write, BENCHMARK)
             require_matplotlib()
-        programs = [STARLING, redis_server(), *pure_python]
+        others = _peers(newest=peers)
+        programs = [STARLING, *others, *pure_python]
         plan = Plan(programs, 1, 0.1, 30_000) if quick else Plan(programs, 5, 0.3, 1_000_000)
-        share = (_QUICK if quick else 1) * (_WITH_PURE_PYTHON if pure_python else 1)
+        share = (_QUICK if quick else 1) * (_WITH_PURE_PYTHON if pure_python else 1) * len(others)
         # The time limits suit the default sizes, and would cut short a larger run that the user asked for.
         if requests or (keys or 0) > plan.keys or (rounds or 0) > plan.rounds:
             share = math.inf
         found = _run_sections(names, _sized(plan, rounds, requests, keys), share, report, write)
     if as_json:
         sys.stdout.write(json.dumps(found) + "\n")
+
+
+def _peers(*, newest: bool) -> list[Program]:
+    if newest:
+        return [replace(peer, name=f"{peer.name.lower()}-server") for peer in newest_peers()]
+    return [redis_server()]
 
 
 def _sized(plan: Plan, rounds: int | None, requests: int | None, keys: int | None) -> Plan:
@@ -183,18 +199,18 @@ def _run_sections(
     names: list[str], plan: Plan, share: float, report: Callable[[str], None], write: Path | None
 ) -> dict[str, object]:
     """Runs each section for at most `share` times its time limit, and returns the data for --json."""
-    report(machine())
-    has_pure_python = PURE_PYTHON in plan.programs
-    report(table.line(table.COLUMNS if has_pure_python else table.COLUMNS[: table.PURE_PYTHON_RATIO - 1]))
+    report(described := machine(plan.peers))
+    peers = [each.name for each in plan.peers]
+    report(table.line(table.columns(peers, has_pure_python=PURE_PYTHON in plan.programs)))
     readings = {}
     with single_interrupt():
         for name in names:
             deadline_s = time.monotonic() + SECTIONS[name].limit_s * share
             readings[name], records = _measure(SECTIONS[name], replace(plan, deadline_s=deadline_s), report)
             if write is not None:
-                page.write_section(write, machine(), records, [each.title for each in SECTIONS.values()])
+                page.write_section(write, described, records, [each.title for each in SECTIONS.values()])
                 page.draw(write)
-    return {"machine": machine(for_json=True), "sections": readings}
+    return {"machine": machine(plan.peers, for_json=True), "sections": readings}
 
 
 def _ignore(line: str) -> None:
@@ -206,14 +222,15 @@ def _measure(
 ) -> tuple[dict[str, object], list[Record]]:
     """Runs one group of benchmarks, and returns its results both as JSON data and for the CSV file."""
     rows: list[Row] = []
+    peers = [each.name for each in plan.peers]
     report(f"\n{section.title}")
 
     def add(row: Row) -> None:
         rows.append(row)
-        report(table.line(table.cells(row)))
+        report(table.line(table.cells(row, peers)))
 
     reason = run(section, plan, add)
-    records = [record(BENCHMARK, section.title, table.FIELDS, table.cells(row)) for row in rows]
+    records = [record(BENCHMARK, section.title, table.fields(peers), table.cells(row, peers)) for row in rows]
     if reason:
         records.append(Record(BENCHMARK, section.title, reason))
         report(reason)

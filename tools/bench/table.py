@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from typing import TypeAlias
 
 from starling.tools.bench.results import Row, ratio
@@ -11,29 +12,38 @@ from starling.tools.bench.servers import PURE_PYTHON, REFERENCE, STARLING
 Cells: TypeAlias = tuple[str, ...]
 """One line of the table, as the text of its cells."""
 
-COLUMNS: Cells = ("", STARLING.name, REFERENCE, "ratio", "CPU ratio", "pure Python", "ratio")
-FIELDS = ("starling", "redis", "ratio", "cpu_ratio", "pure_python", "pure_python_ratio")
-"""The CSV file's names for the columns after the first."""
-PURE_PYTHON_RATIO = 6
-_WIDTHS = (58, 14, 14, 7, 11, 14, 7)
+
+def columns(peers: Sequence[str], *, has_pure_python: bool) -> Cells:
+    """Returns the table's headings."""
+    pure_python = ("pure Python", "ratio") if has_pure_python else ()
+    return ("", STARLING.name, *peers, "ratio", "CPU ratio", *pure_python)
 
 
-def cells(row: Row) -> Cells:
-    """Formats one benchmark result as table cells: each server's value, and its ratio to redis-server's.
+def fields(peers: Sequence[str]) -> Cells:
+    """Returns the CSV file's names for the columns after the first."""
+    names = [name.removesuffix("-server") for name in peers]
+    return ("starling", *names, "ratio", "cpu_ratio", "pure_python", "pure_python_ratio")
+
+
+def cells(row: Row, peers: Sequence[str] = (REFERENCE,)) -> Cells:
+    """Formats one benchmark result as table cells: each server's value, and the ratios to the better peer.
 
     The values come from the repetition with the median ratio. Ratios are computed after rounding, so that
     they match the printed values. The CPU ratio is an exception: CPU times are not printed, so it is the
     median over all repetitions.
     """
-    ours, theirs, pure = (_rounded(row.value(name)) for name in (STARLING.name, REFERENCE, PURE_PYTHON.name))
+    ours, pure, *theirs = (_rounded(row.value(name)) for name in (STARLING.name, PURE_PYTHON.name, *peers))
+
+    def to_better(value: float | None) -> str:
+        return _ratio(min(filter(None, (ratio(value, each, row.unit) for each in theirs)), default=None))
+
     return (
         row.title,
-        figure(ours, row.unit),
-        figure(theirs, row.unit),
-        _ratio(ratio(ours, theirs, row.unit)),
+        *(figure(each, row.unit) for each in (ours, *theirs)),
+        to_better(ours),
         _ratio(row.cpu_ratio(STARLING.name)),
         figure(pure, row.unit),
-        _ratio(ratio(pure, theirs, row.unit)),
+        to_better(pure),
     )
 
 
@@ -57,5 +67,4 @@ def _ratio(value: float | None) -> str:
 
 def line(of: Cells) -> str:
     """Formats a line of the table for the terminal."""
-    first, *others = zip(of, _WIDTHS, strict=False)
-    return f"{first[0]:<{first[1]}}{''.join(f'{cell:>{width}}' for cell, width in others)}".rstrip()
+    return f"{of[0]:<58}{''.join(f'{cell:>14}' for cell in of[1:])}".rstrip()

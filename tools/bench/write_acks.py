@@ -1,6 +1,6 @@
 """Benchmarks writes that are acknowledged only once a replica has them.
 
-Starling uses `cluster-write-acks`. For comparison, each write to redis-server is followed by WAIT.
+Starling uses `cluster-write-acks`. For comparison, each write to a peer is followed by WAIT.
 """
 
 from __future__ import annotations
@@ -19,7 +19,6 @@ from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (
     CLUSTER,
     LOAD_CORE,
-    REFERENCE,
     WAIT_TIMEOUT_S,
     Program,
     RunningServer,
@@ -49,7 +48,7 @@ def read(server: RunningServer, seconds: float) -> Reading:
     """Measures the rate of SETs that a replica has acknowledged. Raises AdminError if one fails or none
     completes.
     """
-    request, lines = (_SET + _WAIT, 2) if server.name == REFERENCE else (_SET, 1)
+    request, lines = (_SET, 1) if server.program.is_starling else (_SET + _WAIT, 2)
     before_s = cpu_s(server.client)
     count = write_for(server.port, request, lines, seconds)
     if not count:
@@ -118,7 +117,7 @@ def write_for(port: int, request: bytes, lines: int, seconds: float) -> int:
 
 def _with_replica(program: Program, stack: ExitStack) -> RunningServer:
     """Starts a primary that owns all slots and has one replica in sync."""
-    options = (*CLUSTER, *(() if program.name == REFERENCE else _ACKS))
+    options = (*CLUSTER, "--repl-diskless-sync-delay", "0", *(_ACKS if program.is_starling else ()))
     server = stack.enter_context(running(program, *options))
     replica = stack.enter_context(running(program, *options, core=LOAD_CORE))
     own_all_slots(server)

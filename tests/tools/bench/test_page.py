@@ -10,7 +10,7 @@ from starling.tools.admin.client import AdminError
 from starling.tools.bench import records
 from starling.tools.bench.page import MARKERS, require, write_section, write_workloads
 from starling.tools.bench.records import BENCHMARK, WORKLOADS, Record
-from starling.tools.bench.table import FIELDS
+from starling.tools.bench.table import fields
 
 TITLES = ["Requests", "Scripts"]
 SET = Record(BENCHMARK, "Requests", "SET, pipelined", "/s", "3000", "2000", ratio="1.50")
@@ -31,7 +31,7 @@ def stored(page: Path) -> list[Record]:
 
 def test_figures_are_stored_as_numbers_with_one_unit() -> None:
     cells = ("SET, pipelined", "3,000/s", "2,000/s", "1.50", "", "", "")
-    assert records.record(BENCHMARK, "Requests", FIELDS, cells) == SET
+    assert records.record(BENCHMARK, "Requests", fields(["redis-server"]), cells) == SET
 
 
 def test_separate_runs_are_merged_in_order(page: Path) -> None:

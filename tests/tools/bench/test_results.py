@@ -5,7 +5,7 @@ import pytest
 from starling.tools.admin.client import AdminError
 from starling.tools.bench.results import Plan, Reading, ratio, run_rounds
 from starling.tools.bench.servers import REFERENCE, STARLING, Program
-from starling.tools.bench.table import COLUMNS, cells
+from starling.tools.bench.table import cells, columns
 from tests.tools.bench.conftest import REDIS_STAND_IN
 
 BOTH = (STARLING, REDIS_STAND_IN)
@@ -35,7 +35,7 @@ def test_servers_alternate_and_the_round_with_the_median_ratio_is_shown(unit: st
 
 def test_each_reading_becomes_a_row() -> None:
     rows = run_rounds(Plan(BOTH, 2, 0, 0), BOTH, lambda _: [Reading("a", 1.0), Reading("b", 0.0, " MB")])
-    assert [(row.title, row.unit, cells(row)[COLUMNS.index("ratio")]) for row in rows] == [
+    assert [(row.title, row.unit, cells(row)[columns([REFERENCE], has_pure_python=True).index("ratio")]) for row in rows] == [
         ("a", "/s", "1.00"), ("b", " MB", "")
     ]  # fmt: skip
 

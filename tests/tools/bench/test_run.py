@@ -69,7 +69,6 @@ def test_second_interrupt_is_ignored_during_cleanup(number: signal.Signals) -> N
     assert signal.getsignal(number) is before
 
 
-def test_machine_description_is_one_line(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("starling.tools.bench.run.redis_server", lambda: REDIS_STAND_IN)
-    assert "\n" not in machine()
-    assert "redis-server 7." in machine()
+def test_machine_description_is_one_line() -> None:
+    text = machine([REDIS_STAND_IN])
+    assert "\n" not in text and "redis-server 7." in text

@@ -18,6 +18,7 @@ from starling.tools.bench import subcommands
 from starling.tools.bench.page import MARKERS
 from starling.tools.bench.results import Plan, Reading, Row
 from starling.tools.bench.sections import Section
+from starling.tools.bench.servers import Program
 from starling.tools.cli import main
 from starling.tools.up.processes import NODE_COMMAND, environment
 from tests.support.waiting import until
@@ -59,7 +60,7 @@ def test_a_failing_section_does_not_end_the_others(capsys: pytest.CaptureFixture
     text = capsys.readouterr().out
     assert text.count("PING") == 3
     assert text.index("\nNot\n") < text.index("no luck today") < text.index("\nLast\n")
-    assert "pure Python  ratio" not in text
+    assert "pure Python" not in text
 
 
 @pytest.mark.usefixtures("sections")
@@ -99,6 +100,19 @@ def test_a_page_gets_a_summary_the_rows_and_a_plot(
     assert "benchmark,Last,PING,/s,50.0,100,,0.50," in (tmp_path / "page.csv").read_text()
     assert "page.svg" in text
     assert "<svg" in (tmp_path / "page.svg").read_text()
+
+
+@pytest.mark.usefixtures("sections")
+def test_peers_are_both_recorded_and_the_better_counts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    peers = [Program(name, ("echo", "v=9.1")) for name in ("Redis", "Valkey")]
+    monkeypatch.setattr(subcommands, "newest_peers", lambda: peers)
+    page = tmp_path / "page.md"
+    page.write_text("\n".join(MARKERS["benchmark"]))
+    assert main(["bench", "--peers", "--only", "lucky", "--write", str(page)]) == 0
+    assert "redis-server 9.1, valkey-server 9.1" in page.read_text()
+    assert "| PING | /s | 50.0 | 100 | 150 | 0.33 |" in page.read_text()
 
 
 @pytest.mark.usefixtures("sections")

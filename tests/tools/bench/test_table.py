@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from starling.tools.bench.results import Reading, Row
 from starling.tools.bench.servers import PURE_PYTHON, REFERENCE, STARLING
-from starling.tools.bench.table import COLUMNS, cells, line
+from starling.tools.bench.table import cells, columns, line
 
 
 def row(title: str, ours: float, theirs: float, unit: str = "/s") -> Row:
@@ -18,7 +18,8 @@ def test_row_is_formatted() -> None:
     assert found == ("SET", "54,322/s", "50,000/s", "1.09", "0.50", "", "")
     assert cells(row("start", 0.4567, 12.34, " s"))[1:4] == ("0.457 s", "12.3 s", "26.91")
     assert line(found).split() == ["SET", "54,322/s", "50,000/s", "1.09", "0.50"]
-    assert line(COLUMNS).index(REFERENCE) + len(REFERENCE) == line(found).index("50,000/s") + len("50,000/s")
+    headings = line(columns([REFERENCE], has_pure_python=False))
+    assert headings.index(REFERENCE) + len(REFERENCE) == line(found).index("50,000/s") + len("50,000/s")
 
 
 @given(

@@ -34,13 +34,13 @@ def newest_peers() -> dict[Program, str]:
 
 
 def with_newest_redis(programs: Sequence[Program], oldest: tuple[int, int]) -> tuple[list[Program], str]:
-    """Returns the programs with the newest Redis as the reference, and its version. Raises AdminError if it
+    """Returns the programs with the newest Redis as the only peer, and its version. Raises AdminError if it
     is older than `oldest`.
     """
     for peer, version in newest_peers().items():
         if peer.name == "Redis" and tuple(map(int, version.split("."))) >= oldest:
-            redis = Program(REFERENCE, peer.command)
-            return [redis if each.name == REFERENCE else each for each in programs], version
+            builds = [each for each in programs if each.is_starling]
+            return [*builds, Program(REFERENCE, peer.command)], version
     raise AdminError(f"skipped: Redis {oldest[0]}.{oldest[1]} or newer is not installed (run make peers)")
 
 

@@ -10,7 +10,7 @@ from typing import TypeAlias
 from starling.hot_path import IS_COMPILED
 from starling.tools.bench.results import Row
 from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING
-from starling.tools.bench.table import Cells, figure
+from starling.tools.bench.table import Cells, figure, line
 from starling.tools.bench.workloads.aged import ERROR
 from starling.tools.bench.workloads.large import CPU, PEAK
 from starling.tools.bench.workloads.production import ALL_SETTINGS
@@ -171,11 +171,6 @@ def cells(row: Row, servers: Sequence[str]) -> Cells:
     """Returns each server's result, and Starling's ratio to the better peer."""
     ratio = row.ratio()
     return (row.id, *(figure(row.value(name), row.unit) for name in servers), f"{ratio:.2f}" if ratio else "")
-
-
-def line(of: Cells) -> str:
-    """Formats cells for the terminal."""
-    return f"{of[0]:<58}{''.join(f'{cell:>13}' for cell in of[1:])}".rstrip()
 
 
 def _tables(results: Results, servers: Sequence[str]) -> dict[str, list[Cells]]:

@@ -12,7 +12,7 @@ from pathlib import Path
 import typer
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench import page, records
+from starling.tools.bench import page, records, table
 from starling.tools.bench.json_output import row_json
 from starling.tools.bench.results import Plan, Reading, Row, matches
 from starling.tools.bench.run import BUILD, run, single_interrupt, system
@@ -71,11 +71,11 @@ def run_workloads(
 
     def add(rows: list[Row], row: Row) -> None:
         rows.append(row)
-        say(report.line(report.cells(row, servers)))
+        say(table.line(report.cells(row, servers)))
 
     with single_interrupt():
         for name in names:
-            say("\n" + report.line((WORKLOADS[name].title, *report.columns(servers)[1:])))
+            say("\n" + table.line((WORKLOADS[name].title, *report.columns(servers)[1:])))
             failures[name] = run(WORKLOADS[name], plan, partial(add, results.setdefault(name, [])))
             if failures[name]:
                 say(failures[name])
