@@ -4,6 +4,7 @@ file next to it, and a plot of them.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from starling.tools.admin.client import AdminError
 from starling.tools.bench import plot, records
 from starling.tools.bench.records import BENCHMARK, WORKLOADS, Record
 from starling.tools.bench.table import Cells
+from starling.tools.bench.write_acks import ASYNC_TITLE, TITLE
 
 MARKERS = {
     BENCHMARK: ("<!-- figures: written by starling bench --write -->", "<!-- end of figures -->"),
@@ -20,6 +22,8 @@ MARKERS = {
     ),
 }
 _WORST = 8
+_MAIN_ROW = re.compile(rf"[GS]ET(, pipeline 16|, .*: p\d+)?|({TITLE}|{ASYNC_TITLE}).*")
+"""The rows that the page shows whatever their ratio: throughput, latency and the cost of write acks."""
 
 
 def require(page: Path, suite: str) -> None:
@@ -56,7 +60,9 @@ def merged(
 def write_section(page: Path, machine: str, new: Sequence[Record], titles: Sequence[str]) -> None:
     """Replaces one section of the benchmark."""
     rows = merged(page, BENCHMARK, machine, new, titles)
-    parts = [f"{machine}.", _worst_rows(rows, _WORST)]
+    main = [each for each in rows if _MAIN_ROW.fullmatch(each.row) and not each.outdated]
+    others = [each for each in rows if each not in main]
+    parts = [f"{machine}.", _rows(main, "throughput and latency"), _worst_rows(others, _WORST)]
     parts += [f"{each.section} ended early: {each.row}" for each in rows if not each.starling]
     _write(page, BENCHMARK, rows, parts)
 
@@ -67,6 +73,7 @@ def write_workloads(page: Path, machine: str, rows: Sequence[Record], summary: S
     memory = [each for each in rows if each.unit == "bytes"]
     requests = [each for each in rows if each.unit == "us"]
     parts += [_worst_rows(requests, _WORST, "slowest requests"), _worst_rows(memory, 3, "largest shapes")]
+    parts.append(_rows([each for each in rows if each.row.endswith(":longest")], "longest waits"))
     if failed := [each.row for each in rows if not each.starling]:
         parts.append(f"Not counted, because Starling failed: {', '.join(failed)}.")
     _write(page, WORKLOADS, rows, parts)
@@ -93,11 +100,14 @@ def _write(page: Path, suite: str, rows: Sequence[Record], parts: Sequence[str])
 
 
 def _worst_rows(rows: Sequence[Record], count: int, title: str = "worst rows") -> str:
-    worst = records.worst_first(rows)[:count]
+    return _rows(records.worst_first(rows)[:count], title)
+
+
+def _rows(rows: Sequence[Record], title: str) -> str:
     lines = [(title, "unit", "Starling", "Redis", "Valkey", "ratio")]
-    lines += [(each.row, each.unit, each.starling, each.redis, each.valkey, each.ratio) for each in worst]
+    lines += [(each.row, each.unit, each.starling, each.redis, each.valkey, each.ratio) for each in rows]
     filled = [column for column in zip(*lines, strict=True) if any(column[1:])]
-    return _table(list(zip(*filled, strict=True))) if worst else ""
+    return _table(list(zip(*filled, strict=True))) if rows else ""
 
 
 def _table(lines: Sequence[Cells]) -> str:

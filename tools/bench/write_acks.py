@@ -30,30 +30,40 @@ from starling.tools.up.local import HOST
 
 TITLE = "SET, acknowledged by a replica"
 ID = "SET, answered when a replica has it"
+ASYNC_TITLE = "SET, replicated asynchronously"
 _ACKS = ("--cluster-write-acks", "1", "--cluster-write-acks-timeout-ms", "5000")
 _SET = encode_command([b"SET", b"key", b"x" * 100])
 _WAIT = encode_command([b"WAIT", b"1", b"1000"])
 
 
 def run_write_acks(plan: Plan) -> Rows:
-    """Measures the throughput of SETs that wait for one replica's acknowledgement, with 50 unpipelined
-    clients.
+    """Measures the throughput of unpipelined SETs that wait for one replica's acknowledgement, and then of
+    SETs that do not, on the same servers.
     """
     with ExitStack() as stack:
         servers = [_with_replica(program, stack) for program in plan.programs]
-        yield from run_rounds(plan, servers, lambda server: [read(server, plan.seconds)])
+        yield from run_rounds(plan, servers, lambda server: read(server, plan.seconds, waits=True))
+        for server in servers:
+            if server.program.is_starling:
+                server.client.call("CONFIG", "SET", "cluster-write-acks", 0)
+        yield from run_rounds(plan, servers, lambda server: read(server, plan.seconds, waits=False))
 
 
-def read(server: RunningServer, seconds: float) -> Reading:
-    """Measures the rate of SETs that a replica has acknowledged. Raises AdminError if one fails or none
+def read(server: RunningServer, seconds: float, *, waits: bool) -> list[Reading]:
+    """Measures the rate of SETs from 50 clients and from one. Raises AdminError if a write fails or none
     completes.
     """
-    request, lines = (_SET, 1) if server.program.is_starling else (_SET + _WAIT, 2)
-    before_s = cpu_s(server.client)
-    count = write_for(server.port, request, lines, seconds)
-    if not count:
-        raise AdminError(f"{server.name} acknowledged no writes")
-    return Reading(TITLE, count / seconds, cpu_s=(cpu_s(server.client) - before_s) / count, id=ID)
+    request, lines = (_SET + _WAIT, 2) if waits and not server.program.is_starling else (_SET, 1)
+    title, row_id = (TITLE, ID) if waits else (ASYNC_TITLE, ASYNC_TITLE)
+    found = []
+    for suffix, clients in (("", CLIENTS), (", 1 client", 1)):
+        before_s = cpu_s(server.client)
+        count = write_for(server.port, request, lines, seconds, clients)
+        if not count:
+            raise AdminError(f"{server.name} acknowledged no writes")
+        each_s = (cpu_s(server.client) - before_s) / count
+        found.append(Reading(title + suffix, count / seconds, cpu_s=each_s, id=row_id + suffix))
+    return found
 
 
 class Writer(asyncio.Protocol):
@@ -90,8 +100,8 @@ class Writer(asyncio.Protocol):
             self._send()
 
 
-def write_for(port: int, request: bytes, lines: int, seconds: float) -> int:
-    """Sends `request` repeatedly from 50 connections for `seconds`, and returns how many were answered.
+def write_for(port: int, request: bytes, lines: int, seconds: float, clients: int = CLIENTS) -> int:
+    """Sends `request` repeatedly from each client for `seconds`, and returns how many were answered.
 
     Each reply is `lines` lines long. Raises AdminError if a write is refused, and OSError if connecting
     fails.
@@ -99,7 +109,7 @@ def write_for(port: int, request: bytes, lines: int, seconds: float) -> int:
 
     async def run() -> list[Writer]:
         loop, writers = asyncio.get_running_loop(), []
-        for _ in range(CLIENTS):
+        for _ in range(clients):
             _, writer = await loop.create_connection(lambda: Writer(request, lines), HOST, port)
             writers.append(writer)
         await asyncio.sleep(seconds)

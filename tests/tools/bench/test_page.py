@@ -54,6 +54,12 @@ def test_the_page_shows_only_the_worst_rows(page: Path) -> None:
     assert shown == [f"| row {at}" for at in range(1, 9)]
 
 
+def test_throughput_and_latency_are_shown_even_if_they_are_good(page: Path) -> None:
+    names = ["GET", "SET, 21,523/s: p99", "SET, acknowledged by a replica, 1 client", "SET, TLS"]
+    write_section(page, "2 cores", [*[EVAL] * 8, *(SET._replace(row=name) for name in names)], TITLES)
+    assert [name for name in names if f"| {name} |" in page.read_text()] == names[:3]
+
+
 def test_an_outdated_row_is_off_the_page_until_it_is_measured_again(page: Path) -> None:
     outdated = EVAL._replace(outdated="older code")
     write_section(page, "2 cores", [outdated], TITLES)

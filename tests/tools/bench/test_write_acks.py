@@ -65,5 +65,5 @@ def test_set_and_wait_count_as_one_write(answering: Serve) -> None:
 @pytest.mark.e2e
 @pytest.mark.parametrize("program", [STARLING, REDIS_STAND_IN], ids=["cluster-write-acks", "WAIT"])
 def test_acknowledged_writes_are_measured_with_a_real_replica(plan: Plan, program: Program) -> None:
-    (row,) = run_write_acks(replace(plan, programs=(program,), seconds=SECONDS))
-    assert (row.value(program.name) or 0) > 0
+    rows = run_write_acks(replace(plan, programs=(program,), seconds=SECONDS))
+    assert len({row.id for row in rows if row.value(program.name)}) == 4
