@@ -57,17 +57,17 @@ def agings(keys: int) -> dict[str, Aging]:
     phases = [Phase(_strings(200), range(2 * keys)), Phase([DELETE], range(2 * keys), spares_tenth=True)]
     found["aged:delete-2m"] = Aging(phases, 0, 100 * mb, standalone=True)
     for name in TYPES:
-        phases = [_fill(name, (2, 3, 5), 20 * mb)]
+        phases = [fill(name, (2, 3, 5), 20 * mb)]
         for sizes in ((150, 300, 600), (10, 20, 30)):
-            phases.append(_fill(name, sizes, 20 * mb, phases[-1].numbers.stop))
+            phases.append(fill(name, sizes, 20 * mb, phases[-1].numbers.stop))
         found[f"aged:drift:{name}"] = Aging(phases, 20 * mb)
-        fill = _fill(name, (3, 5, 10, 20, 50), 60 * mb)
-        removal = Phase([DELETE, EXPIRE], fill.numbers, spares_tenth=True)
-        found[f"aged:scatter:{name}"] = Aging([fill, removal])
+        full = fill(name, (3, 5, 10, 20, 50), 60 * mb)
+        removal = Phase([DELETE, EXPIRE], full.numbers, spares_tenth=True)
+        found[f"aged:scatter:{name}"] = Aging([full, removal])
         lengths = (*range(20, 120, 5), 2000)
-        fill = _fill(name, lengths, 60 * mb)
-        shrink = Phase([_shrink(_value(name, size)) for size in lengths], fill.numbers)
-        found[f"aged:shrink:{name}"] = Aging([fill, shrink])
+        full = fill(name, lengths, 60 * mb)
+        shrink = Phase([_shrink(_value(name, size)) for size in lengths], full.numbers)
+        found[f"aged:shrink:{name}"] = Aging([full, shrink])
     return found
 
 
@@ -89,7 +89,7 @@ def _value(name: str, size: int) -> Dataset:
     return replace(data, size=size, member_suffix=b"0" * (12 if data.integers else 40))
 
 
-def _fill(name: str, sizes: Sequence[int], total_bytes: int, first: int = 0) -> Phase:
+def fill(name: str, sizes: Sequence[int], total_bytes: int, first: int = 0) -> Phase:
     """Writes new keys of the given sizes in turn, until their arguments add up to about `total_bytes`."""
     templates = [list(_value(name, size).requests()) for size in sizes]
     if name == "appended":  # Servers store a string differently once it has been edited.
