@@ -32,7 +32,8 @@ file (`starling node redis.conf`), on the command line (`starling node --port 70
 `CONFIG SET`. `CONFIG REWRITE` saves runtime changes to the config file. Sizes take the units `k`, `kb`,
 `m`, `mb`, `g` and `gb`. The defaults are those of Redis 7.0.
 
-A self-managing cluster can share every directive that is not marked "Per node" or "Startup only".
+A self-managing cluster can [share](reference/shared-state.md) every directive that is not marked
+"Per node" or "Startup only".
 
 Config, ACL and password files may have any line ends and a byte-order mark. UTF-16 is converted to UTF-8.
 In any other encoding, a password or path consists of the bytes in the file.

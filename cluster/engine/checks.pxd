@@ -16,6 +16,7 @@ cdef class Request:
     cpdef bint every(self, str flag) except -1
 
 
+cpdef object check_shared_state(Server server, Request request)
 cpdef object check_authenticated(Server server, Request request)
 cpdef object check_protected(Server server, Request request)
 cpdef object check_acl(Server server, Request request)

@@ -121,6 +121,13 @@ ALLOWED_WHEN_SUBSCRIBED = frozenset(
 )
 
 
+def check_shared_state(server: Server, request: Request) -> Reply:
+    """Postpones or rejects a request while this node's shared users and settings may be outdated."""
+    if server.read_fast_path_allowed or server.sharing is None or not server.sharing.is_stale:
+        return PASS
+    return server.sharing.check_request(request.session, request.entry.spec, request.argv)
+
+
 def check_authenticated(server: Server, request: Request) -> Reply:  # noqa: ARG001 - the signature of a Check
     if request.session.authenticated or "no_auth" in request.entry.flags:
         return PASS
@@ -434,6 +441,7 @@ def check_late_asking(server: Server, request: Request) -> Reply:
 CHECKS: tuple[Check, ...] = (
     check_protected,
     check_authenticated,
+    check_shared_state,
     check_acl,
     check_slot,
     check_redirect,

@@ -139,7 +139,8 @@ class ScriptCalls:
             self._propagation.depth, self._propagation.pending = 0, []
             drop_data()
             reply = ErrorReply(_ABANDONED)
-        session.finish(reply)
+        if reply is not LATER:  # EXEC may still wait for its shared changes.
+            session.finish(reply)
         calls, self._when_idle = self._when_idle, []
         for call in calls:
             call()

@@ -8,7 +8,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.engine.checks import PASS, Check, Request, check_authenticated, check_subscriber_mode
+from starling.cluster.engine.checks import (
+    PASS,
+    Check,
+    Request,
+    check_authenticated,
+    check_shared_state,
+    check_subscriber_mode,
+)
 from starling.cluster.server.server import Server
 from starling.protocol.resp.types import ErrorReply, Reply
 
@@ -33,4 +40,9 @@ def _check_subscriptions(_server: Server, request: Request) -> Reply:
     )
 
 
-SENTINEL_CHECKS: Final[tuple[Check, ...]] = (_check_login, check_subscriber_mode, _check_subscriptions)
+SENTINEL_CHECKS: Final[tuple[Check, ...]] = (
+    _check_login,
+    check_shared_state,
+    check_subscriber_mode,
+    _check_subscriptions,
+)

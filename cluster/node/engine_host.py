@@ -237,6 +237,8 @@ class NodeEngineHost:
         return read_text(self._world.files, self._options.aclfile)
 
     def write_users(self, text: str) -> None:
+        if self._server.sharing is not None:
+            self._server.sharing.before_saving(with_users=True)
         self._world.files.write_atomically(self._options.aclfile, text.encode(errors="surrogateescape"))
 
     def secret(self, size_bytes: int) -> bytes:
@@ -246,8 +248,14 @@ class NodeEngineHost:
         # Users from an ACL file are saved by ACL SAVE instead.
         lines = () if self._options.aclfile else self._server.users.saved_lines()
         self._options.user = tuple(tuple(line.split(" ")) for line in lines)
+        options = self._options
+        if self._server.sharing is not None and self.config_path:
+            try:
+                options = self._server.sharing.before_saving(with_users=not options.aclfile)
+            except OSError as error:
+                return f"Rewriting config file: {error.strerror}"
         return config_file.rewrite(
-            self._world.files, self.config_path, self._options, include_defaults=include_defaults
+            self._world.files, self.config_path, options, include_defaults=include_defaults
         )
 
     def crash(self, exit_code: int) -> None:

@@ -51,6 +51,9 @@ from starling.cluster.node.runtime.cron import TICKS_PER_SECOND, Cron, Step
 from starling.cluster.node.runtime.errors import ErrorLog
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.runtime.service import Service
+from starling.cluster.node.shared.directives import preset_directives
+from starling.cluster.node.shared.manager import SharedManager
+from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.standalone.handshake import KEY_BYTES
 from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.world import Endpoint, World
@@ -73,6 +76,8 @@ class ServerNode:
 
     _loaded_changes = (0, 0)
     _cron_ticks = _errors_seen = 0
+    _is_starting = is_stopped = False
+    shared: SharedManager | None = None
 
     def __init__(
         self,
@@ -106,6 +111,8 @@ class ServerNode:
         self.core: Core | None = None
         if options.cluster_enabled:
             self.core = load_core(world, self.log, options, self.settings, self.bus_port)
+        folder = AofFolder(world.files, self.log, options)
+        precedence = self._preset_shared(folder)
         self.server = self._build_server()
         world.report_timings(self.server.statistics.loop, self.server.record_latency)
         load_users(self.server.users, world.files, options)
@@ -113,7 +120,6 @@ class ServerNode:
         self.write_acks = WriteAcks(self.server)
         self.open_slots = OpenSlots(world, self.server, self.core, self.write_acks) if self.core else None
         self.rdb = RdbPersistence(world, self.log, self.server, self._rdb_aux)
-        folder = AofFolder(world.files, self.log, options)
         self.loading = Loading(world, self.log, self.server)
         self.aof = AofWriter(world, self.log, self.server, folder)
         self.aof_rewriter = AofRewriter(world, self.log, self.server, self.aof, self.rdb)
@@ -132,7 +138,25 @@ class ServerNode:
         self._build_bus()
         self._build_standalone_port()
         self._attach_engine_host(process)
-        self._is_starting = self.is_stopped = False
+        self._build_shared(precedence, folder)
+
+    def _preset_shared(self, folder: AofFolder) -> Precedence | None:
+        """Applies the stored shared directives, which decide among other things which file is loaded."""
+        if self.core is None:
+            return None
+        options, content = self.options, self.core.shared.content
+        precedence = Precedence(self.world.files, self.log, options, content)
+        preset_directives(options, content, precedence, folder)
+        update_settings(self.settings, options, self.bus_port)
+        self.log.configure(options)
+        self.world.keepalive_s = options.tcp_keepalive
+        return precedence
+
+    def _build_shared(self, precedence: Precedence | None, folder: AofFolder) -> None:
+        if self.core is not None and precedence is not None:
+            self.server.sharing = self.shared = SharedManager(self, self.core, precedence, folder)
+            self.core_host.on_shared_effect = self.shared.execute
+            self.shared.start()
 
     def _build_server(self) -> Server:
         is_sharded = self.options.cluster_enabled and not self.options.cluster_unsharded
@@ -356,6 +380,8 @@ class ServerNode:
                 self.fatal(f"Fatal: {failure}")
                 return
             self.write_acks.tick(self.world.now_ms())
+            if self.shared is not None:
+                self.shared.data_loaded()
         elif self.options.replicaof is not None:
             self.replicate_from(self.options.replicaof)
         self.log("notice", "Ready to accept connections")
@@ -475,6 +501,8 @@ class ServerNode:
             yield "slot migrations", self.migrations.tick
         if self.autopilot is not None:
             yield "autopilot", self.autopilot.tick
+        if self.shared is not None:
+            yield "shared state", self.shared.tick
         yield "failover", self.failover.tick
         yield "maintenance notifications", self.server.maintenance.flush
         yield "Sentinel events", self.server.sentinel.flush
@@ -528,6 +556,8 @@ class ServerNode:
             self.open_slots.role_changed()
         if self.migrations is not None:
             self.migrations.role_changed()
+        if self.shared is not None:
+            self.shared.role_changed()
 
     def _rdb_aux(self) -> dict[bytes, bytes]:
         """Returns the replication fields for an RDB file.

@@ -62,6 +62,7 @@ class Libraries:
         self.lua_functions: dict[bytes, Function] = {}
         """The Lua functions by their exact names. FCALL looks here first, because function() is slower."""
         self.by_name = {}
+        self.shared_codes: frozenset[bytes] = frozenset()
 
     @property
     def by_name(self) -> dict[str, Library]:
@@ -97,6 +98,10 @@ class Libraries:
     def codes(self) -> list[bytes]:
         """Returns the source code of all Lua libraries, from which restore() can recreate them."""
         return [library.code for library in self.by_name.values()]
+
+    def has_unshared(self) -> bool:
+        """Whether there is a Lua library that the cluster's shared state would not bring back."""
+        return not self.shared_codes.issuperset(self.codes())
 
     def load(self, code: bytes, *, replaces: bool) -> str:
         """Compiles and adds a library, and returns its name. With `replaces`, it may replace a library of the

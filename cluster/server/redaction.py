@@ -18,6 +18,9 @@ AUTH are hidden in MONITOR and SLOWLOG.
 
 def redacted(name: str, argv: list[bytes]) -> list[bytes]:
     """Returns the request with its secrets replaced. `name` is the name before `rename-command`."""
+    if name == "cluster|shared":
+        wrapped = b"|".join(argv[2:4]).lower().decode(errors="replace")
+        return [*argv[:2], *redacted(wrapped, argv[2:])]
     first = _ALL_FROM.get(name)
     if first is not None:
         return [*argv[:first], *(HIDDEN for _ in argv[first:])]

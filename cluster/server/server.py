@@ -22,6 +22,7 @@ from starling.cluster.server.migration.slot_state import ReplicatedSlotState
 from starling.cluster.server.publications import Publications
 from starling.cluster.server.scripting import Scripting
 from starling.cluster.server.sentinel.events import SentinelEvents
+from starling.cluster.server.shared.interface import Sharing
 from starling.cluster.server.slot_stats import SlotStats
 from starling.cluster.server.statistics import Statistics
 from starling.cluster.server.ttl_samples import TtlSamples
@@ -198,6 +199,7 @@ class Server:
         "scripting",
         "sentinel",
         "sessions",
+        "sharing",
         "sickness",
         "slot_maps",
         "slot_state",
@@ -287,6 +289,7 @@ class Server:
         self.monitors = Monitors()
         self.users = Users(all_channels=self.options.acl_pubsub_default == "allchannels")
         self.users.require_password(self.options.requirepass)
+        self.sharing: Sharing | None = None
         self.acl_log = AclLog()
         self.tracking = TrackingTable(self.sessions)
 
@@ -329,6 +332,14 @@ class Server:
         """
         user: User = self.users.default
         return not user.needs_password and self.options.protected_mode
+
+    def options_changed(self) -> None:
+        """Applies changed directives to the state that is derived from them."""
+        options = self.options
+        self.users.all_channels = options.acl_pubsub_default == "allchannels"
+        self.refresh()
+        if options.slowlog_log_slower_than >= 0:  # a disabled slow log is not trimmed
+            self.statistics.trim_slow(options.slowlog_max_len)
 
     def acl_changed(self) -> None:
         """Applies changed ACL users to the connected clients.
@@ -564,6 +575,7 @@ class Server:
             or self.scripting.is_suspended
             or self._pauses
             or (self.core is not None and self.core.is_comparing_data)
+            or (self.sharing is not None and self.sharing.is_stale)
             or self.save_failed  # PING must fail too
             or self.aof_buffer.error
             or self.tracking.exceeds(options.tracking_table_max_keys)

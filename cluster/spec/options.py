@@ -144,6 +144,14 @@ class ServerOptions(Directives):
         self._derive_defaults()
         return changed
 
+    def assign(self, name: str, text: str) -> None:
+        """Sets a directive to a shared value, or raises ChangeRefused. Unlike change(), it keeps the file
+        that a secret came from, which CONFIG REWRITE must not drop.
+        """
+        option = BY_NAME[name]
+        self.__dict__[option.attribute] = self._parsed(name, text)
+        self.given |= {option.name} & _DERIVED_DEFAULTS.keys()
+
     def client_port(self, *, by_tls: bool = False) -> int:
         """Returns the TLS or plaintext client port, falling back to the other if that one is disabled."""
         return self.tls_port or self.port if by_tls else self.port or self.tls_port
@@ -205,3 +213,16 @@ class ServerOptions(Directives):
             return _supported(option, option.parse(args))
         except OptionError as refusal:
             raise ChangeRefused(name, str(refusal)) from None
+
+
+def why_not_shared(name: str, text: str) -> str:
+    """Returns why a cluster cannot share this setting, or "". Raises ChangeRefused if it is invalid."""
+    option, trial = BY_NAME[name], ServerOptions()
+    if not option.shared:
+        return "can't set immutable config" if option.immutable else "it is specific to each node"
+    trial.assign(name, text)
+    if option.shared_range and not option.shared_range[0] <= trial.value(option) <= option.shared_range[1]:
+        return "a shared value must be between {} and {}, so that it can be undone".format(
+            *option.shared_range
+        )
+    return ""

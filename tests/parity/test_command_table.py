@@ -64,7 +64,7 @@ def whole_table(reply: Frame) -> dict[str, dict[str, Any]]:
 
 OWN_COMMANDS = {
     *("cluster|events", "cluster|rumors", "cluster|import", "cluster|importapply", "config|startup"),
-    *("cluster|shape", "cluster|drain", "cluster|undrain", "cluster|autopilot"),
+    *("cluster|shape", "cluster|shared", "cluster|drain", "cluster|undrain", "cluster|autopilot"),
 }
 """Commands that no version of Redis or Valkey has."""
 

@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 CLUSTER = ("--cluster-enabled", "yes", "--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0")
 SLOW_LOAD = ("--key-load-delay", "2000", "--loading-process-events-interval-bytes", "1024")
-OWN = {"autopilot", "drain", "events", "rumors", "shape", "undrain"}
+OWN = {"autopilot", "drain", "events", "rumors", "shape", "shared", "undrain"}
 
 
 def answered_while_loading(client):

@@ -99,6 +99,7 @@ TEMPLATES = {
     "cluster|delslots": ["CLUSTER DELSLOTS 9000; CLUSTER ADDSLOTS 9000"],
     "cluster|delslotsrange": ["CLUSTER DELSLOTSRANGE 9000 9001; CLUSTER ADDSLOTSRANGE 9000 9001"],
     "cluster|setslot": ["CLUSTER SETSLOT 0 STABLE"],
+    "cluster|shared": ["CLUSTER SHARED STATUS"],
     "cluster|shape": ["CLUSTER SHAPE GET"],
     "cluster|drain": ["CLUSTER DRAIN @primary-id; CLUSTER UNDRAIN @primary-id"],
     "cluster|migration": ["CLUSTER MIGRATION STATUS ALL", "CLUSTER MIGRATION CANCEL ALL"],

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from starling.cluster.commands.sharing import UnsharedChanges, share_afterwards
 from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
@@ -37,7 +38,7 @@ def exec_(ctx: Context) -> Reply:
 
 def _exec(ctx: Context) -> Reply:
     session, server = ctx.session, ctx.server
-    queue = session.queue
+    queue, argv = session.queue, ctx.argv
     if queue is None:
         raise CommandError("ERR EXEC without MULTI")
     failed, broken = session.queue_failed, _watched_key_changed(server, session)
@@ -45,9 +46,14 @@ def _exec(ctx: Context) -> Reply:
     try:
         if failed:
             raise CommandError("EXECABORT Transaction discarded because of previous errors.")
-        return NULL_ARRAY if broken else _run(server, session, queue)
+        reply = NULL_ARRAY if broken else _run(server, session, queue)
     finally:
         session.forget_transaction()
+    changes = session.waiting
+    if changes is not None and isinstance(changes, UnsharedChanges):
+        session.waiting, ctx.argv = None, argv
+        return share_afterwards(ctx, changes, reply)
+    return reply
 
 
 def _run(server: Server, session: Session, queue: list[list[bytes]]) -> Reply:

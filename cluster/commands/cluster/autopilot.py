@@ -6,31 +6,27 @@ agreed on it. Redis has none of these commands, so `since` is a Starling version
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from starling.cluster.commands.arguments import integer_between
 from starling.cluster.commands.cluster.autopilot_status import shape_reply, status_reply
 from starling.cluster.commands.cluster.members import core_of, refusal_as_error, text
 from starling.cluster.commands.cluster.nodes import NONDETERMINISTIC
 from starling.cluster.commands.helptext import wrong_subcommand
+from starling.cluster.commands.sharing import NESTED, await_agreement
 from starling.cluster.core.autopilot.planning.refusals import ONE_SHARD_ONLY
 from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
-from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, SYNTAX, CommandError
 from starling.protocol.gossip.autopilot_state import KEEP, REPLICAS_MAX, SHARDS_MIN, Change, ChangeKind, Shape
 from starling.protocol.keyslot import SLOTS
-from starling.protocol.resp.types import LATER, OK, ErrorReply, Reply
+from starling.protocol.resp.types import OK, ErrorReply, Reply
 
 _FLAGS = "ADMIN LOADING STALE"
 _UNMANAGED = (
     "ERR This cluster does not manage itself. To turn that on, set cluster-shards and cluster-replicas on "
     "every node."
-)
-_NESTED = "ERR The change must wait for the other nodes, which is not possible in a transaction or script"
-_UNBLOCKED = ErrorReply(
-    b"TRYAGAIN The client was unblocked before the change was agreed. It may still apply."
 )
 _NODES_MAX = 2**31 - 1
 _SHAPE_FIELDS = {
@@ -136,24 +132,16 @@ def _joined(core: Core) -> Core:
 
 
 def _change(ctx: Context, change: Change) -> Reply:
-    """Sends a change to the coordinator, and blocks the client until the answer. A client that disconnects
-    meanwhile does not withdraw the change.
-    """
-    server, session = ctx.server, ctx.session
+    """Sends a change to the coordinator, and blocks the client until the answer."""
     _joined(core_of(ctx))
-    if server.runner.is_nested():
-        raise CommandError(_NESTED)
-    answers: list[Reply] = []
-    waiter = Waiter(session, ctx.db.index, (), lambda: answers[0] if answers else _UNBLOCKED)
+    if ctx.server.runner.is_nested():
+        raise CommandError(NESTED)
 
-    def done(error: str, _revision: int) -> None:
-        answers.append(ErrorReply(error.encode(errors="replace")) if error else OK)
-        if session.waiting is waiter:
-            server.runner.end_wait(waiter)
+    def submit(done: Callable[[Reply], None]) -> None:
+        def answered(error: str, _revision: int) -> None:
+            done(ErrorReply(error.encode(errors="replace")) if error else OK)
+
+        ctx.server.host.change_cluster_config(change, answered)
 
     with refusal_as_error():
-        server.host.change_cluster_config(change, done)
-    if answers:
-        return answers[0]
-    server.waiters.add(waiter)
-    return LATER
+        return await_agreement(ctx, submit)

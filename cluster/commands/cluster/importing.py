@@ -30,7 +30,7 @@ def cluster_import(ctx: Context, *args: bytes) -> Reply:
     _require_primary(ctx)
     match [arg.upper() for arg in args]:
         case [b"START"]:
-            if not stage.name and (server.stored_count() or server.scripting.libraries.codes()):
+            if not stage.name and (server.stored_count() or server.scripting.libraries.has_unshared()):
                 raise CommandError("ERR The cluster has keys or functions")
             stage.importer = ctx.session.id, server.replication.id
             stage.publish(COPYING)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from starling.cluster.commands.arguments import check_flush_mode
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.commands.scripting.cache import ON_ALL_SHARDS, ON_ANY_SHARD, kill
+from starling.cluster.commands.scripting.library_changes import libraries_changed, load_into
 from starling.cluster.scripting.libraries import Library, LibraryError
 from starling.cluster.scripting.values import c_text
 from starling.cluster.server.context import Context
@@ -26,11 +27,11 @@ container("FUNCTION", "Manages function libraries", group="scripting", since="7.
          tips=ON_ALL_SHARDS)  # fmt: skip
 def function_delete(ctx: Context, name: bytes) -> Reply:
     """Removes a library of functions."""
+    before = ctx.server.scripting.libraries.by_name
     if not ctx.server.scripting.libraries.delete(name.decode("latin-1")):
         raise CommandError("ERR Library not found")
     ctx.server.scripting.schedule_gc()
-    ctx.server.dirty += 1
-    return OK
+    return libraries_changed(ctx, before, OK)
 
 
 @command("FUNCTION FLUSH", "[ASYNC | SYNC]", group="scripting", since="7.0.0", flags="NOSCRIPT WRITE",
@@ -38,10 +39,10 @@ def function_delete(ctx: Context, name: bytes) -> Reply:
 def function_flush(ctx: Context, *args: bytes) -> Reply:
     """Removes all libraries of functions."""
     check_flush_mode(args, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
+    before = ctx.server.scripting.libraries.by_name
     ctx.server.scripting.libraries.by_name = {}
     ctx.server.scripting.schedule_gc()
-    ctx.server.dirty += 1
-    return OK
+    return libraries_changed(ctx, before, OK)
 
 
 @command("FUNCTION LOAD", "[REPLACE] function-code", group="scripting", since="7.0.0",
@@ -49,16 +50,8 @@ def function_flush(ctx: Context, *args: bytes) -> Reply:
          complexity="O(1) plus the compilation time")  # fmt: skip
 def function_load(ctx: Context, *args: bytes) -> Reply:
     """Adds a library of functions."""
-    *options, code = args
-    for option in options:
-        if option.upper() != b"REPLACE":
-            raise CommandError(b"ERR Unknown option given: " + c_text(option))
-    try:
-        name = ctx.server.scripting.libraries.load(code, replaces=bool(options))
-    except LibraryError as error:
-        raise CommandError(str(error).encode("latin-1")) from error
-    ctx.server.dirty += 1
-    return name.encode("latin-1")
+    before = ctx.server.scripting.libraries.by_name
+    return libraries_changed(ctx, before, load_into(ctx.server.scripting.libraries, args))
 
 
 @command("FUNCTION RESTORE", "serialized-value policy=[FLUSH | APPEND | REPLACE]", group="scripting",
@@ -70,6 +63,7 @@ def function_restore(ctx: Context, payload: bytes, *args: bytes) -> Reply:
     if len(args) > 1 or policy not in (b"APPEND", b"FLUSH", b"REPLACE"):
         raise CommandError("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
     libraries = ctx.server.scripting.libraries
+    before = libraries.by_name
     try:
         compiled = [libraries.compile(code) for code in parse_functions(payload)]
         libraries.add(compiled, replaces=policy == b"REPLACE", flushes=policy == b"FLUSH")
@@ -79,8 +73,7 @@ def function_restore(ctx: Context, payload: bytes, *args: bytes) -> Reply:
         raise CommandError(f"ERR {error}") from None
     except LibraryError as error:
         raise CommandError(str(error).encode("latin-1")) from error
-    ctx.server.dirty += 1
-    return OK
+    return libraries_changed(ctx, before, OK)
 
 
 @command("FUNCTION DUMP", group="scripting", since="7.0.0", flags="NOSCRIPT",

@@ -7,7 +7,10 @@ from __future__ import annotations
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
+from starling.cluster.commands.sharing import share_afterwards, share_or_run, shares_changes
 from starling.cluster.server.context import Context
+from starling.cluster.server.shared.draft import Draft, Plan
+from starling.cluster.server.shared.entries import ACL_SAVED_BY, user_value, user_values
 from starling.cluster.session.acl.rules import (
     CATEGORIES,
     channels_text,
@@ -105,6 +108,15 @@ def _permissions(selector: Selector) -> dict[bytes, Reply]:
 )
 def acl_setuser(ctx: Context, name: bytes, *rules: bytes) -> Reply:
     """Creates a user or changes a user's rules."""
+    return share_or_run(ctx, plan_setuser(ctx, (name, *rules)), lambda: _set_user(ctx, name, rules))
+
+
+def plan_setuser(ctx: Context, args: tuple[bytes, ...]) -> Plan:
+    local = user_value(ctx.server.users.get(args[0]))
+    return lambda draft: draft.set_user(args[0], args[1:], local)
+
+
+def _set_user(ctx: Context, name: bytes, rules: tuple[bytes, ...]) -> Reply:
     try:
         ctx.server.users.set(name, rules)
     except UserError as error:
@@ -121,8 +133,16 @@ def _reply(error: UserError) -> CommandError:
          complexity="O(1) for each user, and O(N) for N clients")  # fmt: skip
 def acl_deluser(ctx: Context, *names: bytes) -> Reply:
     """Removes users, and closes their connections."""
+    return share_or_run(ctx, plan_deluser(ctx, names), lambda: _delete_users(ctx, names))
+
+
+def plan_deluser(_ctx: Context, names: tuple[bytes, ...]) -> Plan:
     if DEFAULT in names:
         raise CommandError("ERR The 'default' user cannot be removed")
+    return lambda draft: draft.delete_users(names)
+
+
+def _delete_users(ctx: Context, names: tuple[bytes, ...]) -> Reply:
     removed = sum(map(ctx.server.users.remove, names))
     ctx.server.acl_changed()
     return removed
@@ -210,15 +230,33 @@ def acl_log(ctx: Context, *args: bytes) -> Reply:
 @command("ACL LOAD", group="server", since="6.0.0", flags=ADMIN, complexity="O(N) for N users")
 def acl_load(ctx: Context) -> Reply:
     """Reloads the users from the ACL file."""
-    path = _file(ctx)
+    server, path = ctx.server, _file(ctx)
     try:
-        ctx.server.users.replace(ctx.server.host.read_users(), path)
+        text = server.host.read_users()
+        loaded = server.users.parse(text, path)
     except OSError as error:
         raise CommandError(f"ERR Error loading ACLs, opening file '{path}': {error.strerror}") from error
     except UserError as error:
         raise _reply(error) from error
-    ctx.server.acl_changed()
-    return OK
+    is_edited = server.sharing is None or server.sharing.take_own_users(loaded)
+    if shares_changes(ctx) and not is_edited and _was_saved_elsewhere(ctx):
+        return OK  # After a failover, this node's older file must not undo what ACL SAVE has saved.
+    local = user_values(server.users)
+
+    def load_here() -> Reply:
+        server.users.replace(text, path)
+        if server.sharing is not None and not shares_changes(ctx):
+            server.sharing.reapply_users()
+        server.acl_changed()
+        return OK
+
+    return share_or_run(ctx, lambda draft: draft.replace_users(user_values(loaded), local), load_here)
+
+
+def _was_saved_elsewhere(ctx: Context) -> bool:
+    core = ctx.server.core
+    assert core is not None
+    return core.shared.content.get(*ACL_SAVED_BY).value not in (None, core.me.node_id.encode())
 
 
 @command(
@@ -226,6 +264,9 @@ def acl_load(ctx: Context) -> Reply:
 )
 def acl_save(ctx: Context) -> Reply:
     """Writes the users to the ACL file."""
+    core = ctx.server.core
+    if shares_changes(ctx) and not ctx.server.options.aclfile:
+        return OK
     _file(ctx)
     try:
         ctx.server.host.write_users("".join(f"user {line}\n" for line in ctx.server.users.saved_lines()))
@@ -235,7 +276,13 @@ def acl_save(ctx: Context) -> Reply:
             "ERR There was an error trying to save the ACLs. Please check the server logs for more "
             "information"
         ) from error
-    return OK
+    if core is None or not shares_changes(ctx):
+        return OK
+
+    def record_saver(draft: Draft) -> None:
+        draft.written[ACL_SAVED_BY] = core.me.node_id.encode()
+
+    return share_afterwards(ctx, [record_saver], OK)
 
 
 def _file(ctx: Context) -> str:

@@ -5,16 +5,20 @@ from __future__ import annotations
 from contextlib import suppress
 
 from starling.cluster.commands.helptext import help_of
+from starling.cluster.commands.sharing import share_afterwards, share_or_run, shares_changes
 from starling.cluster.server.context import Context
+from starling.cluster.server.shared.draft import Plan
 from starling.cluster.spec.command import ON_ALL_NODES, command, container
-from starling.cluster.spec.errors import LOADING, SYNTAX, CommandError
-from starling.cluster.spec.options import BY_NAME, ChangeRefused
+from starling.cluster.spec.errors import LOADING, QUOTED_BYTES_MAX, SYNTAX, CommandError
+from starling.cluster.spec.options import BY_NAME, ChangeRefused, why_not_shared
 from starling.protocol.glob import is_plain, matcher
 from starling.protocol.resp.types import OK, Reply
 
 ADMIN = "ADMIN NOSCRIPT LOADING STALE"
 EACH = "O(N) where N is the number of parameters given."
 _NAMES = {name.encode(): name for name in BY_NAME}
+_MAY_FAIL = frozenset(("maxclients", "appendonly"))
+"""The system may refuse these, so standalone-port tries them on this node before it shares them."""
 
 container("CONFIG", "Reads and changes the configuration", group="server", since="2.0.0")
 
@@ -60,9 +64,47 @@ def config_get(ctx: Context, *patterns: bytes) -> Reply:
 )
 def config_set(ctx: Context, *args: bytes) -> Reply:
     """Changes configuration parameters atomically."""
-    if len(args) % 2:
-        raise CommandError(SYNTAX)
     settings = _settings(args)
+    if not shares_changes(ctx):
+        return _set_here(ctx, settings)
+    local = _not_shared(settings)
+    shared = {name: text for name, text in settings.items() if name not in local}
+    if not local and _MAY_FAIL.isdisjoint(shared):
+        return share_or_run(ctx, lambda draft: draft.set_directives(shared), lambda: _set_here(ctx, settings))
+    _set_here(ctx, settings)
+    for name, reason in local.items():
+        ctx.server.host.log("warning", f"CONFIG SET {name} applies only to this node: {reason}")
+    return share_afterwards(ctx, [lambda draft: draft.set_directives(shared)], OK) if shared else OK
+
+
+def plan_set(_ctx: Context, args: tuple[bytes, ...]) -> Plan:
+    settings = _settings(args)
+    for name, reason in _not_shared(settings).items():
+        raise _failed(name, reason)
+    return lambda draft: draft.set_directives(settings)
+
+
+def plan_unset(_ctx: Context, args: tuple[bytes, ...]) -> Plan:
+    names = [arg.decode(errors="replace").lower() for arg in args]
+    for name in names:
+        if name not in BY_NAME or not BY_NAME[name].shared:
+            raise CommandError(f"ERR '{name[:QUOTED_BYTES_MAX]}' is not a directive that can be shared")
+    return lambda draft: draft.unset_directives(names)
+
+
+def _not_shared(settings: dict[str, str]) -> dict[str, str]:
+    """Returns the reason for each setting that cannot be shared, and validates the others."""
+    try:
+        return {name: reason for name, text in settings.items() if (reason := why_not_shared(name, text))}
+    except ChangeRefused as error:
+        raise _failed(error.name, error.reason) from None
+
+
+def _failed(name: str, reason: str) -> CommandError:
+    return CommandError(f"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}")
+
+
+def _set_here(ctx: Context, settings: dict[str, str]) -> Reply:
     if ctx.server.loading and not all(BY_NAME[name].while_loading for name in settings):
         # For example, an AOF base file written now would contain only the data loaded so far.
         raise CommandError(LOADING)
@@ -79,17 +121,15 @@ def config_set(ctx: Context, *args: bytes) -> Reply:
         for name in applied:
             with suppress(ChangeRefused):
                 _apply(ctx, name)
-        raise CommandError(
-            f"ERR CONFIG SET failed (possibly related to argument '{error.name}') - {error.reason}"
-        ) from None
-    ctx.server.refresh()
-    if options.slowlog_log_slower_than >= 0:  # a disabled slow log is not trimmed
-        ctx.server.statistics.trim_slow(options.slowlog_max_len)
+        raise _failed(error.name, error.reason) from None
+    ctx.server.options_changed()
     return OK
 
 
 def _settings(args: tuple[bytes, ...]) -> dict[str, str]:
     """Maps each lowercased parameter name to its new value. Raises CommandError if unknown or repeated."""
+    if len(args) % 2:
+        raise CommandError(SYNTAX)
     settings: dict[str, str] = {}
     seen: set[str] = set()
     for name_bytes, value in zip(args[::2], args[1::2], strict=True):
@@ -98,9 +138,7 @@ def _settings(args: tuple[bytes, ...]) -> dict[str, str]:
         if option is None or not option.shown:
             raise CommandError(f"ERR Unknown option or number of arguments for CONFIG SET - '{name}'")
         if option.name in seen:
-            raise CommandError(
-                f"ERR CONFIG SET failed (possibly related to argument '{name}') - duplicate parameter"
-            )
+            raise _failed(name, "duplicate parameter")
         seen.add(option.name)
         settings[name.lower()] = value.decode(errors="surrogateescape")
     return settings
@@ -116,8 +154,6 @@ def _apply(ctx: Context, name: str) -> None:
             server.options.requirepass, is_external=server.options.is_external(name)
         )
         server.acl_changed()
-    elif name == "acl-pubsub-default":
-        server.users.all_channels = server.options.acl_pubsub_default == "allchannels"
     try:
         ctx.server.host.option_changed(name)
     except OSError as error:
@@ -164,6 +200,8 @@ def _encoded(text: str) -> bytes:
 @command("CONFIG REWRITE", group="server", since="2.8.0", flags=ADMIN, tips=ON_ALL_NODES)
 def config_rewrite(ctx: Context) -> Reply:
     """Writes the current configuration to the config file."""
+    if shares_changes(ctx) and not ctx.server.host.config_path:
+        return OK
     reason = ctx.server.host.rewrite_config()
     if reason:
         raise CommandError(f"ERR {reason}")

@@ -160,6 +160,8 @@ class NodeCoreHost:
         self.migrations_changed()
         self._server.maintenance.flush()
         self._server.sentinel.flush()
+        if self._server.sharing is not None:
+            self._server.sharing.sync_libraries()
         self._engine.serving_changed()
 
     def migrations_changed(self) -> None:

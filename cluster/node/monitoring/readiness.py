@@ -22,6 +22,8 @@ def why_not_ready(server: Server) -> str:
         return f"it has not joined a cluster: {reason}"
     if core is not None and not (core.members or core.me.owned):
         return "it has not joined a cluster"
+    if core is not None and core.is_ok and not core.shared.is_current:
+        return f"it may lack shared changes, and waits for {core.shared.waits_for}"
     if core is not None and core.autopilot.is_needed_as_replica:
         # A rolling restart must not go on to the shard's last copy.
         return "it is about to become the replica of a shard that lacks one"

@@ -83,7 +83,7 @@ def describe_data(server: Server) -> DataReport:
         is_drained = any(each.peer_shard_id == shard_id for each in exports)
         if is_drained or 2 * ours < len(slots):
             return DataReport(Position(), Content.NOTHING)
-    content = Content.FUNCTIONS if any(server.scripting.libraries.codes()) else Content.NOTHING
+    content = Content.FUNCTIONS if server.scripting.libraries.has_unshared() else Content.NOTHING
     replication = server.replication
     position, is_diverged = replication.position(), bool(replication.divergence.error)
     if is_diverged:

@@ -92,7 +92,7 @@ class StandalonePort:
         core, server = self._core, self._server
         is_new = server.lacks_in_sync_replicas and core.agreed_in_sync is None
         is_leaving = core.is_failing_over or server.is_paused_for("shutdown")
-        return self._is_primary() and not (is_new or is_leaving)
+        return self._is_primary() and core.shared.is_current and not (is_new or is_leaving)
 
     def _route(self) -> Route | None:
         """Returns the way to the primary, or None unless that is another node and seems alive."""
@@ -300,6 +300,8 @@ class StandalonePort:
             reason = "this node is loading its data"
         elif core.owners[0] is None:
             reason = "this node has not joined a cluster"
+        elif self._is_primary() and not core.shared.is_current:
+            reason = f"this node may lack shared changes, and waits for {core.shared.waits_for}"
         elif self._is_primary():
             reason = f"this node is the primary, but {_PUT_OFF}"
         elif core.owners[0] is core.me:

@@ -71,6 +71,25 @@ class Users:
                 raise UserError(f"Error in ACL SETUSER modifier '{as_text(rule)}': {error}") from error
         self._put(draft)
 
+    def define(self, name: bytes, rules: bytes) -> str:
+        """Replaces a user with one that has these rules, as ACL LIST shows them on another node.
+
+        A rule that fails here, such as one for a custom command, is skipped and its error returned. Keeping
+        the old user instead would keep its revoked passwords.
+        """
+        draft, failure = User(name, all_channels=False), ""
+        try:
+            joined = join_selectors(rules.split(b" "))
+        except RuleError:
+            joined, failure = [], "Unmatched parenthesis in acl selector"
+        for rule in joined:
+            try:
+                draft.change(rule)
+            except RuleError as error:
+                failure = str(error)
+        self._put(draft)
+        return failure
+
     def _draft(self, name: bytes) -> User:
         draft, old = User(name, all_channels=self.all_channels), self._users.get(name)
         if old is not None:
@@ -128,8 +147,8 @@ class Users:
             self._put(draft)
         self._keep_external_password()
 
-    def replace(self, text: str, path: str) -> None:
-        """Replaces all users with an ACL file's, or changes nothing and raises UserError with every error."""
+    def parse(self, text: str, path: str) -> Users:
+        """Returns the users that replace() would leave, or raises UserError with every error."""
         found = Users(all_channels=self.all_channels)
         errors = "".join(found.read(text, path))
         if errors:
@@ -137,11 +156,17 @@ class Users:
                 f"{errors}WARNING: ACL errors detected, no change to the previously active ACL rules was "
                 "performed"
             )
+        found._external_hash = self._external_hash
+        found._keep_external_password()
+        return found
+
+    def replace(self, text: str, path: str) -> None:
+        """Replaces all users with an ACL file's, or changes nothing and raises UserError with every error."""
+        found = self.parse(text, path)
         for name in self._users.keys() - found._users.keys():
             del self._users[name]
         for user in found:
             self._put(user)
-        self._keep_external_password()
 
     def read(self, text: str, path: str) -> Iterator[str]:
         """Adds the users defined in an ACL file, and yields a message for each invalid line."""

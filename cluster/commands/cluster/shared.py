@@ -1,0 +1,105 @@
+"""CLUSTER SHARED, which changes users, directives and libraries on all members, present and future."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starling.cluster.commands.cluster.members import core_of
+from starling.cluster.commands.cluster.nodes import NONDETERMINISTIC
+from starling.cluster.commands.helptext import wrong_subcommand
+from starling.cluster.commands.scripting.library_changes import plan_delete, plan_load
+from starling.cluster.commands.server.acl import plan_deluser, plan_setuser
+from starling.cluster.commands.server.config import plan_set, plan_unset
+from starling.cluster.commands.sharing import NESTED, share
+from starling.cluster.core.core import Core
+from starling.cluster.core.shared.content import Kind
+from starling.cluster.core.shared.io import NOT_SHARED
+from starling.cluster.server.acl_errors import denied
+from starling.cluster.server.context import Context
+from starling.cluster.server.shared.entries import KIND_NAMES, shared_entries
+from starling.cluster.spec.command import command
+from starling.cluster.spec.errors import CommandError
+from starling.protocol.resp.types import Reply
+
+_CHANGES: Final = {
+    (b"CONFIG", b"SET"): ("config|set", plan_set),
+    (b"CONFIG", b"UNSET"): ("config|set", plan_unset),
+    (b"ACL", b"SETUSER"): ("acl|setuser", plan_setuser),
+    (b"ACL", b"DELUSER"): ("acl|deluser", plan_deluser),
+    (b"FUNCTION", b"LOAD"): ("function|load", plan_load),
+    (b"FUNCTION", b"DELETE"): ("function|delete", plan_delete),
+}
+_READERS: Final = {Kind.DIRECTIVE: "config|get", Kind.USER: "acl|list", Kind.LIBRARY: "function|list"}
+
+
+@command(
+    "CLUSTER SHARED",
+    "subcommand={STATUS | list={LIST kind=[DIRECTIVE | USER | LIBRARY]} | "
+    "change={command={CONFIG | ACL | FUNCTION} action arg+}}",
+    arity=-3,
+    group="cluster",
+    since="0.1.0",
+    flags="ADMIN NOSCRIPT LOADING STALE",
+    complexity="O(N) for N shared entries",
+    tips=NONDETERMINISTIC,
+)
+def cluster_shared(ctx: Context, *args: bytes) -> Reply:
+    """Shows or changes the users, directives and function libraries of a whole self-managing cluster."""
+    core = core_of(ctx)
+    match [arg.upper() for arg in args[:3]]:
+        case [b"STATUS"]:
+            return _status(ctx, core)
+        case [b"LIST"]:
+            return _list(ctx, core, list(_READERS))
+        case [b"LIST", b"DIRECTIVE" | b"USER" | b"LIBRARY" as kind]:
+            return _list(ctx, core, [Kind[kind.decode()]])
+        case [family, action, _] if (family, action) in _CHANGES:
+            name, make_plan = _CHANGES[family, action]
+            _require(ctx, name)
+            if reason := core.shared.why_unavailable:
+                raise CommandError(reason)
+            if ctx.server.runner.is_nested():
+                raise CommandError(NESTED)
+            return share(ctx, make_plan(ctx, args[2:]))
+    raise wrong_subcommand(ctx)
+
+
+def _require(ctx: Context, name: str) -> None:
+    """Raises CommandError unless the client could run the command `name` itself."""
+    argv = name.encode().split(b"|")
+    spec = ctx.server.runner.lookup(argv)
+    if spec is None or spec.name != name:
+        raise CommandError(
+            f"ERR The '{name}' command is renamed or disabled, so CLUSTER SHARED refuses it too"
+        )
+    if error := denied(ctx.server, ctx.session, spec, argv):
+        raise CommandError(bytes(error))
+
+
+def _status(ctx: Context, core: Core) -> Reply:
+    sharing, user = ctx.server.sharing, ctx.session.restricted_user
+    shows_values = user is None or any(each.permits("config|get") for each in user.selectors)
+    return {
+        b"version": core.shared.content.version,
+        b"current": int(core.shared.is_current),
+        b"unavailable": core.shared.why_unavailable.removeprefix(f"{NOT_SHARED} ").encode(),
+        b"differences": [
+            {
+                b"kind": KIND_NAMES[kind].encode(),
+                b"name": name,
+                b"state": state.encode(),
+                b"detail": detail.encode(errors="surrogateescape") if shows_values else b"",
+            }
+            for (kind, name), state, detail in (sharing.differences() if sharing is not None else ())
+        ],
+    }
+
+
+def _list(ctx: Context, core: Core, kinds: list[Kind]) -> Reply:
+    for each in kinds:
+        _require(ctx, _READERS[each])
+    return [
+        {b"kind": KIND_NAMES[kind].encode(), b"name": name, b"value": entry.value, b"version": entry.version}
+        for (kind, name), entry in sorted(shared_entries(core.shared.content).items())
+        if kind in kinds
+    ]

@@ -1,0 +1,88 @@
+"""Blocks a client until its change of users, directives or libraries holds on all members of the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from starling.cluster.server.context import Context
+from starling.cluster.server.shared.draft import Draft, Plan
+from starling.cluster.session.waiters import Waiter
+from starling.protocol.resp.types import LATER, ErrorReply, Reply
+
+NESTED: Final = (
+    "ERR The change must wait for the other nodes, which is not possible in a transaction or script"
+)
+_UNBLOCKED: Final = ErrorReply(
+    b"TRYAGAIN The client was unblocked before the change was agreed. It may still apply."
+)
+
+
+class UnsharedChanges(list[Plan]):
+    """The changes that a running transaction has made on this node. EXEC shares them before it replies."""
+
+
+def await_agreement(ctx: Context, submit: Callable[[Callable[[Reply], None]], None]) -> Reply:
+    """Blocks the client until `submit` calls its argument with the reply. A client that disconnects meanwhile
+    does not withdraw its change.
+    """
+    server, session = ctx.server, ctx.session
+    answers: list[Reply] = []
+    waiter = Waiter(
+        session, ctx.db.index, (), lambda: answers[0] if answers else _UNBLOCKED, outlasts_demotion=True
+    )
+
+    def done(reply: Reply) -> None:
+        answers.append(reply)
+        if session.waiting is waiter:
+            server.runner.end_wait(waiter)
+
+    submit(done)
+    if answers:
+        return answers[0]
+    server.waiters.add(waiter)
+    return LATER
+
+
+def shares_changes(ctx: Context) -> bool:
+    """Whether the client sees the cluster as one server, and all members can take its changes."""
+    core, origin = ctx.server.core, ctx.session.origin
+    is_one_server = origin.is_standalone and not origin.by_replica_port
+    return is_one_server and core is not None and not core.shared.why_unavailable
+
+
+def share(ctx: Context, plan: Plan, convert: Callable[[Reply], Reply] = lambda reply: reply) -> Reply:
+    sharing = ctx.server.sharing
+    assert sharing is not None
+    return await_agreement(
+        ctx, lambda done: sharing.submit(ctx.session, plan, lambda reply: done(convert(reply)))
+    )
+
+
+def share_or_run(ctx: Context, plan: Plan, run: Callable[[], Reply]) -> Reply:
+    """Runs a command on the whole cluster for a client of standalone-port, and otherwise on this node."""
+    if not shares_changes(ctx):
+        return run()
+    # The rest of a transaction must see the change, and cannot wait for it.
+    return share_afterwards(ctx, [plan], run()) if ctx.server.runner.is_nested() else share(ctx, plan)
+
+
+def share_afterwards(ctx: Context, plans: list[Plan], reply: Reply) -> Reply:
+    """Shares what a request has already done on this node, and then sends its `reply`."""
+    session = ctx.session
+    if ctx.server.runner.is_nested():
+        if session.queue is not None:
+            earlier = session.waiting if isinstance(session.waiting, UnsharedChanges) else []
+            session.waiting = UnsharedChanges((*earlier, *plans))
+        return reply
+
+    def plan_all(draft: Draft) -> None:
+        for plan in plans:
+            plan(draft)
+
+    def convert(error: Reply) -> Reply:
+        return (
+            ErrorReply(error + b" (the request has run on this node)") if type(error) is ErrorReply else reply
+        )
+
+    return share(ctx, plan_all, convert)

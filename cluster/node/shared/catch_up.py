@@ -1,0 +1,113 @@
+"""Restricts clients while the node may have missed a shared change, such as the deletion of their user.
+
+That normally lasts a few round trips, so requests just wait. Without a majority it does not end, and
+administrators are let in under the users that the node has, so that they can repair the cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from starling.cluster.core.core import Core
+from starling.cluster.node.world import World
+from starling.cluster.server.server import Server
+from starling.cluster.session.acl.member import MEMBER
+from starling.cluster.session.acl.users import DEFAULT
+from starling.cluster.session.session import Kind, Session
+from starling.cluster.session.waiters import Waiter
+from starling.cluster.spec.command import CommandSpec
+from starling.cluster.spec.errors import LOADING
+from starling.protocol.resp.types import LATER, ErrorReply, Reply
+
+ADMIN_WAIT_MS: Final = 1000
+CLIENT_WAIT_MS: Final = 5000
+
+_HARMLESS: Final = frozenset(
+    ("ping", "info", "quit", "reset", "hello", "select", "client", "cluster", "command", "dbsize")
+)
+"""These commands never wait, except for their admin subcommands."""
+_FOR_REPAIRS: Final = frozenset(("script|kill", "function|kill"))
+_ADMIN_COMMANDS: Final = ("cluster|failover", "cluster|autopilot", "psync")
+
+
+def _login_name(spec: CommandSpec, argv: list[bytes]) -> bytes | None:
+    """Returns the user that the request logs in as, if any."""
+    if spec.name == "auth":
+        return argv[1] if len(argv) > 2 else DEFAULT
+    if spec.name == "hello":
+        return next((argv[at + 1] for at in range(2, len(argv) - 2) if argv[at].lower() == b"auth"), None)
+    return None
+
+
+class CatchUp:
+    def __init__(self, world: World, server: Server, core: Core) -> None:
+        self._world = world
+        self._server = server
+        self._core = core
+        self.is_active = False
+        self._since_ms = 0
+        self._trusted_id = 0
+        """The highest ID of the clients that connected while the node was up to date."""
+
+    def begin(self) -> None:
+        if not self.is_active:
+            self.is_active, self._since_ms = True, self._world.now_ms()
+            had_state = self._core.members and self._core.shared.content.version
+            self._trusted_id = max(self._server.sessions, default=0) if had_state else 0
+            self._server.refresh()
+
+    def restart_wait(self) -> None:
+        """Called while the node cannot ask the others yet."""
+        self._since_ms = self._world.now_ms()
+
+    def end(self) -> None:
+        if self.is_active:
+            self.is_active = False
+            self._server.refresh()
+            self._server.runner.retry_soon()
+
+    def log_out(self, names: Collection[str]) -> None:
+        """Ends the logins that were made with outdated passwords of these users, or without one."""
+        if not self.is_active:
+            return
+        for session in list(self._server.sessions.values()):
+            if session.id > self._trusted_id and session.user in names:
+                self._server.authenticate_as_default(session)
+                if session.kind is not Kind.NORMAL or session.monitors or isinstance(session.waiting, Waiter):
+                    self._server.runner.close_client(session)
+
+    def check(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> Reply:
+        core, login = self._core, _login_name(spec, argv)
+        if not core.members or login == MEMBER or (login is None and self._never_waits(session, spec)):
+            return None
+        is_loading, waited_ms = self._server.loading, self._world.now_ms() - self._since_ms
+        is_repair = self._is_repair(session, spec, argv) if login is None else self._is_admin(login)
+        if not is_loading and waited_ms < (CLIENT_WAIT_MS if core.is_ok and not is_repair else ADMIN_WAIT_MS):
+            return LATER
+        if is_repair or not core.shared.content.version:
+            return None
+        code = "MASTERDOWN" if session.origin.is_standalone else "CLUSTERDOWN"
+        text = f"{code} This node may lack shared changes, and waits for {core.shared.waits_for}"
+        return ErrorReply((LOADING if is_loading else text).encode())
+
+    def _never_waits(self, session: Session, spec: CommandSpec) -> bool:
+        if session.origin.is_sentinel:
+            return spec.name != "sentinel|failover" and not self._server.options.sentinel_require_auth
+        if session.kind in (Kind.REPLICA, Kind.MIGRATION) or spec.name in ("replconf", "role"):
+            return True
+        if session.restricted_user is self._server.users.member.user:
+            return True
+        return spec.name.partition("|")[0] in _HARMLESS and "admin" not in spec.categories
+
+    def _is_repair(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> bool:
+        if spec.name == "cluster|shared":
+            return argv[2].upper() in (b"STATUS", b"LIST")
+        if session.origin.is_standalone:
+            return False
+        return session.origin.is_sentinel or "admin" in spec.categories or spec.name in _FOR_REPAIRS
+
+    def _is_admin(self, name: bytes) -> bool:
+        user = self._server.users.get(name)
+        selectors = user.selectors if user is not None else ()
+        return any(selector.permits(command) for selector in selectors for command in _ADMIN_COMMANDS)

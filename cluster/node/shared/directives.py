@@ -1,0 +1,59 @@
+"""Applies shared directives, at startup and to the running node."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from starling.cluster.core.shared.content import Content, Key, Kind
+from starling.cluster.node.config.changes import ConfigChanges
+from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
+from starling.cluster.node.shared.precedence import Precedence
+from starling.cluster.server.server import Server
+from starling.cluster.server.shared.entries import directive_value, shared_entries
+from starling.cluster.session.acl.rules import as_text
+from starling.cluster.spec.options import DIRECTIVES, ChangeRefused, ServerOptions
+
+APPENDONLY: Final[Key] = Kind.DIRECTIVE, b"appendonly"
+_APPLIED_LATER: Final = (b"requirepass", b"acl-pubsub-default", b"maxclients")
+"""The node's own users are loaded with its own values of the first two. The system may refuse the last."""
+
+
+def preset_directives(
+    options: ServerOptions, content: Content, precedence: Precedence, folder: AofFolder
+) -> None:
+    """Sets the stored directives before the node's components read them."""
+    had_aof = options.appendonly
+    for key in shared_entries(content):
+        if key[0] == Kind.DIRECTIVE and key in precedence.own and key[1] not in _APPLIED_LATER:
+            with suppress(ChangeRefused):  # apply_directive() reports it.
+                options.assign(key[1].decode(), as_text(precedence.wanted(content, key) or b""))
+    if options.appendonly and APPENDONLY in content.entries:
+        # A node that stopped before its first AOF was complete must load its RDB file, or it would start
+        # with old data or none. It switches the AOF on afterwards.
+        with suppress(AofFolderError, OSError):
+            folder.read_manifest()
+            sequence = folder.manifest.base_sequence
+            options.appendonly = sequence != precedence.outdated_aof and bool(had_aof or sequence)
+
+
+def apply_directive(server: Server, changes: ConfigChanges, name: str, value: bytes) -> str:
+    """Sets a directive of the running node. Returns why that failed, or ""."""
+    options, option = server.options, DIRECTIVES.get(name)
+    if option is None or not option.shared:
+        return "this release does not share it"
+    old = directive_value(options, name)
+    if value == old:
+        return ""
+    if server.loading and not option.while_loading:
+        return "it applies once the data is loaded"
+    try:
+        options.assign(name, as_text(value))
+        changes.apply(name)
+    except ChangeRefused as error:
+        return error.reason
+    except OSError as error:
+        options.assign(name, as_text(old))
+        return error.strerror or str(error)
+    server.options_changed()
+    return ""

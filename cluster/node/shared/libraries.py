@@ -1,0 +1,90 @@
+"""Keeps a primary's function libraries equal to the shared ones.
+
+The primary changes them with ordinary FUNCTION writes. A replica only applies its stream, so it never
+diverges, and snapshots, the AOF and replicas of other servers have the libraries too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from starling.cluster.core.core import Core
+from starling.cluster.core.shared.content import Key
+from starling.cluster.engine.engine import Engine
+from starling.cluster.scripting.libraries import LibraryError
+from starling.cluster.server.server import Server
+from starling.cluster.server.shared.entries import label
+
+
+class SharedLibraries:
+    def __init__(self, server: Server, core: Core, engine: Engine) -> None:
+        self._server = server
+        self._core = core
+        self._engine = engine
+        self._libraries = server.scripting.libraries
+        self._wanted: Mapping[Key, bytes | None] = {}
+        self._synced: object = None
+        """The table of libraries after the last sync. Every change, as by a loaded file, replaces it."""
+        self.local: set[Key] = set()
+        self.failures: dict[Key, str] = {}
+
+    def code(self, key: Key) -> bytes | None:
+        library = self._libraries.by_name.get(key[1].decode("latin-1"))
+        return None if library is None else library.code
+
+    def want(self, wanted: Mapping[Key, bytes | None], changed: Iterable[Key]) -> None:
+        self._wanted, self._synced, self.failures = wanted, None, {}
+        self._libraries.shared_codes = frozenset(filter(None, wanted.values()))
+        self.local.difference_update(changed)
+
+    def role_changed(self) -> None:
+        self.want(self._wanted, list(self.local))
+
+    def outdated(self) -> list[Key]:
+        return [key for key, code in self._wanted.items() if key not in self.local and self.code(key) != code]
+
+    def _may_write(self) -> bool:
+        server, core = self._server, self._core
+        if server.replication.primary is not None or not core.acts_as_primary or not core.shared.is_current:
+            return False
+        return (core.is_ok or not core.me.owned) and not (
+            server.loading
+            or server.scripting.is_suspended
+            or server.paused(writes=True)
+            or server.slot_state.holds_writes
+            or server.slot_state.import_stage.name
+        )
+
+    def sync(self) -> None:
+        if not self._wanted or self._synced is self._libraries.by_name or not self._may_write():
+            return
+        self.failures = {}
+        for key in sorted(self.outdated(), key=lambda key: self._wanted[key] is not None):
+            self._write(key, self._wanted[key])
+        # A function may have moved here from a library that had not been replaced yet.
+        while any(self._write(key, self._wanted[key]) for key in list(self.failures)):
+            pass
+        for key, reason in self.failures.items():
+            self._server.host.log("warning", f"Could not apply the shared {label(key)}: {reason}")
+        self._synced = self._libraries.by_name
+
+    def _write(self, key: Key, code: bytes | None) -> bool:
+        """It does not count in `dirty`: a restarted primary that has lost its data must still yield to a
+        replica, which it does only while it has made no change.
+        """
+        if code is None:
+            self._libraries.delete(key[1].decode("latin-1"))
+            argv = [b"FUNCTION", b"DELETE", key[1]]
+        else:
+            try:
+                self._libraries.load(code, replaces=True)
+            except LibraryError as error:
+                self.failures[key] = str(error).removeprefix("ERR ")
+                return False
+            argv = [b"FUNCTION", b"LOAD", b"REPLACE", code]
+        self.failures.pop(key, None)
+        self._server.scripting.schedule_gc()
+        if self._server.propagates():
+            self._engine.propagate(0, argv)
+        self._server.host.log("notice", f"{'Loaded' if code else 'Deleted'} the shared {label(key)}")
+        return True

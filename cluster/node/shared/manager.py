@@ -1,0 +1,321 @@
+"""Puts each version of the shared state into effect, and reports what this node could not apply.
+
+An entry is applied only when it changes, so a local CONFIG SET or ACL SETUSER lasts until then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from copy import copy
+from functools import partial
+from typing import Final, Protocol
+
+from starling.cluster.core.core import Core
+from starling.cluster.core.shared.content import EMPTY, Entry, Key, Kind
+from starling.cluster.core.shared.io import SharedAnswered, SharedApplied, SharedEffect
+from starling.cluster.engine.engine import Engine
+from starling.cluster.node.config.changes import ConfigChanges
+from starling.cluster.node.persistence.aof_folder import AofFolder
+from starling.cluster.node.persistence.data_set import DataSet
+from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.shared.adoption import plan_adoption
+from starling.cluster.node.shared.catch_up import CatchUp
+from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
+from starling.cluster.node.shared.libraries import SharedLibraries
+from starling.cluster.node.shared.precedence import Precedence, directive_values
+from starling.cluster.node.shared.submitter import Submitter, describe_failures
+from starling.cluster.node.world import World
+from starling.cluster.server.server import Server
+from starling.cluster.server.shared.draft import Plan
+from starling.cluster.server.shared.entries import (
+    DEFAULT_USER,
+    MEMBER_LOGIN,
+    REQUIREPASS,
+    credentials,
+    directive_value,
+    is_public,
+    label,
+    shared_entries,
+    user_value,
+    user_values,
+)
+from starling.cluster.server.shared.interface import Difference
+from starling.cluster.session.acl.rules import as_text
+from starling.cluster.session.acl.users import Users
+from starling.cluster.session.session import Session
+from starling.cluster.spec.command import CommandSpec
+from starling.cluster.spec.options import ServerOptions
+from starling.protocol.resp.types import Reply
+
+_RETRY_MS: Final = 1000
+_LIBRARY_WAIT_MS: Final = 1000
+"""How long a node delays its report for a library to arrive from its primary, or for a write pause to end."""
+
+
+class SharedHost(Protocol):
+    """The components of a node that the shared state affects."""
+
+    world: World
+    log: Log
+    server: Server
+    engine: Engine
+    data_set: DataSet
+    config_changes: ConfigChanges
+
+
+def _logins(rules: bytes | None) -> set[bytes]:
+    return set(credentials(rules)) if rules and rules.startswith(b"on ") else set()
+
+
+def _close_after_reply(session: Session) -> None:
+    session.close_after_reply = True
+    session.logged_in = session.authenticated = False
+    session.refresh()
+
+
+class SharedManager:
+    """The `Sharing` protocol documents the methods that commands call."""
+
+    def __init__(self, host: SharedHost, core: Core, precedence: Precedence, folder: AofFolder) -> None:
+        self._host = host
+        self._server = server = host.server
+        self._core = core
+        self._precedence = precedence
+        self._folder = folder
+        self._catch_up = CatchUp(host.world, server, core)
+        self._libraries = SharedLibraries(server, core, host.engine)
+        self._submitter = Submitter(host.world, server, core, precedence)
+        self._content = EMPTY
+        self._entries: dict[Key, Entry] = {}
+        self._failures: dict[Key, str] = {}
+        self._logged: set[tuple[Key, bool]] = set()
+        self._reported: SharedApplied | None = None
+        self._report_by_ms = self._retry_at_ms = 0
+        self._is_unsaved = False
+        self._users_in_file = user_values(server.users)
+
+    # Called by the node
+
+    def start(self) -> None:
+        """Applies the stored users before the ports open."""
+        self._precedence.take_users(self._core.shared.content, self._server.users)
+        self._update()
+
+    def data_loaded(self) -> None:
+        self._catch_up.restart_wait()
+        keys = (key for key in self._content.entries if key[0] == Kind.DIRECTIVE)
+        self._apply([key for key in keys if key in self._entries or key == APPENDONLY])
+        self._update()
+
+    def execute(self, effect: SharedEffect) -> None:
+        if isinstance(effect, SharedAnswered):
+            self._host.engine.when_idle(partial(self._submitter.answered, effect))
+            return
+        if not self._core.shared.is_current:
+            self._catch_up.begin()
+        self._host.engine.when_idle(self._update)
+
+    def role_changed(self) -> None:
+        self._libraries.role_changed()
+        self.sync_libraries()
+
+    def tick(self) -> None:
+        if not self._core.members:
+            self._catch_up.restart_wait()
+        if not self._content.version or self._server.scripting.is_suspended:
+            return
+        self.sync_libraries()
+        if self._track_aof():
+            self._save()
+        if self._host.world.now_ms() >= self._retry_at_ms:
+            self._retry_at_ms = self._host.world.now_ms() + _RETRY_MS
+            self._apply([key for key in self._failures if key[0] == Kind.DIRECTIVE])
+            if self._is_unsaved:
+                self._save()
+            if not self._submitter.queue and not self.is_stale:
+                plan = partial(plan_adoption, self._core, self._precedence)
+                self._submitter.submit(None, plan, lambda _reply: None)
+        self._report()
+
+    # Applying
+
+    def _update(self) -> None:
+        shared = self._core.shared
+        is_current = shared.is_current and (self._host.data_set.is_loaded or not shared.content.version)
+        if not is_current:
+            self._catch_up.begin()
+        elif self._core.members or shared.content.version:
+            self._precedence.caught_up(shared.content)
+        if shared.content is not self._content:
+            self._take_content()
+        if self._host.data_set.is_loaded:
+            self._save()
+            self.sync_libraries()
+            self._report()
+        if is_current:
+            self._catch_up.end()
+
+    def _take_content(self) -> None:
+        before, self._content = self._entries, self._core.shared.content
+        entries = self._entries = shared_entries(self._content)
+        changed = {key for key, _ in before.items() ^ entries.items()}
+        if DEFAULT_USER in changed and REQUIREPASS in entries:
+            changed.add(REQUIREPASS)
+        self._server.users.member.set_secrets(self._content.get(*MEMBER_LOGIN).value or b"")
+        self._track_aof()
+        # A user whose tombstone was dropped for its age stays deleted.
+        self._apply(sorted(key for key in changed if key in entries or before[key].value is not None))
+        if any(kind == Kind.LIBRARY for kind, _ in changed):
+            codes = {key: entry.value for key, entry in entries.items() if key[0] == Kind.LIBRARY}
+            self._libraries.want(codes, changed)
+            self._report_by_ms = self._host.world.now_ms() + _LIBRARY_WAIT_MS
+        self._log_conflicts()
+
+    def _apply(self, keys: list[Key]) -> None:
+        revoked = set()
+        for key in keys:
+            (kind, name), value = key, self._precedence.wanted(self._content, key)
+            error = ""
+            if kind == Kind.USER:
+                if _logins(self._current(key)) - _logins(value):
+                    revoked.add(as_text(name))
+                if value is None:
+                    self._server.users.remove(name)
+                else:
+                    error = self._server.users.define(name, value)
+            elif kind == Kind.DIRECTIVE and value is not None and self._host.data_set.is_loaded:
+                error = apply_directive(self._server, self._host.config_changes, as_text(name), value)
+            if error != self._failures.pop(key, "") and error:
+                self._host.log("warning", f"Could not apply the shared {label(key)}: {error}")
+            if error:
+                self._failures[key] = error
+        if any(kind == Kind.USER for kind, _ in keys):
+            self._update_sessions()
+            self._catch_up.log_out(revoked)
+
+    def _update_sessions(self) -> None:
+        """As in Redis, a client that deletes its own user gets its reply before it is disconnected."""
+        queue = self._submitter.queue
+        author = queue[0].session if queue else None
+        if author is None or author.waiting is None:
+            self._server.acl_changed()
+            return
+        close, author.close = author.close, partial(_close_after_reply, author)
+        try:
+            self._server.acl_changed()
+        finally:
+            author.close = close
+
+    def _current(self, key: Key) -> bytes | None:
+        if key[0] == Kind.DIRECTIVE:
+            return (
+                directive_value(self._server.options, key[1].decode())
+                if key in self._precedence.own
+                else None
+            )
+        return (
+            user_value(self._server.users.get(key[1])) if key[0] == Kind.USER else self._libraries.code(key)
+        )
+
+    def _track_aof(self) -> bool:
+        """Records which AOF files lack writes because the AOF is off. Returns whether that has changed."""
+        precedence, sequence = self._precedence, self._folder.manifest.base_sequence
+        before = precedence.outdated_aof
+        if self._host.data_set.is_loaded and sequence != before:
+            precedence.outdated_aof = None if self._server.options.appendonly else sequence
+        return precedence.outdated_aof != before
+
+    def _save(self) -> None:
+        if not self._content.version or not self._precedence.has_history:
+            return
+        was_unsaved, self._is_unsaved = self._is_unsaved, False
+        try:
+            self._precedence.save()
+        except OSError as error:
+            self._is_unsaved = True
+            if not was_unsaved:
+                self._host.log("warning", f"Could not record this node's own settings: {error.strerror}")
+
+    # Reporting
+
+    def _log_conflicts(self) -> None:
+        conflicts = set(self._precedence.conflicts(self._content))
+        for key, wins in sorted(conflicts - self._logged):
+            own = f"The {label(key)} in this node's configuration"
+            if is_public(key):
+                own += f" ({as_text(self._precedence.own[key])})"
+            if wins:
+                outcome = "was edited. It applies here, and replaces the shared one once all members have it."
+            else:
+                outcome = "is overridden by the cluster's shared state. See `starling config diff`."
+            self._host.log("warning", f"{own} {outcome}")
+        self._logged = conflicts
+
+    def _report(self) -> None:
+        failures = self._failures | self._libraries.failures
+        if pending := [key for key in self._libraries.outdated() if key not in failures]:
+            if self._host.world.now_ms() < self._report_by_ms:
+                return
+            if self._server.replication.primary is None:
+                failures |= dict.fromkeys(pending, "it applies once the node accepts writes")
+        # The report has a size limit, and the author of the latest change is the one who waits for it.
+        newest = sorted(failures.items(), key=lambda failure: -self._content.get(*failure[0]).version)
+        report = SharedApplied(self._content.version, describe_failures(dict(newest)))
+        if report != self._reported:
+            self._reported = report
+            self._core.execute(self._host.world.now_ms(), report)
+
+    # Called by commands
+
+    @property
+    def is_stale(self) -> bool:
+        return self._catch_up.is_active
+
+    def check_request(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> Reply:
+        return self._catch_up.check(session, spec, argv)
+
+    def submit(self, session: Session, plan: Plan, done: Callable[[Reply], None]) -> None:
+        self._submitter.submit(session, plan, done)
+
+    def differences(self) -> Iterator[Difference]:
+        precedence, failures = self._precedence, self._failures | self._libraries.failures
+        conflicts = dict(precedence.conflicts(self._content))
+        for key in sorted({*self._entries, *conflicts, *failures}):
+            if key in failures:
+                yield Difference(key, "failed", failures[key])
+            elif self._current(key) != precedence.wanted(self._content, key):
+                yield Difference(key, "local")
+            elif key in conflicts:
+                detail = as_text(precedence.own[key]) if is_public(key) else ""
+                yield Difference(key, "edited" if conflicts[key] else "overridden", detail)
+
+    def sync_libraries(self) -> None:
+        if self._host.data_set.is_loaded:
+            self._libraries.sync()
+
+    def keep_libraries(self, keys: Iterable[Key]) -> None:
+        self._libraries.local.update(keys)
+
+    def take_own_users(self, loaded: Users) -> bool:
+        before, self._users_in_file = self._users_in_file, user_values(loaded)
+        self._precedence.take_users(self._content, loaded)
+        self._save()
+        return before != self._users_in_file
+
+    def reapply_users(self) -> None:
+        self._apply([key for key in self._entries if key[0] == Kind.USER])
+        self._log_conflicts()
+
+    def before_saving(self, *, with_users: bool) -> ServerOptions:
+        options, precedence = copy(self._server.options), self._precedence
+        for key, entry in self._entries.items():
+            if key[0] == Kind.DIRECTIVE and not is_public(key) and self._current(key) == entry.value:
+                options.assign(key[1].decode(), as_text(precedence.own[key]))
+        if with_users:
+            self._users_in_file = user_values(self._server.users)
+        precedence.will_write(
+            self._content, directive_values(options) | (self._users_in_file if with_users else {})
+        )
+        if self._content.version:
+            precedence.save()
+        return options

@@ -1,0 +1,135 @@
+"""Sends this node's changes to the coordinator, and computes them again after a conflict."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final, NamedTuple
+
+from starling.cluster.core.admin_commands import CommandRefused
+from starling.cluster.core.core import Core
+from starling.cluster.core.shared.content import Key
+from starling.cluster.core.shared.io import EditShared, SharedAnswered
+from starling.cluster.node.clients.addresses import is_local
+from starling.cluster.node.shared.precedence import Precedence, replaced_key
+from starling.cluster.node.world import World
+from starling.cluster.server.server import Server
+from starling.cluster.server.shared.draft import Draft, Plan
+from starling.cluster.server.shared.entries import (
+    DEFAULT_USER,
+    KIND_NAMES,
+    MEMBER_LOGIN,
+    REQUIREPASS,
+    credentials,
+    label,
+)
+from starling.cluster.session.acl.member import renewed
+from starling.cluster.session.session import Session
+from starling.cluster.spec.errors import CommandError
+from starling.protocol.resp.types import ErrorReply, Reply
+
+_QUEUED_MS_MAX: Final = 10_000
+_SECRET_BYTES: Final = 32
+_SEPARATOR: Final = ", and "
+_PROTECTED: Final = (
+    "ERR Without a password for the default user, protected mode would refuse the other members. Set "
+    "protected-mode no first."
+)
+
+
+class _Change(NamedTuple):
+    session: Session | None
+    plan: Plan
+    done: Callable[[Reply], None]
+    deadline_ms: int
+
+
+def describe_failures(failures: Mapping[Key, str]) -> str:
+    """Returns a member's report of what it could not apply."""
+    return _SEPARATOR.join(f"{label(key)}: {reason}" for key, reason in failures.items())
+
+
+def _relevant(report: str, keys: Iterable[Key]) -> str:
+    """Drops the part of a member's report that is about other entries."""
+    if not report.startswith(tuple(KIND_NAMES.values())):
+        return report
+    labels = tuple(label(key) for key in keys if key[0] in KIND_NAMES)
+    return _SEPARATOR.join(part for part in report.split(_SEPARATOR) if part.startswith(labels))
+
+
+def _is_protected(draft: Draft) -> bool:
+    return draft.directive("protected-mode") == b"yes" and b"nopass" in credentials(draft.default_user())
+
+
+class Submitter:
+    """Submits one change at a time, so that this node's own changes never conflict and keep their order."""
+
+    def __init__(self, world: World, server: Server, core: Core, precedence: Precedence) -> None:
+        self._world = world
+        self._server = server
+        self._core = core
+        self._precedence = precedence
+        self.queue: deque[_Change] = deque()
+        self._sent: tuple[list[Key], Reply] | None = None
+        """The keys and the reply of the first change in the queue, while the coordinator has it."""
+        self._request_id = 0
+
+    def submit(self, session: Session | None, plan: Plan, done: Callable[[Reply], None]) -> None:
+        self.queue.append(_Change(session, plan, done, self._world.now_ms() + _QUEUED_MS_MAX))
+        self._send_next()
+
+    def answered(self, answer: SharedAnswered) -> None:
+        if self._sent is None or answer.request_id != self._request_id:
+            return
+        (keys, reply), self._sent = self._sent, None
+        if not answer.is_conflict:
+            failed = [f"{who} ({why})" for who, report in answer.failures if (why := _relevant(report, keys))]
+            error = answer.error
+            if failed and not error:
+                error = f"PARTIAL The change is stored, but not applied by {'; '.join(failed)}"
+            self.queue.popleft().done(CommandError(error).reply if error else reply)
+        self._send_next()
+
+    def _send_next(self) -> None:
+        while self.queue and self._sent is None:
+            try:
+                reply = self._send(self.queue[0])
+            except CommandError as error:
+                reply = error.reply
+            except CommandRefused as refusal:
+                reply = CommandError(str(refusal)).reply
+            except Exception:
+                reply = self._server.internal_error(b"a shared change")
+            if self._sent is None:
+                self.queue.popleft().done(reply)
+
+    def _send(self, change: _Change) -> Reply:
+        core, server, content = self._core, self._server, self._core.shared.content
+        if self._world.now_ms() > change.deadline_ms:
+            return ErrorReply(b"TRYAGAIN Other shared changes took too long. Nothing was changed.")
+        draft = Draft(content, server.options, server.users, self._precedence.own)
+        was_protected = _is_protected(draft)
+        reply = change.plan(draft)
+        if not draft.written:
+            return reply
+        if not core.shared.is_current:  # The client's own login may be outdated.
+            raise CommandError(f"TRYAGAIN Nothing was changed: this node waits for {core.shared.waits_for}")
+        becomes_protected = _is_protected(draft) and not was_protected
+        if becomes_protected and not all(is_local((peer.host, peer.bus_port)) for peer in core.members):
+            raise CommandError(_PROTECTED)
+        self._add_internal_entries(draft)
+        self._request_id += 1
+        edits = tuple(content.edit(*key, value) for key, value in draft.written.items())
+        core.execute(self._world.now_ms(), EditShared(self._request_id, edits))
+        self._sent = list(draft.written), reply
+        return reply
+
+    def _add_internal_entries(self, draft: Draft) -> None:
+        written, content = draft.written, draft.content
+        for key in [*written, REQUIREPASS] if DEFAULT_USER in written else list(written):
+            fingerprint = self._precedence.fingerprints.get(key, "").encode() or None
+            if content.get(*replaced_key(key)).value != fingerprint:
+                written[replaced_key(key)] = fingerprint
+        secrets = content.get(*MEMBER_LOGIN).value
+        if not secrets or DEFAULT_USER in written:
+            written[MEMBER_LOGIN] = renewed(secrets or b"", self._world.secret(_SECRET_BYTES))

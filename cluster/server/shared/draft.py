@@ -1,0 +1,116 @@
+"""Computes the entries that a command changes, from one version of the shared state."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from typing import TypeAlias
+
+from starling.cluster.core.shared.content import Content, Key, Kind
+from starling.cluster.server.shared.entries import (
+    DEFAULT_USER,
+    REQUIREPASS,
+    UNSHARED,
+    credentials,
+    directive_value,
+    password_rule,
+    shared_entries,
+    shared_entry,
+    user_value,
+    with_credentials,
+)
+from starling.cluster.session.acl.rules import as_text
+from starling.cluster.session.acl.users import UserError, Users
+from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.options import BY_NAME, ChangeRefused, ServerOptions
+from starling.protocol.resp.types import OK, Reply
+
+
+class Draft:
+    """A change under construction. Its methods raise CommandError, or return their command's reply.
+
+    `own` has the values that this node was started with.
+    """
+
+    def __init__(
+        self, content: Content, options: ServerOptions, users: Users, own: Mapping[Key, bytes]
+    ) -> None:
+        self.content = content
+        self.written: dict[Key, bytes | None] = {}
+        self._options = options
+        self._users = users
+        self._own = own
+
+    def value(self, key: Key, local: bytes | None) -> bytes | None:
+        """Returns the value with this change so far, or `local` if it is not shared."""
+        if key in self.written:
+            new = self.written[key]
+            return self._own.get(key) if new == (None if key[0] == Kind.DIRECTIVE else UNSHARED) else new
+        entry = shared_entry(self.content, key)
+        return local if entry is None else entry.value
+
+    def directive(self, name: str) -> bytes:
+        return self.value((Kind.DIRECTIVE, name.encode()), directive_value(self._options, name)) or b""
+
+    def default_user(self) -> bytes:
+        return self.value(DEFAULT_USER, user_value(self._users.default)) or b""
+
+    def set_directives(self, settings: Mapping[str, str]) -> Reply:
+        trial = ServerOptions()
+        for given, text in settings.items():
+            name = BY_NAME[given].name
+            # client-output-buffer-limit keeps the classes that the command does not name.
+            with suppress(ChangeRefused):
+                trial.assign(name, as_text(self.directive(name)))
+            trial.assign(given, text)
+            self.written[Kind.DIRECTIVE, name.encode()] = directive_value(trial, name)
+        if "requirepass" in settings:
+            rule = password_rule(self.directive("requirepass"))
+            self.written[DEFAULT_USER] = with_credentials(self.default_user(), [rule])
+        return OK
+
+    def unset_directives(self, names: Iterable[str]) -> Reply:
+        for name in names:
+            key = Kind.DIRECTIVE, BY_NAME[name].name.encode()
+            if key == REQUIREPASS and shared_entry(self.content, key):
+                own = self._own[DEFAULT_USER]
+                rules = with_credentials(self.default_user(), credentials(own))
+                self.written[DEFAULT_USER] = UNSHARED if rules == own else rules
+            self.written[key] = None
+        return OK
+
+    def set_user(self, name: bytes, rules: Sequence[bytes], local: bytes | None) -> Reply:
+        """`local` is this node's definition of the user, which counts if it is not shared yet."""
+        trial = Users(all_channels=self.directive("acl-pubsub-default") == b"allchannels")
+        old = self.value((Kind.USER, name), local)
+        is_reset = b"reset" in map(bytes.lower, rules)
+        if old and (error := trial.define(name, old)) and not is_reset:
+            raise CommandError(f"ERR This node cannot change the user without losing a rule: {error}")
+        try:
+            trial.set(name, rules)
+        except UserError as error:
+            raise CommandError(f"ERR {error}".encode(errors="surrogateescape")) from error
+        new = self.written[Kind.USER, name] = user_value(trial.get(name)) or b""
+        if trial.define(name, new) or user_value(trial.get(name)) != new:
+            raise CommandError(
+                "ERR The user cannot be shared, because ACL LIST would not reproduce its rules"
+            )
+        return OK
+
+    def delete_users(self, names: Iterable[bytes]) -> Reply:
+        count = 0
+        for name in names:
+            count += bool(self.value((Kind.USER, name), user_value(self._users.get(name))))
+            self.written[Kind.USER, name] = None  # Another node's ACL file may have the user.
+        return count
+
+    def replace_users(self, values: Mapping[Key, bytes], local: Iterable[Key]) -> Reply:
+        """Deletes all other users: the shared ones, and this node's `local` ones."""
+        shared = (key for key, entry in shared_entries(self.content).items() if entry.value)
+        self.written |= {key: None for key in (*shared, *local, *self.written) if key[0] == Kind.USER}
+        self.written.update(values)
+        return OK
+
+
+Plan: TypeAlias = Callable[[Draft], Reply]
+"""Writes a command's change into a draft. It is called again if another node's change has come first."""

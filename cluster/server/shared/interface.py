@@ -1,0 +1,53 @@
+"""The interface through which commands reach the shared state. cluster/node/shared implements it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import NamedTuple, Protocol
+
+from starling.cluster.core.shared.content import Key
+from starling.cluster.server.shared.draft import Plan
+from starling.cluster.session.acl.users import Users
+from starling.cluster.session.session import Session
+from starling.cluster.spec.command import CommandSpec
+from starling.cluster.spec.options import ServerOptions
+from starling.protocol.resp.types import Reply
+
+
+class Difference(NamedTuple):
+    """How a node differs from a shared entry. `state` is local, edited, failed or overridden."""
+
+    key: Key
+    state: str
+    detail: str = ""
+
+
+class Sharing(Protocol):
+    @property
+    def is_stale(self) -> bool:
+        """Whether this node may have missed a change, so that each request must pass check_request()."""
+
+    def check_request(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> Reply:
+        """Returns None, LATER or an error, as a pre-execution check does."""
+
+    def submit(self, session: Session, plan: Plan, done: Callable[[Reply], None]) -> None:
+        """Makes a change on all members. `done` gets the plan's reply or an error, possibly at once."""
+
+    def differences(self) -> Iterator[Difference]: ...
+
+    def sync_libraries(self) -> None:
+        """Loads and deletes libraries to match the shared ones, if this node may write now."""
+
+    def keep_libraries(self, keys: Iterable[Key]) -> None:
+        """Exempts libraries that a client has changed on this node from sync_libraries()."""
+
+    def take_own_users(self, loaded: Users) -> bool:
+        """Takes the users of ACL LOAD as this node's own. Returns whether the file was edited."""
+
+    def reapply_users(self) -> None:
+        """Lets the shared users replace those that were not edited, as a restart does."""
+
+    def before_saving(self, *, with_users: bool) -> ServerOptions:
+        """Records that this node itself writes its current values to its files, so that they will not count
+        as edited. Returns the directives to write, without the shared passwords. Raises OSError.
+        """

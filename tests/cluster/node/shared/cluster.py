@@ -1,0 +1,72 @@
+"""A simulated unsharded cluster, with shortcuts for its shared state."""
+
+from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.standalone.test_port import STANDALONE, Client
+
+OWN_PORT = 7000
+
+
+def library(result, name="lib", function="f"):
+    return (
+        f"#!lua name={name}\nredis.register_function('{function}', function() return {result} end)".encode()
+    )
+
+
+def pairs(reply):
+    return dict(zip(reply[::2], reply[1::2], strict=True))
+
+
+def user(host, name):
+    return host.node.server.users.get(name.encode())
+
+
+def codes(host):
+    return sorted(host.node.server.scripting.libraries.codes())
+
+
+def differences(host):
+    return {each.key[1].decode(): each.state for each in host.node.shared.differences()}
+
+
+class Sharing(Unsharded):
+    def __init__(self, count=3, **settings):
+        super().__init__(count, standalone_port=str(STANDALONE), **settings)
+
+    def standalone(self):
+        """Returns a relayed client."""
+        return Client(self, next(host for host in self.alive() if host is not self.owner()))
+
+    def direct(self, host):
+        return Client(self, host, OWN_PORT)
+
+    def share(self, *args):
+        return self.direct(self.owner()).call("CLUSTER", "SHARED", *args)
+
+    def values(self, name):
+        return [host.node.options.get([name])[name] for host in self.alive()]
+
+    def restart_with(self, *hosts, wipes=False, **changed):
+        """Restarts the nodes one by one, with edited directives."""
+        self.changed |= {name.replace("_", "-"): value for name, value in changed.items()}
+        for host in hosts:
+            host.crash()
+            if wipes:
+                host.disk.contents.clear()
+            self.restart(host)
+            self.settle()
+            self.until(lambda host=host: host in self.voters() and None not in self.voters(), 60_000)
+
+    def use_acl_file(self, text):
+        for host in self.hosts:
+            host.disk.contents["users.acl"] = text
+        self.restart_with(*self.hosts, aclfile="users.acl")
+
+    def fail_over(self):
+        old = self.owner()
+        old.crash()
+        self.until(lambda: any(host.node.core.me.owned for host in self.alive()), 30_000)
+        old.start()
+        self.settle()
+
+    def _is_settled(self, host):
+        return super()._is_settled(host) and not host.node.shared.is_stale

@@ -1,0 +1,62 @@
+"""Tests for the clients of a node that may have missed shared changes."""
+
+import pytest
+
+from starling.cluster.node.monitoring.readiness import why_not_ready
+
+pytestmark = pytest.mark.slow
+
+
+def miss(cluster, *change):
+    cluster.replica.crash()
+    cluster.run(5000)
+    assert cluster.share(*change) in (b"OK", 1)
+
+
+@pytest.mark.parametrize("is_first_change", [False, True])
+def test_a_restarted_node_never_accepts_a_deleted_user(cluster, is_first_change):
+    cluster.use_acl_file(b"user app on >pw +@all\n")
+    if not is_first_change:
+        cluster.share("CONFIG", "SET", "hz", 20)
+    miss(cluster, "ACL", "DELUSER", "app")
+    cluster.isolate(cluster.replica)
+    cluster.replica.start()
+    client = cluster.direct(cluster.replica).send("AUTH", "app", "pw")
+    cluster.run(100)
+    cluster.network.heal()
+    assert client.reply().startswith(b"WRONGPASS")
+
+
+def test_without_a_majority_only_administrators_are_served(cluster):
+    cluster.share("ACL", "SETUSER", "app", "on", ">pw", "+@all", "-@dangerous")
+    miss(cluster, "CONFIG", "SET", "requirepass", "pw")
+    cluster.isolate(cluster.replica)
+    cluster.replica.start()
+    client = cluster.direct(cluster.replica)
+    assert why_not_ready(cluster.replica.node.server)
+    for request in (
+        "KEYS *",
+        "SUBSCRIBE a",
+        "AUTH app pw",
+        "HELLO 2 AUTH app pw",
+        "CLUSTER SHARED ACL SETUSER a",
+    ):
+        assert client.call(*request.split()).startswith(b"CLUSTERDOWN")
+    assert client.call("CONFIG", "SET", "hz", 20) == b"OK"
+    cluster.network.heal()
+    cluster.settle()
+    assert client.call("KEYS", "*").startswith(b"NOAUTH")
+
+
+def test_connections_from_before_a_node_joined_need_the_password(cluster):
+    established = cluster.standalone()
+    cluster.share("CONFIG", "SET", "requirepass", "pw")
+    host = cluster.add_host()
+    cluster.isolate(host)
+    client, subscriber = cluster.direct(host), cluster.direct(host)
+    assert subscriber.call("SUBSCRIBE", "a") == [b"subscribe", b"a", 1]
+    cluster.network.heal()
+    cluster.settle()
+    assert client.call("ACL", "LIST").startswith(b"NOAUTH")
+    assert subscriber.is_closed
+    assert established.call("PING") == b"PONG"

@@ -1,0 +1,77 @@
+"""Tests for shared function libraries beside the replication of FUNCTION commands."""
+
+import pytest
+
+from tests.cluster.node.shared.cluster import codes, differences, library
+
+pytestmark = pytest.mark.slow
+
+
+def assert_everywhere(cluster, *expected):
+    assert [codes(host) for host in cluster.hosts] == [sorted(expected)] * len(cluster.hosts)
+
+
+def test_a_library_reaches_spares_and_outlives_the_data(cluster):
+    assert cluster.share("FUNCTION", "LOAD", library(1)) == b"lib"
+    assert_everywhere(cluster, library(1))
+    assert b"already exists" in cluster.share("FUNCTION", "LOAD", library(2))
+    assert b"Function f already exists" in cluster.share("FUNCTION", "LOAD", library(2, "other"))
+    assert b"compiling" in cluster.share("FUNCTION", "LOAD", "REPLACE", library("("))
+    cluster.add_host()
+    cluster.restart(*cluster.hosts)
+    assert cluster.standalone().call("FCALL", "f", 0) == 1
+    cluster.settle()
+    assert_everywhere(cluster, library(1))
+
+
+def test_no_snapshot_brings_a_deleted_library_back(cluster):
+    cluster.primary.call("FUNCTION", "LOAD", library(1))
+    for host in cluster.hosts:
+        host.call("SAVE")
+    assert cluster.share("FUNCTION", "DELETE", "lib") == b"OK"
+    assert cluster.share("FUNCTION", "DELETE", "lib") == b"ERR Library not found"
+    cluster.restart(*cluster.hosts)
+    cluster.settle()
+    assert_everywhere(cluster)
+    assert cluster.owner().call("FUNCTION", "LOAD", library(2)) == b"lib"
+    cluster.fail_over()
+    assert_everywhere(cluster, library(2))
+
+
+def test_function_writes_on_the_standalone_port_survive_failovers(cluster):
+    cluster.share("FUNCTION", "LOAD", library(1))
+    payload = cluster.primary.call("FUNCTION", "DUMP")
+    for request, expected in (
+        (("LOAD", "REPLACE", library(2)), [library(2)]),
+        (("FLUSH",), []),
+        (("RESTORE", payload), [library(1)]),
+    ):
+        assert cluster.standalone().call("FUNCTION", *request) in (b"OK", b"lib")
+        cluster.fail_over()
+        assert_everywhere(cluster, *expected)
+
+
+def test_a_function_write_on_a_nodes_own_port_is_drift(cluster):
+    cluster.share("FUNCTION", "LOAD", library(1))
+    assert cluster.primary.call("FUNCTION", "FLUSH") == b"OK"
+    cluster.run(1000)
+    assert differences(cluster.primary) == {"lib": "local"}
+    cluster.fail_over()
+    assert_everywhere(cluster, library(1))
+
+
+def test_a_library_waits_for_a_write_pause(cluster):
+    cluster.primary.call("CLIENT", "PAUSE", "60000", "WRITE")
+    assert cluster.share("FUNCTION", "LOAD", library(1)).startswith(b"PARTIAL")
+    assert_everywhere(cluster)
+    cluster.primary.call("CLIENT", "UNPAUSE")
+    cluster.run(200)
+    assert_everywhere(cluster, library(1))
+
+
+def test_shared_libraries_do_not_prevent_an_import(cluster):
+    cluster.share("FUNCTION", "LOAD", library(1))
+    client = cluster.direct(cluster.primary)
+    assert [client.call("CLUSTER", "IMPORT", step) for step in ("START", "COMPLETE", "END")] == [b"OK"] * 3
+    cluster.run(200)
+    assert_everywhere(cluster, library(1))

@@ -1,0 +1,113 @@
+"""Tests for the order of local, edited, shared and configured values."""
+
+import pytest
+
+from tests.cluster.node.shared.cluster import Sharing, differences, pairs, user
+
+pytestmark = pytest.mark.slow
+
+GB = {count: str(count << 30) for count in range(1, 5)}
+
+
+def shared(cluster, name):
+    return cluster.owner().node.core.shared.content.get(0, name.encode()).value.decode()
+
+
+def test_a_shared_value_overrides_an_older_flag_and_says_so(cluster):
+    cluster.share("CONFIG", "SET", "maxmemory", "2gb")
+    cluster.restart_with(*cluster.hosts)
+    cluster.restart_with(*cluster.hosts, wipes=True)
+    cluster.run(3000)
+    assert cluster.values("maxmemory") == [GB[2]] * 3
+    (difference,) = pairs(cluster.share("STATUS"))[b"differences"]
+    assert difference[1::2] == [b"directive", b"maxmemory", b"overridden", GB[1].encode()]
+    assert any("'maxmemory'" in line and "overridden" in line for line in cluster.replica.world.lines)
+    cluster.share("CONFIG", "UNSET", "maxmemory")
+    assert cluster.values("maxmemory") == [GB[1]] * 3
+
+
+def test_a_local_change_lasts_until_the_value_is_shared_again(cluster):
+    cluster.share("CONFIG", "SET", "timeout", 70)
+    cluster.replica.call("CONFIG", "SET", "timeout", "80")
+    cluster.share("CONFIG", "SET", "hz", 20)
+    assert differences(cluster.replica) == {"timeout": "local"}
+    cluster.share("CONFIG", "SET", "timeout", 70)
+    assert cluster.values("timeout") == ["70"] * 3
+
+
+def test_an_edit_wins_on_its_node_until_the_value_is_shared_again(cluster):
+    cluster.share("CONFIG", "SET", "maxmemory", "2gb")
+    cluster.restart_with(cluster.replica, cluster.replica, maxmemory="3gb")
+    cluster.run(3000)
+    assert sorted(cluster.values("maxmemory")) == [GB[2], GB[2], GB[3]]
+    assert differences(cluster.replica) == {"maxmemory": "edited"}
+    cluster.share("CONFIG", "SET", "maxmemory", "4gb")
+    cluster.restart_with(cluster.replica)
+    assert cluster.values("maxmemory") == [GB[4]] * 3
+
+
+@pytest.mark.parametrize("wipes", [False, True])
+def test_an_edit_on_all_members_becomes_the_shared_value(cluster, wipes):
+    cluster.share("CONFIG", "SET", "maxmemory", "2gb", "requirepass", "old")
+    cluster.restart_with(*cluster.hosts, wipes=wipes, maxmemory="3gb", requirepass="new")
+    cluster.until(lambda: not any(map(differences, cluster.hosts)), 20_000)
+    assert (shared(cluster, "maxmemory"), shared(cluster, "requirepass")) == (GB[3], "new")
+    assert all(user(host, "default").accepts_password(b"new") for host in cluster.hosts)
+
+
+def test_a_rewritten_file_is_no_edit(cluster):
+    cluster.share("CONFIG", "SET", "maxmemory", "2gb")
+    cluster.replica.node.engine_host.config_path = "redis.conf"
+    assert cluster.replica.call("CONFIG", "REWRITE") == b"OK"
+    assert f"maxmemory {GB[2]}".encode() in cluster.replica.disk.contents["redis.conf"]
+    cluster.share("CONFIG", "SET", "maxmemory", "3gb")
+    cluster.restart_with(cluster.replica, maxmemory="2gb")
+    assert cluster.values("maxmemory") == [GB[3]] * 3
+
+
+def test_an_acl_file_changes_only_edited_users_and_revives_none(cluster):
+    cluster.use_acl_file(b"user gone on\nuser same on\nuser edited on\n")
+    for request in ("DELUSER gone", "SETUSER same off", "SETUSER edited off", "SETUSER added"):
+        cluster.share("ACL", *request.split())
+    host = cluster.replica
+    host.disk.contents["users.acl"] = b"user gone on +get\nuser same on\nuser edited on +get\n"
+    for load in (lambda: host.call("ACL", "LOAD"), lambda: cluster.restart_with(host)):
+        load()
+        assert host.call("ACL", "USERS") == [b"added", b"default", b"edited", b"same"]
+        assert user(host, "edited").enabled and not user(host, "same").enabled
+
+
+def test_a_node_that_restarts_with_the_new_password_still_accepts_the_old_one():
+    cluster = Sharing(requirepass="old", masterauth="old")
+    client = cluster.standalone()
+    client.call("AUTH", "old")
+    assert client.call("ACL", "SETUSER", "default", ">new") == b"OK"
+    cluster.restart_with(cluster.replica, requirepass="new")
+    assert len(user(cluster.replica, "default").passwords) == 2
+
+
+def test_a_new_user_on_one_node_ends_a_lockout(cluster):
+    cluster.share("ACL", "SETUSER", "default", "off")
+    assert cluster.primary.call("PING").startswith(b"NOAUTH")
+    cluster.restart_with(cluster.replica, user="rescue on >pw +@all")
+    client = cluster.direct(cluster.replica)
+    client.call("AUTH", "rescue", "pw")
+    assert client.call("CLUSTER", "SHARED", "ACL", "SETUSER", "default", "on") == b"OK"
+    assert cluster.primary.call("PING") == b"PONG"
+
+
+@pytest.mark.parametrize("had_aof", [False, True])
+def test_a_restart_before_the_first_aof_is_complete_loads_the_snapshot(cluster, had_aof):
+    for value in ("yes", "no") * had_aof:
+        cluster.share("CONFIG", "SET", "appendonly", value)
+        cluster.run(1000)
+    cluster.write()
+    for host in cluster.hosts:
+        host.call("SAVE")
+        host.disk.rewrite_ms = 2000
+    assert cluster.share("CONFIG", "SET", "appendonly", "yes", "appendfsync", "always") == b"OK"
+    for _ in range(2):
+        cluster.restart(*cluster.hosts)
+        cluster.run(10_000)
+        cluster.assert_nothing_lost()
+        cluster.write()
