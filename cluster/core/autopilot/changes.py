@@ -5,14 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.autopilot.config_rules import completed
+from starling.cluster.core.autopilot.config_rules import completed, with_change
 from starling.cluster.core.autopilot.io import ChangeAnswered, ChangeConfig
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.autopilot.timing import REPEAT_MS
 from starling.cluster.core.autopilot.voters import Outbox
 from starling.cluster.core.state import State
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest
-from starling.protocol.gossip.autopilot_state import ChangeKind
 
 TIMEOUT_MS = 5000
 PENDING_MAX = 256
@@ -27,7 +26,7 @@ class _Pending:
     command: ChangeConfig
     due_ms: int
     expires_ms: int
-    first_revision: int
+    revision: int
 
 
 class ChangeForwarder:
@@ -65,17 +64,23 @@ class ChangeForwarder:
                 self._answer(request_id, _NO_ANSWER, 0)
             elif state.now_ms >= pending.due_ms:
                 pending.due_ms = state.now_ms + REPEAT_MS
-                change, revision = pending.command.change, state.config.revision
+                change, revision = pending.command.change, pending.revision
                 request = ChangeRequest(*self._outbox.header(), request_id, revision, change)
                 self._outbox.send(self._reporter.coordinator_id, request)
 
     def _may_be_overridden(self, pending: _Pending) -> bool:
-        """Returns whether a new shape may have been applied and replaced since, as after the client's retry
-        on another node. Repeating the request would then undo the later one.
+        """Returns whether the change may have been applied and undone since, as after a lost reply or the
+        client's retry on another node. Repeating the request would then undo the later change.
+
+        The request moves on to a revision without the change only if it has skipped none.
         """
-        config, change = self._state.config, pending.command.change
-        is_late = change.kind is ChangeKind.SHAPE and config.revision > pending.first_revision + 1
-        return is_late and completed(change, config).shape != config.shape
+        config = self._state.config
+        if config.revision == pending.revision:
+            return False
+        if with_change(config, completed(pending.command.change, config), ()) == config:
+            return False
+        pending.revision += 1
+        return config.revision != pending.revision
 
     def _answer(self, request_id: int, error: str, revision: int) -> None:
         self._state.emit(ChangeAnswered(self.pending.pop(request_id).command.request_id, error, revision))
