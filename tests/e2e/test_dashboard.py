@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import threading
 from collections.abc import Iterator
@@ -223,25 +224,25 @@ def test_the_page_can_be_read_at_any_width(width: int) -> None:
 def test_an_unsharded_cluster_is_shown_as_tables():
     with Cluster(unsharded=True, cluster_write_acks=1, maxmemory="100mb") as cluster, fed() as (feed, page):
         primary = cluster.primary()
-        with closing(Client(primary.address, cluster.access)) as client:
+        with closing(Client((primary.address, primary.port), cluster.access)) as client:
             client.call_all([("SELECT", 3), ("SET", "a", 1), ("SET", "b", 1, "EX", 1000)])
         replica = next(node for node in cluster.nodes if node is not primary)
-        state = PageState(replica.address, lambda address: Client(address, cluster.access))
+        state = PageState((replica.address, replica.port), lambda address: Client(address, cluster.access))
 
         def wait_for(table, text):
             def is_shown():
                 feed.publish(state.parts())
-                return text in " ".join(page.locator(table).inner_text().split())
+                return re.search(text, " ".join(page.locator(table).inner_text().split()))
 
             until(text, is_shown)
 
         try:
-            ports = f"{replica.standalone_port} standalone {replica.sentinel_port} Sentinel"
+            ports = f"{replica.standalone_port} standalone [0-9]+ reads {replica.sentinel_port} Sentinel"
             wait_for("#members", f"{replica.port} replica ok {ports} yes 0B")
             wait_for("#members", "of 100MB")
             wait_for("#databases", "with a TTL 3 2 1")
             expect(page.locator("#nodes")).to_be_hidden()
-            page.get_by_role("button", name=show(replica.address)).click()
+            page.get_by_role("button", name=f":{replica.port}").click()
             expect(page.locator("#details")).to_contain_text("replica of")
             replica.kill()
             wait_for("#members", f"replica FAIL {ports} no")
