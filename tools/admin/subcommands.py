@@ -15,6 +15,7 @@ from rich.table import Table
 
 from starling.tools.admin.access import with_access
 from starling.tools.admin.autopilot.manual_changes import AutopilotInfo, require_no_founders
+from starling.tools.admin.checks.advice import slow_failover, too_few_replicas
 from starling.tools.admin.checks.check import Health
 from starling.tools.admin.checks.check import check as check_cluster
 from starling.tools.admin.checks.settings import differences
@@ -167,6 +168,7 @@ def check(
         health = _check(cluster)
         owners = {member.address for member in cluster.members if member.slots}
         warnings = differences(map(cluster.client, cluster.members), owners)
+        warnings += too_few_replicas(cluster.client(each) for each in cluster.members if each.slots)
         lines = (*health.lines(), *autopilot.lines(), *warnings)
         unfit = list(unfit_members(cluster))
     for line in lines:
@@ -290,6 +292,10 @@ def create(
             membership.set_secret(client, cluster_secret, say)
         say("All nodes have a new cluster-secret")
     form(assignments, clients, meet_timeout_s=_MEET_TIMEOUT_S, report=say)
+    for line in slow_failover(clients[assignments[0].address]) if replicas else ():
+        say(line)
+    for client in clients.values():
+        client.close()
     say(f"[OK] {len(assignments)} nodes, cluster_state:ok")
 
 

@@ -16,6 +16,7 @@ import typer
 from rich.table import Table
 
 from starling.tools.admin.access import PASSWORD, USER, login_of
+from starling.tools.admin.checks.advice import too_few_replicas
 from starling.tools.admin.checks.settings import differences
 from starling.tools.admin.client import AdminError, config, show
 from starling.tools.admin.common.slots import show_ranges
@@ -357,7 +358,7 @@ def _show(cluster: LocalCluster, folder: Path, took_s: float) -> None:
             f'{cluster.folder}: start it by hand, or see "Replace a dead node" in docs/manual-operations.md'
         )
     _show_unfinished_resize(folder)
-    for line in differences(cluster.clients.values()):
+    for line in differences(cluster.clients.values()) + too_few_replicas(cluster.clients.values()):
         say(line)
     if cluster.problem:
         say(f"[ERR] {len(cluster.node_dirs)} nodes are running, but {cluster.problem}")

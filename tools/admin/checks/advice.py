@@ -1,0 +1,38 @@
+"""Points out settings that work, but make a failover worse than an operator would expect."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from starling.tools.admin.client import AdminError, Client, info, show
+from starling.tools.admin.common.units import first_few
+
+_LISTED_MAX = 3
+
+
+def too_few_replicas(clients: Iterable[Client]) -> list[str]:
+    """Returns a warning if primaries among these nodes need all their replicas for cluster-write-acks."""
+    primaries = []
+    for client in clients:
+        with suppress(AdminError):
+            fields = info(client, "replication")
+            if 0 < int(fields.get("write_acks", 0)) == int(fields.get("connected_slaves", 0)):
+                primaries.append(show(client.address))
+    warning = (
+        f"[WARNING] cluster-write-acks needs every replica of {first_few(sorted(primaries), _LISTED_MAX)}. "
+        "After a failover or the loss of a replica, such a shard refuses writes until another node has "
+        "synced. Give it one more replica."
+    )
+    return [warning] if primaries else []
+
+
+def slow_failover(client: Client) -> list[str]:
+    """Says how to turn on cluster-fast-failover, if a new cluster that is managed by hand lacks it."""
+    with suppress(AdminError):
+        if client.call("CONFIG", "GET", "cluster-fast-failover")[1:] == [b"no"]:
+            return [
+                "A crashed primary is replaced only after cluster-node-timeout. To replace it at once, run:",
+                f"  starling config set {show(client.address)} cluster-fast-failover yes",
+            ]
+    return []
