@@ -23,7 +23,7 @@ from starling.tools.admin.settings.state import NodeSettings, read_settings
 _THREADS_MAX = 32
 _FLAGGED_TIMEOUT_S = 1.0
 _MEASURED_KEYS_MAX = 1_000_000
-_HEADINGS = ("shard", "node", "id", "role", "zone", "slots", "keys", "data", "state")
+_HEADINGS = ("shard", "node", "id", "role", "zone", "slots", "keys", "data", "version", "state")
 _NUMERIC = {"slots", "keys", "data"}
 _NEEDS_OPERATOR = "needs an operator"
 _STATES = {
@@ -121,6 +121,7 @@ def _with_fields(member: MemberStatus, fields: Mapping[str, str] | None) -> Memb
         link="syncing" if link and is_syncing else link,
         failover_blocked=fields.get("cluster_failover_blocked", ""),
         sickness=fields.get(SICKNESS, ""),
+        version=fields.get("starling_version", ""),
     )
 
 
@@ -221,6 +222,8 @@ def _rows(status: AutopilotStatus) -> Iterator[tuple[str, ...]]:
     Shards are numbered in the order of their ids, which no failover or slot move changes.
     """
     members = sorted(status.members, key=lambda each: (len(each.name), each.name, each.id))
+    if len({each.version for each in members} - {""}) == 1:
+        members = [replace(each, version="") for each in members]
     primaries = [each for each in members if each.role == "primary"]
     ids = {each.id for each in primaries}
     successors = {each.shard: each.id for each in primaries if each.shard}
@@ -259,6 +262,7 @@ def _row(shard: str, member: MemberStatus) -> tuple[str, ...]:
         str(member.slots) if is_primary else "",
         f"{member.keys:,}" if is_primary and member.keys is not None else "",
         show_bytes(member.data_bytes) if is_primary and member.data_bytes is not None else "",
+        member.version,
         ", ".join(states),
     )
 

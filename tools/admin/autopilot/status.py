@@ -37,7 +37,7 @@ class MemberStatus:
     Only the coordinator knows the fields from `zone` on for all members; elsewhere they are None. `leaving`
     says that the member is drained, by its id or, where that is known, by its ordinal.
 
-    The last four fields are set only by read_overview(), which asks the member itself. `link` is up, syncing
+    The last five fields are set only by read_overview(), which asks the member itself. `link` is up, syncing
     or down for a replica, `failover_blocked` is the member's cluster_failover_blocked, and `sickness` says
     why it is sick.
     """
@@ -61,6 +61,7 @@ class MemberStatus:
     link: str = ""
     failover_blocked: str = ""
     sickness: str = ""
+    version: str = ""
 
     @property
     def address(self) -> Address:

@@ -87,3 +87,10 @@ def test_the_overview_groups_the_members_by_shard() -> None:
 def test_a_server_without_the_command_is_recognised() -> None:
     with pytest.raises(UnsupportedError, match="starling check"):
         read_status(three_primaries().client((HOST, 1)))
+
+
+@pytest.mark.parametrize(("other", "is_shown"), [("0.1.0", True), ("1.0.0", False), ("", False)])
+def test_versions_are_shown_while_they_differ(other, is_shown):
+    members = MemberStatus("a" * 40, version="1.0.0"), MemberStatus("b" * 40, version=other)
+    heading, first, _ = overview_lines(AutopilotStatus(members=members))[-3:]
+    assert ("version" in heading, "1.0.0" in first) == (is_shown, is_shown)
