@@ -16,6 +16,7 @@ import typer.main
 from starling.cluster.spec import option_kinds as kinds
 from starling.cluster.spec.directives import STARLING_ONLY, Directives
 from starling.cluster.spec.no_effect import DEFAULT_ONLY, NO_EFFECT
+from starling.cluster.spec.version import STARLING_VERSION
 from starling.tools import command_table
 from starling.tools.admin.access import access
 from starling.tools.subcommands import app, load_simulator
@@ -211,9 +212,20 @@ def _table(header: tuple[str, ...], rows: list[str]) -> str:
     return "\n".join((_row(*header), "|" + "---|" * len(header), *rows, ""))
 
 
+def _with_version(path: Path) -> str:
+    """Returns the text of a file that cannot import the version, with the current one filled in."""
+    return re.sub(
+        r'(?m)(^(?:appV|v)ersion(?::| =) "?|starling-kv:)\d[\w.]*',
+        rf"\g<1>{STARLING_VERSION}",
+        path.read_text(),
+    )
+
+
 def pages() -> dict[Path, str]:
-    """Maps the path of each wholly or partly generated file in docs/ to its up-to-date content."""
+    """Maps the path of each wholly or partly generated file to its up-to-date content."""
+    versioned = "pyproject.toml", "deploy/helm/starling/Chart.yaml", "docs/kubernetes.md"
     return {
+        **{path: _with_version(path) for path in map(DOCS.parent.joinpath, versioned)},
         DOCS / "configuration.md": configuration_page(),
         DOCS / "cli.md": cli_page(),
         command_table.PAGE: command_table.replaced(command_table.PAGE.read_text()),
@@ -222,4 +234,5 @@ def pages() -> dict[Path, str]:
 
 if __name__ == "__main__":
     for path, content in pages().items():
-        path.write_text(content)
+        if not path.exists() or path.read_text() != content:  # A newer pyproject.toml makes make reinstall.
+            path.write_text(content)
