@@ -13,6 +13,7 @@ from typing import Annotated, Any, TypeAlias
 
 import typer
 
+from starling.cluster.node.config.text_files import decode_text
 from starling.tools.admin.client import Access, Address, AdminError, ServerError, parse_address
 from starling.tools.admin.urls import is_url, parse_url
 
@@ -24,6 +25,7 @@ _LOGIN_ADVICE = {
     "NOAUTH": "Pass --password or set REDISCLI_AUTH",
     "WRONGPASS": "Check --user and --password, the URL, or REDISCLI_AUTH",
 }
+_SECRET_BYTES_MAX = 1 << 20
 _KIND = inspect.Parameter.KEYWORD_ONLY
 
 
@@ -64,12 +66,24 @@ PASSWORD: TypeAlias = Annotated[
 ]
 
 
+def read_secret(path: Path) -> str:
+    """Returns the secret in a file as a node reads it, or "" if it cannot be read."""
+    try:
+        with path.open("rb") as file:
+            return decode_text(file.read(_SECRET_BYTES_MAX)).rstrip("\r\n")
+    except OSError:
+        return ""
+
+
 def login_of(user: str | None, password: str | None) -> tuple[str, ...]:
-    """Returns the arguments for AUTH. As in redis-cli, the password defaults to REDISCLI_AUTH.
+    """Returns the arguments for AUTH. As in redis-cli, the password defaults to REDISCLI_AUTH. For the
+    default user, a readable file that STARLING_AUTH_FILE names comes first, because it can follow a rotation.
 
     Raises AdminError if a user is given without a password.
     """
     secret = password
+    if secret is None and user is None and (file := os.environ.get("STARLING_AUTH_FILE")):
+        secret = read_secret(Path(file)) or None
     if secret is None and "REDISCLI_AUTH" in os.environ:
         # A node ignores the final line break of a password that came from a file, so the tools must too.
         secret = os.environ["REDISCLI_AUTH"].rstrip("\r\n")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import ssl
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple, TypeAlias
 
@@ -78,11 +78,13 @@ def numeric(address: Address) -> list[Address]:
 class Access(NamedTuple):
     """Credentials and TLS settings for connecting to a node.
 
-    `login` holds the arguments of AUTH: nothing, a password, or a user and a password.
+    `login` holds the arguments of AUTH: nothing, a password, or a user and a password. `other_passwords()`
+    returns those to try next, for a local cluster whose nodes may have received a shared one.
     """
 
     login: tuple[str, ...] = ()
     tls: ssl.SSLContext | None = None
+    other_passwords: Callable[[], Sequence[str]] = tuple
 
 
 NO_AUTH = Access()
@@ -132,6 +134,14 @@ class Client:
         """Pipelines the commands and returns their replies. An error reply is returned as a ServerError."""
         if not requests:
             return []
+        replies = self._exchange(requests, timeout_s)
+        is_logged_out = all(isinstance(each, ServerError) and each.code == "NOAUTH" for each in replies)
+        if is_logged_out and not self._is_pinned and self._access.other_passwords():
+            self.close()  # A node that catches up with a shared password ends the earlier logins.
+            return self._exchange(requests, timeout_s)
+        return replies
+
+    def _exchange(self, requests: Sequence[Sequence[Arg]], timeout_s: float | None) -> list[Any]:
         data = b"".join(_pack(args) for args in requests)
         try:
             self._drop_if_closed()
@@ -209,15 +219,20 @@ class Client:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if self._access.tls is not None:
                 self._socket = self._access.tls.wrap_socket(self._socket, server_hostname=self.address[0])
-            if self._access.login:
-                self._socket.sendall(_pack(("AUTH", *self._access.login)))
-                self._check_login(self._reply(self._socket))
+            self._log_in(self._socket)
             for args in self.setup:
                 self._socket.sendall(_pack(args))
                 self._reply(self._socket)
         return self._socket
 
-    def _check_login(self, reply: Any) -> None:
+    def _log_in(self, connection: socket.socket) -> None:
+        logins = [self._access.login, *((each,) for each in self._access.other_passwords() if each)]
+        reply = None
+        for login in filter(None, dict.fromkeys(logins)):
+            connection.sendall(_pack(("AUTH", *login)))
+            reply = self._reply(connection)
+            if not (isinstance(reply, ServerError) and reply.code == "WRONGPASS"):
+                break
         # A server without a password rejects AUTH. Like redis-cli, continue in that case, so that one
         # --password option works for all nodes.
         if isinstance(reply, ServerError) and "without any password configured" not in reply.reply:

@@ -27,6 +27,7 @@ from starling.tools.up.local import HOST
 from starling.tools.up.managed import UNMANAGED, start_managing
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, prepare
+from starling.tools.up.shared_state import shared_values
 from starling.tools.up.tls import tls_files
 from starling.tools.up.unsharded import PlainPorts, sentinel_problem
 
@@ -69,7 +70,11 @@ class Cluster(RunningCluster):
         self.tls = tls_files(self.folder) if self.options.tls else None
         # Users who know redis.conf may set the password as a directive instead.
         self._password = self.options.directives.get("requirepass", self.options.password)
-        access = Access((self._password,) if self._password else (), self.tls.context() if self.tls else None)
+        access = Access(
+            (self._password,) if self._password else (),
+            self.tls.context() if self.tls else None,
+            self._shared_passwords,
+        )
         super().__init__(access, self.tls.ca_file if self.tls else None)
         self._command: Sequence[str] = shlex.split(self.options.server) or NODE_COMMAND
         self._numbers = count()
@@ -80,6 +85,10 @@ class Cluster(RunningCluster):
         first = self._unused_ports(size)
         self._first_nodes = [self._node(port) for port in range(first, first + size)]
         self.nodes = list(self._first_nodes)
+
+    def _shared_passwords(self) -> list[str]:
+        files = (self.folder / str(node.original_port) / "nodes.conf" for node in self.nodes)
+        return shared_values(files, "requirepass")
 
     def _unused_ports(self, size: int) -> int:
         """Returns the first of `size` free ports for which the folder has no files of an earlier cluster."""

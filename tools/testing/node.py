@@ -26,6 +26,7 @@ from starling.tools.up.unsharded import PlainPorts
 
 TIMEOUT_S = 30.0
 """The default timeout for all waits, including a node's reply on a busy machine."""
+_CLUSTER_FILES = ("nodes.conf", "nodes.conf.shared", "nodes.conf.own")
 _WATCH_TIMEOUT_S = 1.0
 """The reply timeout of the thread that polls nodes for a failover. It is short so that a paused node does not
 delay polling the others.
@@ -219,14 +220,15 @@ class Node:
         """Deletes a dead node's data and nodes.conf. The log is kept."""
         self.loss = None
         self.delete_data()
-        (self._dir.folder / "nodes.conf").unlink(missing_ok=True)
+        for name in _CLUSTER_FILES:
+            (self._dir.folder / name).unlink(missing_ok=True)
 
     def delete_data(self) -> None:
-        """Deletes all of a dead node's files except nodes.conf and the log."""
+        """Deletes all of a dead node's files except nodes.conf, the shared state and the log."""
         for path in self._dir.folder.glob("*"):
             if path.is_dir():
                 shutil.rmtree(path)
-            elif path != self._dir.log and path.name != "nodes.conf":
+            elif path != self._dir.log and path.name not in _CLUSTER_FILES:
                 path.unlink()
 
     def record_loss(self) -> None:

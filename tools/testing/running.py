@@ -84,8 +84,9 @@ class RunningCluster:
 
     @property
     def access(self) -> Access:
-        """The credentials and TLS settings for connecting to the nodes."""
-        return self._access
+        """The credentials and TLS settings for connecting to the nodes, with any shared `requirepass`."""
+        shared = next(iter(self._access.other_passwords()), "")
+        return self._access._replace(login=(shared,)) if shared else self._access
 
     @property
     def journal(self) -> EventLog:
@@ -112,7 +113,7 @@ class RunningCluster:
 
     def url_of(self, node: Node) -> str:
         """Returns the URL of a node: of its standalone port, if it has one."""
-        return url_of((node.host, node.standalone_port or node.port), self._access.login, self._ca_file)
+        return url_of((node.host, node.standalone_port or node.port), self.access.login, self._ca_file)
 
     def _client_entry(self) -> Node:
         nodes = self._reachable()
@@ -145,7 +146,7 @@ class RunningCluster:
         from redis.cluster import RedisCluster
 
         node = node or self.entry()
-        url = url_of((node.host, node.port), self._access.login, self._ca_file)
+        url = url_of((node.host, node.port), self.access.login, self._ca_file)
         client: RedisCluster = RedisCluster.from_url(url, **options)
         self._clients.add(client)
         return client
@@ -559,7 +560,7 @@ class RunningCluster:
             node.admin.close()
 
     def _topology(self) -> closing[topology.Cluster]:
-        return closing(topology.Cluster(self.entry().admin.address, self._access))
+        return closing(topology.Cluster(self.entry().admin.address, self.access))
 
 
 def _ports(nodes: Iterable[Node]) -> str:

@@ -8,9 +8,11 @@ import shutil
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 from pathlib import Path
 
+from starling.tools.admin.access import login_of, read_secret
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, UnreachableError
 from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
@@ -25,9 +27,9 @@ from starling.tools.up.managed import UNMANAGED, start_managing
 from starling.tools.up.members import Members, find_members
 from starling.tools.up.node_dir import NodeDir, running_nodes
 from starling.tools.up.options import is_loopback_only, shape_directives, shape_in
-from starling.tools.up.passwords import read_secret
 from starling.tools.up.ports import BUS_OFFSET, require_free
 from starling.tools.up.processes import NODE_COMMAND, start, stop, wait_until_serving
+from starling.tools.up.shared_state import shared_values
 from starling.tools.up.signals import signals_deferred
 from starling.tools.up.tls import TlsFiles, tls_files
 from starling.tools.up.unsharded import PlainPorts, port_names, reserve, shifted
@@ -43,7 +45,7 @@ _TIMEOUT_S = 60.0
 _FAILOVER_TIMEOUTS = 3
 """How many node timeouts `up` waits for a replica to take over from a primary that it cannot start."""
 _NODE_FILES = ("nodes.conf", "nodes.conf.synced", "dump.rdb", "appendonlydir", "redis.conf")
-_NODES_CONF_SUFFIXES = ("", ".lock", ".reserve", ".synced", ".syncing", ".acked")
+_NODES_CONF_SUFFIXES = ("", ".lock", ".reserve", ".synced", ".syncing", ".acked", ".shared", ".own")
 _NAMED_FILES = ("dbfilename", "appenddirname", "aclfile")
 """The directives that give a node's own files other names."""
 _SHAPE = ("cluster-shards", "cluster-replicas")
@@ -158,7 +160,23 @@ class LocalCluster:
         password, tls = self.setting(node_dir, "requirepass"), self._tls_of(node_dir)
         if (file := self.setting(node_dir, "requirepass-file")) and not self._explicit.get("requirepass"):
             password = read_secret(node_dir.folder / file)
-        return Access(self._login or ((password,) if password else ()), tls.context() if tls else None)
+        login = self._login or ((password,) if password else ())
+        return Access(login, tls.context() if tls else None, partial(self._other_passwords, password))
+
+    def _other_passwords(self, own: str) -> list[str]:
+        """A new node has its `own` password until it has joined. One that ACL SETUSER has shared is stored
+        only as a hash, so it must come from the user.
+        """
+        shared = self._shared_passwords()
+        return [*shared, *login_of(None, None), own] if shared else []
+
+    def _shared_passwords(self) -> list[str]:
+        found = (each for each in self.node_dirs if any(each.folder.glob("*.shared")))
+        return shared_values(map(self._nodes_conf, found), "requirepass")
+
+    @property
+    def has_password(self) -> bool:
+        return bool(self.access.login) or any(self._shared_passwords()[:1])
 
     def _connect(self, node_dir: NodeDir) -> Client:
         return Client((HOST, node_dir.port), self._access_to(node_dir), timeout_s=_TIMEOUT_S)
@@ -273,6 +291,7 @@ class LocalCluster:
         wanted = self._explicit.get("appendonly", "").lower()
         is_saved = node_dir.overrides("appendonly")
         before = node_dir.saved("appendonly") if is_saved else previous.options.get("appendonly", "")
+        before = "".join(shared_values([self._nodes_conf(node_dir)], "appendonly")) or before
         rdb = node_dir.folder / (self.setting(node_dir, "dbfilename") or "dump.rdb")
         aof_folder = node_dir.folder / (self.setting(node_dir, "appenddirname") or "appendonlydir")
         value = appendonly.value_at_start(wanted, before.lower(), rdb, aof_folder)

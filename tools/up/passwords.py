@@ -7,10 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from starling.cluster.node.config.secret_sources import VARIABLES
-from starling.cluster.node.config.text_files import decode_text
+from starling.tools.admin.access import read_secret
 from starling.tools.admin.client import AdminError
-
-_BYTES_MAX = 1 << 20
 
 
 def forms(directive: str) -> tuple[str, ...]:
@@ -22,15 +20,6 @@ def forms(directive: str) -> tuple[str, ...]:
 def is_set(directive: str, options: Mapping[str, str]) -> bool:
     """Whether the options have the directive in any of its forms."""
     return any(name in options for name in forms(directive))
-
-
-def read_secret(path: Path) -> str:
-    """Returns the secret in a file, or "" if it cannot be read. The node reports that when it starts."""
-    try:
-        with path.open("rb") as file:
-            return decode_text(file.read(_BYTES_MAX)).rstrip("\r\n")
-    except OSError:
-        return ""
 
 
 def save_variables(folder: Path, given: Mapping[str, str]) -> dict[str, str]:

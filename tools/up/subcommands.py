@@ -373,7 +373,7 @@ def _show_commands(cluster: LocalCluster, folder: Path, *, detach: bool) -> None
         _show_plain_addresses(cluster, standalone)
     target = ["-p", str(standalone)] if standalone else ["-c", "-p", str(port)]
     say(f"connect with: {shlex.join(['redis-cli', *target, *tls])}")
-    if cluster.access.login:
+    if cluster.has_password:
         say("              (clients need the password, for example in REDISCLI_AUTH)")
     for label, tool in (("watch with:  ", "dashboard"), ("or with:     ", "top")):
         say(f"{label} {shlex.join(['starling', tool, f'{HOST}:{port}', *tls])}")
@@ -382,7 +382,7 @@ def _show_commands(cluster: LocalCluster, folder: Path, *, detach: bool) -> None
 
 
 def _show_plain_addresses(cluster: LocalCluster, port: int) -> None:
-    url = f"{':PASSWORD@' * bool(cluster.access.login)}{HOST}:{port}"
+    url = f"{':PASSWORD@' * cluster.has_password}{HOST}:{port}"
     if files := cluster.tls:
         query = {"ssl_ca_certs": files.ca_file, "ssl_certfile": files.certificate, "ssl_keyfile": files.key}
         url += f"?{urlencode(query, safe='/')}"
@@ -391,7 +391,7 @@ def _show_plain_addresses(cluster: LocalCluster, port: int) -> None:
     if ports := [one for node_dir in cluster.node_dirs if (one := cluster.plain_ports(node_dir).sentinel)]:
         name = config(cluster.entry, "sentinel-master-name")
         say(f"Sentinels:    {' '.join(f'{HOST}:{one}' for one in ports)}, master name {name}")
-    if not cluster.access.login and config(cluster.entry, "protected-mode") == "yes":
+    if not cluster.has_password and config(cluster.entry, "protected-mode") == "yes":
         say(
             "[WARNING] protected mode refuses the clients that a replica relays: "
             "set a password with --option requirepass=PASSWORD"

@@ -75,10 +75,7 @@ class Store:
 
     def load(self, data: bytes) -> None:
         """Raises MalformedFrame if the file is damaged."""
-        reader = Reader(body := data[:-_CHECKSUM_BYTES])
-        if reader.take(len(_MAGIC)) != _MAGIC or hashlib.sha256(body).digest() != data[-_CHECKSUM_BYTES:]:
-            raise MalformedFrame("wrong checksum")
-        self.content, self.staged = (_decode(BYTES.read(reader)) for _ in range(2))
+        self.content, self.staged = decode_file(data)
         self._staged_on_disk = self.staged.stamp
 
     def _save(self) -> None:
@@ -96,6 +93,15 @@ class Store:
         self._save_error = error
         self._staged_on_disk = NO_STAMP if error else staged
         self.retry_ms = self._state.now_ms + SAVE_RETRY_MS if error else None
+
+
+def decode_file(data: bytes) -> tuple[Content, Content]:
+    """Returns the agreed and the staged content of a node's file. Raises MalformedFrame."""
+    reader = Reader(body := data[:-_CHECKSUM_BYTES])
+    if reader.take(len(_MAGIC)) != _MAGIC or hashlib.sha256(body).digest() != data[-_CHECKSUM_BYTES:]:
+        raise MalformedFrame("wrong checksum")
+    content, staged = (_decode(BYTES.read(reader)) for _ in range(2))
+    return content, staged
 
 
 def _decode(data: bytes) -> Content:

@@ -86,6 +86,12 @@ def test_the_marker_asks_for_one_with_tls_a_password_and_a_spare(fresh_starling_
     assert cluster.url.startswith("rediss://:two%20words@")
     assert cluster.client(spare).mset({"a": 1, "b": 2})
     assert cluster.cluster_client().get("b") == b"2"
+    assert cluster.client().config_set("requirepass", "changed")
+    assert cluster.url.startswith("rediss://:changed@")
+    spare.restart()
+    added = cluster.add_node()
+    cluster.wait_ok()
+    assert cluster.client(added).get("a") == b"1"
 
 
 def test_the_tools_explain_a_standalone_port_and_back_up_through_it(cluster, tmp_path, capsys):

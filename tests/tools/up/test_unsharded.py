@@ -109,7 +109,7 @@ def test_protected_mode_is_off_only_on_loopback(tmp_path, monkeypatch, config, g
     assert cluster.processes[7000]["protected-mode"] == expected
 
 
-def test_it_restarts_with_its_data_and_grows_to_five_nodes_and_back(tmp_path, run):
+def test_it_restarts_with_its_data_and_a_shared_password_and_grows_to_five_nodes_and_back(tmp_path, run):
     folder, port, standalone, sentinel = tmp_path / "c", free_port(6), free_port(6), free_port(6)
     up = ("up", "--detach", "--dir", folder)
     given = options(standalone_port=standalone, sentinel_port=sentinel, repl_diskless_sync_delay=0)
@@ -119,25 +119,31 @@ def test_it_restarts_with_its_data_and_grows_to_five_nodes_and_back(tmp_path, ru
     assert url_in(output) == f"redis://{HOST}:{standalone}"
     assert f"{HOST}:{sentinel + 2}, master name mymaster" in output
 
-    def counts(offsets):
+    def counts(offsets, password="shared"):
         with ExitStack() as stack:
-            clients = [stack.enter_context(redis.Redis(HOST, standalone + each, db=5)) for each in offsets]
+            clients = [
+                stack.enter_context(redis.Redis(HOST, standalone + each, 5, password)) for each in offsets
+            ]
             return [client.incr("count") for client in clients]
 
-    assert counts(range(3)) == [1, 2, 3]
+    assert counts(range(3), None) == [1, 2, 3]
     call(port, "CONFIG", "REWRITE")
+    call(standalone, "CONFIG", "SET", "requirepass", "shared")
+    access = Access(("shared",))
     with socket.create_server((HOST, standalone + 3)):
         assert "cluster_state:ok, 5 nodes" in run(*up, "--replicas", 4)
     assert counts([4, 5]) == [4, 5]
-    until("five voters", lambda: b"cluster_voters:5" in call(port, "CLUSTER", "INFO"))
+    until("five voters", lambda: b"cluster_voters:5" in call(port, "CLUSTER", "INFO", access=access))
     assert "5 nodes stopped" in run("down", "--dir", folder)
 
-    assert run(*up, "--replicas", 2).count("spare") >= 2
-    until("three voters", lambda: b"cluster_voters:3" in call(port, "CLUSTER", "INFO"))
+    output = run(*up, "--replicas", 2)
+    assert output.count("spare") >= 2
+    assert ":PASSWORD@" in url_in(output)
+    until("three voters", lambda: b"cluster_voters:3" in call(port, "CLUSTER", "INFO", access=access))
     assert counts([0, 1, 2, 4, 5]) == [6, 7, 8, 9, 10]
     until("the Sentinel port", lambda: unsharded.sentinel_problem((HOST, sentinel + 5), Access()) == "")
     found = Sentinel([(HOST, sentinel + 5)])
-    with found.sentinels[0], found.master_for("mymaster", db=5) as primary:
+    with found.sentinels[0], found.master_for("mymaster", db=5, password="shared") as primary:
         assert primary.get("count") == b"10"
     run("down", "--dir", folder)
     assert running_nodes(folder) == []
