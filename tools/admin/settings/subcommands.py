@@ -11,11 +11,12 @@ from typing import Annotated
 
 import typer
 
-from starling.tools.admin.access import with_access
+from starling.tools.admin.access import read_secret, with_access
 from starling.tools.admin.checks.settings import OVERRIDDEN, deviations, differing, drift
 from starling.tools.admin.client import Access, AdminError, ServerError, parse_address, show
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.settings.change import Changes
+from starling.tools.admin.settings.rotation import Rotation
 from starling.tools.admin.settings.state import DIRECTIVE, USER, Entries, parse_values, read_shared
 from starling.tools.admin.settings.values import are_equal, describe, printable, shown, title
 from starling.tools.admin.subcommands import EntryNode
@@ -204,6 +205,45 @@ def function_delete(
     with _session(where, access) as changes:
         changes.apply("FUNCTION", "DELETE", name)
         changes.conclude(f"Deleted the library {name}")
+
+
+@app.command("rotate-password")
+@with_access
+def rotate_password(
+    where: EntryNode,
+    name: Annotated[str, typer.Argument(metavar="[USER]", help="Whose password to change.")] = "default",
+    file: Annotated[
+        Path | None,
+        typer.Option(
+            "--new-password-file", help="File with the new password. Defaults to a prompt or stdin."
+        ),
+    ] = None,
+    retire: Annotated[
+        bool, typer.Option("--retire", help="Remove all other passwords, once clients use the new one.")
+    ] = False,
+    *,
+    access: Access,
+) -> None:
+    """Add a new password beside the old one, and later retire the old one."""
+    password = _new_password(file)
+    with _session(where, access, save=True) as changes:
+        rotation = Rotation(changes, name, password)
+        if retire:
+            rotation.retire_others()
+            changes.conclude(f"Retired the other passwords of the user {printable(name)}")
+        else:
+            rotation.add()
+            changes.conclude(f"Added a password to the user {printable(name)}")
+            say("The old one stays valid. When all clients have the new one, repeat this with --retire.")
+
+
+def _new_password(file: Path | None) -> str:
+    if file is None and sys.stdin.isatty():
+        return str(typer.prompt("New password", hide_input=True, confirmation_prompt=True))
+    password = read_secret(file) if file else sys.stdin.read().rstrip("\r\n")
+    if not password.strip() or "\n" in password or "\r" in password:
+        raise AdminError(f"{file or 'stdin'} must be readable and hold one line: the new password")
+    return password
 
 
 def _shared(changes: Changes, kind: str) -> Entries:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 import pytest
 
 from starling.cluster.session.acl.member import MEMBER, renewed
 from tests.cluster.node.migration.moving import Moving
+from tests.cluster.node.replication.shard import KEY
+from tests.cluster.node.replication.unsharded import Unsharded
 from tests.support.local import Local
 
 pytestmark = pytest.mark.slow
@@ -57,3 +61,51 @@ def test_a_running_move_outlasts_the_permissions_that_started_it():
     assert moving.source.call("ACL", "SETUSER", "default", "-replconf") == b"OK"
     moving.speed_up()
     moving.complete()
+
+
+ADMIN = ("admin", "on", ">pw", "+@all", "~*", "&*")
+SHARED = ("CLUSTER", "SHARED")
+
+
+def as_admin(cluster, host, *args):
+    with closing(cluster.client(host.host)) as client:
+        assert client.call("AUTH", "admin", "pw") == b"OK"
+        return client.call(*args)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        ("CONFIG", "SET", "requirepass", "new"),
+        ("ACL", "SETUSER", "default", "reset"),
+        ("ACL", "DELUSER", "repl"),
+        ("CONFIG", "SET", "masterauth", "wrong"),
+    ],
+    ids=" ".join,
+)
+def test_links_stay_up_and_are_made_again_after_the_first_shared_change(change):
+    cluster = Unsharded()
+    primary, replication = cluster.primary, cluster.primary.node.replication
+
+    def call(*args):
+        return as_admin(cluster, primary, *args)
+
+    def reconnect():
+        assert call("CLIENT", "KILL", "TYPE", "replica") == 2
+        cluster.until(lambda: len(replication.replicas) == 2, 5000)
+        cluster.settle()
+
+    for host in cluster.hosts:
+        for rules in (ADMIN, ("repl", "on", ">old", "+replconf", "+psync")):
+            assert host.call("ACL", "SETUSER", *rules) == b"OK"
+    assert cluster.replica.call("CONFIG", "SET", "masteruser", "repl", "masterauth", "old") == b"OK"
+    reconnect()
+    links = list(replication.replicas)
+    assert call(*SHARED, *change) in (b"OK", 1)
+    assert call("RPUSH", KEY, "a") == 1
+    cluster.run(1100)
+    assert replication.replicas == links
+    assert all(link.ack_offset >= replication.written_offset for link in links)
+    reconnect()
+    assert call("RPUSH", KEY, "b") == 2
+    assert call("ACL", "LOG") == []
