@@ -26,7 +26,7 @@ WAIT = ("--wait", f"--timeout={TIMEOUT_S}s")
 
 VALUES = {
     "image": {"repository": REPOSITORY, "tag": TAG, "pullPolicy": "Never"},
-    "config": {"cluster-write-acks": 1, "cluster-settle-ms": 1000},
+    "config": {"cluster-write-acks": 1, "cluster-write-acks-timeout-ms": 4000, "cluster-settle-ms": 1000},
     "resources": {"requests": {"cpu": "50m"}, "limits": {"memory": "1Gi"}},
     "readinessProbe": {"periodSeconds": 1},
 }
@@ -60,6 +60,7 @@ class Release:
 
     def upgrade(self, *settings: str) -> None:
         self.helm("upgrade", NAME, CHART, "--reuse-values", f"--set={','.join(settings)}", *WAIT)
+        vars(self).pop("password", None)
 
     def create_secret(self, name: str, content: dict[str, str]) -> None:
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": content}
@@ -120,8 +121,10 @@ class Release:
         return [[pods[owner], *(pods[row[0]] for row in live if row[3] == owner)] for owner in owners]
 
     @contextmanager
-    def writing(self) -> Iterator[Callable[[], dict[str, Any]]]:
-        """Runs writer.py in a pod. Yields a function that returns the writer's next report."""
+    def writing(self) -> Iterator[Callable[..., dict[str, Any]]]:
+        """Runs writer.py in a pod. Yields a function that returns the writer's next report, and can give it
+        a new password.
+        """
         defaults = yaml.safe_load((CHART / "values.yaml").read_text())
         container = {
             "name": "writer",
@@ -141,8 +144,8 @@ class Release:
         command = self.kubernetes.inside("kubectl", self._scope, "exec", "--stdin", "writer", "--", *python)
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
 
-            def report() -> dict[str, Any]:
-                print(file=process.stdin, flush=True)
+            def report(password: str = "") -> dict[str, Any]:
+                print(password, file=process.stdin, flush=True)
                 assert select.select([process.stdout], [], [], TIMEOUT_S)[0], "writes keep failing"
                 return json.loads(process.stdout.readline())
 

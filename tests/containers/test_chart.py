@@ -119,6 +119,8 @@ def test_directives_of_every_yaml_type_are_written_as_in_redis_conf(render):
         ("podAntiAffinity=hard", "podAntiAffinity"),
         ("config.requirepass=secret", "config.requirepass cannot be set"),
         ("config.requirepass-file=/secret", "config.requirepass-file cannot be set"),
+        ("auth.existingSecret=mine,auth.password=new", "edit that Secret"),
+        ("auth.password=two\nlines", "password"),
         ("config.cluster-write-acks=2", "higher than replicas"),
         ("shards=1", "shards"),
         ("unsharded=true,shards=4", "has one shard"),
@@ -149,6 +151,24 @@ def test_the_job_scales_before_pods_are_removed_and_after_its_release_is_applied
     output = run_script(render(shards=4)["Job"], tmp_path, **variables)
     command = "starling scale cache-starling.shop.svc.cluster.local:6379 --shards 4 --replicas 1 --nodes 8"
     assert output.startswith(f"{command} {wait} " if wait else "This release removes no pods")
+
+
+@pytest.mark.parametrize(
+    ("passwords", "is_applied", "steps"),
+    [
+        ({"NEXT_PASSWORD": "old"}, False, []),
+        ({"NEXT_PASSWORD": "new"}, False, ["add"]),
+        ({"SECOND_PASSWORD": "new"}, True, ["add", "retire"]),
+        ({}, True, ["retire"]),
+    ],
+)
+def test_the_job_retires_passwords_only_after_its_release_is_applied(
+    render, tmp_path, passwords, is_applied, steps
+):
+    manifests = render()
+    variables = passwords | (applied_variables(manifests) if is_applied else {})
+    output = run_script(manifests["Job"], tmp_path, REDISCLI_AUTH="old", **variables)
+    assert re.findall(r"python - (\w+)", output) == steps
 
 
 ON_DELETE = {"updateStrategy": "OnDelete"}
@@ -256,6 +276,7 @@ def test_an_upgrade_from_the_first_chart_changes_nothing_in_the_statefulset(rend
     releases.unpack(releases.FIRST_SELF_MANAGING, tmp_path, "deploy")
     values = {"resources": {"limits": {"memory": "1Gi"}}}
     old = render(chart=tmp_path / "deploy/helm/starling", **values)
+    values |= {"auth": {"mountPassword": None}}  # --reuse-values leaves out the later defaults.
     new = render("cache", "shop", "--is-upgrade", **values)["StatefulSet"]["spec"]
     default = {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}}
     assert new == old["StatefulSet"]["spec"] | default
@@ -274,11 +295,11 @@ def test_the_zone_comes_from_the_values_or_the_label_or_the_node_name(render, tm
 def test_an_existing_secret_has_the_password_unless_that_is_turned_off(render, enabled):
     manifests = render(auth={"enabled": enabled, "existingSecret": "2026", "passwordKey": "1"})
     sources = [
-        variable["valueFrom"].get("secretKeyRef")
+        variable.get("valueFrom", {}).get("secretKeyRef")
         for kind in ("StatefulSet", "Job")
         for variable in pod_of(manifests[kind])["containers"][0]["env"]
     ]
-    keys = ["cluster-secret"] if enabled is False else ["cluster-secret", "1"]
+    keys = ["cluster-secret"] if enabled is False else ["cluster-secret", "1", "second-password"]
     assert "Secret" not in manifests
     assert {(each["name"], each["key"]) for each in sources if each} == {("2026", key) for key in keys}
     assert ("protected-mode no" in config_of(manifests)) == (enabled is False)

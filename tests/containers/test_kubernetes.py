@@ -6,7 +6,10 @@ Most tests share one release, and each leaves it with three shards.
 
 from __future__ import annotations
 
+import json
 import os
+import re
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from itertools import chain
 
@@ -99,6 +102,64 @@ def test_pods_are_restricted_and_secrets_are_on_no_command_line(release):
     assert secret not in visible
 
 
+def accepted(release, *passwords):
+    """Returns those of the passwords that the pods accept, and checks that the pods agree."""
+    (found,) = {
+        tuple(each for each in passwords if release.cli(pod, "AUTH", each).startswith("OK"))
+        for pod in release.pods()
+    }
+    return found
+
+
+@contextmanager
+def undisturbed(release, report):
+    """Checks that a block restarts no pod, reconnects no replica and fails no write."""
+
+    def counts():
+        stats = [re.findall(r"sync_\w+:\d+", release.cli(pod, "INFO", "stats")) for pod in release.pods()]
+        assert all(stats)
+        return release.pods(), stats, report()["failed"]
+
+    report()
+    before = counts()
+    yield
+    assert counts() == before
+
+
+def rotate_password(release, report):
+    old, new = release.password, "the-new-password"
+    with undisturbed(release, report):
+        release.upgrade(f"auth.password={new}", f"auth.secondPassword={old}")
+        assert (release.password, accepted(release, old, new)) == (new, (old, new))
+        report(new)
+        release.upgrade("auth.secondPassword=")
+        assert accepted(release, old, new) == (new,)
+
+
+def test_a_password_rotation_disturbs_nothing(release, report):
+    rotate_password(release, report)
+    assert release.password not in release.diagnosis() + str(release.get("pods,configmaps,events"))
+    # Any change to a pod makes the kubelet refresh its files, which otherwise takes a minute.
+    release.kubectl("annotate", "pod", f"{NAME}-0", "refresh=now")
+    wait_for(
+        "the file", lambda: "stable" in release.exec("starling", "status", "localhost:6379", check=False)
+    )
+
+
+@long
+def test_restarts_keep_both_passwords_and_a_rollback_restores_the_old_one(release, report):
+    old, new = release.password, "a-regretted-password"
+    release.upgrade(f"auth.password={new}", f"auth.secondPassword={old}")
+    first, second, _ = (pods[1] for pods in release.shards())
+    release.delete(f"pod/{first}", f"pvc/data-{second}", f"pod/{second}")
+    wait_until_recovered(release)
+    assert accepted(release, old, new) == (old, new)
+    release.helm("rollback", NAME, *WAIT)
+    release.password = old
+    assert accepted(release, old, new) == (old,)
+    assert_nothing_is_lost(report)
+
+
 def test_scaling_to_five_shards_and_back_restarts_no_pod(release, report):
     pods, secret = release.pods(), release.get("secret", NAME)["data"]
     release.upgrade("shards=5")
@@ -136,6 +197,8 @@ def setting(release, directive):
 
 def test_a_rolling_upgrade_spares_a_last_copy_and_after_the_repair_replaces_every_pod(release, report):
     pods, shards = release.pods(), release.shards()
+    # The edited value has to replace this earlier one.
+    assert release.cli(f"{NAME}-0", "CLUSTER", "SHARED", "CONFIG", "SET", "slowlog-max-len", "66") == "OK"
     broken, survivor = break_lower_pod(release)
     with pytest.raises(AssertionError, match=f"last live copy of a shard: {survivor}"):
         release.upgrade("config.slowlog-max-len=77", "checkJob.timeoutSeconds=1")
@@ -216,6 +279,8 @@ def test_unsharded_loses_no_write_of_a_plain_client(unsharded, has_volumes):
 
         wait_for("three voters", is_replaced)
         assert_nothing_is_lost(report)
+        if not has_volumes:
+            rotate_password(release, report)
 
         pods = release.pods()
         release.upgrade("config.slowlog-max-len=77")
@@ -280,8 +345,11 @@ print([cluster.incr(key) for key in "abc"], len(cluster.get_primaries()))
         tls = "tls.enabled=true,tls.authClients=true,tls.existingSecret=certificate"
         release.install(f"--set={tls},auth.existingSecret=mine")
         assert release.exec("python", "-c", client) == "[1, 1, 1] 3"
+        rotated = {"stringData": {"password": "new", "second-password": "two words $HOME"}}
+        release.kubectl("patch", "secret", "mine", f"--patch={json.dumps(rotated)}")
         release.upgrade("shards=4")
         assert release.exec("python", "-c", client) == "[2, 2, 2] 4"
+        assert release.exec("python", "-c", client.replace("two words $HOME", "new")) == "[3, 3, 3] 4"
         assert f"maxmemory {HALF_OF_LIMIT}" in release.exec("cat", "/etc/starling/starling.conf")
     finally:
         print(release.diagnosis())

@@ -1,7 +1,7 @@
 """A redis-py application that runs in a pod and keeps writing new keys: `writer.py HOST PORT CLIENT_CLASS`.
 
 For each line on its standard input, it waits until writes to all shards succeed, reads back every key whose
-write was acknowledged, and prints the result as JSON.
+write was acknowledged, and prints the result as JSON. A line that is not empty is its new password.
 """
 
 import itertools
@@ -36,12 +36,15 @@ class Writer:
         cluster = None
         for number in itertools.count():
             try:
-                cluster = cluster or connect()
+                # New connections show whether the password is still valid.
+                cluster = cluster if cluster and number % STREAK else connect()
                 cluster.set(f"key:{number}", number)
                 self.acknowledged.append(number)
                 self.streak += 1
-            except ERRORS:
+            except ERRORS as error:
                 cluster = None
+                if self.streak:
+                    print(repr(error), file=sys.stderr)
                 self.failed += 1
                 self.streak = 0
                 time.sleep(0.1)
@@ -67,5 +70,6 @@ class Writer:
 if __name__ == "__main__":
     writer = Writer()
     threading.Thread(target=writer.run, daemon=True).start()
-    for _ in sys.stdin:
+    for line in sys.stdin:
+        os.environ["REDISCLI_AUTH"] = line.strip() or os.environ["REDISCLI_AUTH"]
         print(json.dumps(writer.verify()), flush=True)

@@ -27,6 +27,12 @@ config:
 auth:
   # With false, clients need no password. The cluster bus keeps its secret.
   enabled: true
+  # The clients' password. If empty, the release keeps its current one. A change restarts no pod.
+  password: ""
+  # Another valid password, such as the old one during a rotation. Its key in the Secret is second-password.
+  secondPassword: ""
+  # Mounts the password in the pods, so that `kubectl exec POD -- starling` follows a change.
+  mountPassword: true
   # A Secret with the clients' password and the cluster bus secret. If empty, the chart generates one at
   # install and keeps it across upgrades. Tools that use `helm template`, such as Argo CD, need this value.
   existingSecret: ""

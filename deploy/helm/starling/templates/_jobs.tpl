@@ -35,6 +35,15 @@ spec:
                 echo "Install a second release, and copy the data with starling backup and starling restore." >&2
                 exit 1
               fi
+              passwords() {
+                [ -n "$REDISCLI_AUTH" ] || return 0
+                python - "$1" {{ include "starling.host" . }} {{ include "starling.port" . }}{{ if .Values.tls.enabled }} /tls{{ end }} <<'END'
+              {{- .Files.Get "files/passwords.py" | trim | nindent 14 }}
+              END
+              }
+              if [ "${NEXT_PASSWORD:-$REDISCLI_AUTH}$SECOND_PASSWORD$NEXT_SECOND_PASSWORD" != "$REDISCLI_AUTH" ]; then
+                passwords add
+              fi
               {{- $job.script | trim | nindent 14 }}
           {{- /* Argo CD runs PreSync hooks at the first install too, when none of these exist. */}}
           env:
@@ -43,12 +52,18 @@ spec:
               valueFrom: {configMapKeyRef: {name: {{ $name }}, key: {{ . }}, optional: true}}
             {{- end }}
             {{- if include "starling.hasPassword" . }}
-            - name: REDISCLI_AUTH
+            {{- $secret := include "starling.secretName" . }}
+            {{- $key := .Values.auth.passwordKey }}
+            {{- $sources := dict "REDISCLI_AUTH" (list $secret $key) "SECOND_PASSWORD" (list $secret "second-password") }}
+            {{- if not .Values.auth.existingSecret }}
+            {{- $_ := set $sources "NEXT_PASSWORD" (list (print $name "-next") $key) }}
+            {{- $_ := set $sources "NEXT_SECOND_PASSWORD" (list (print $name "-next") "second-password") }}
+            {{- end }}
+            {{- range $variable, $source := $sources }}
+            - name: {{ $variable }}
               valueFrom:
-                secretKeyRef:
-                  name: {{ include "starling.secretName" . | quote }}
-                  key: {{ quote .Values.auth.passwordKey }}
-                  optional: true
+                secretKeyRef: {name: {{ first $source | quote }}, key: {{ last $source | quote }}, optional: true}
+            {{- end }}
             {{- end }}
           resources: {{- toYaml .Values.scaleJob.resources | nindent 12 }}
           {{- if .Values.tls.enabled }}

@@ -1,5 +1,5 @@
 {{- /*
-Sets the cluster's shape and waits for it. Helm runs the Job before and after it applies a release: a cluster
+Sets the cluster's shape and passwords. Helm runs the Job before and after it applies a release: a cluster
 must shrink before its pods are deleted, and can grow only after the new ones exist.
 
 The Job compares its own release with the applied one at run time, because a rollback reuses manifests that were
@@ -9,16 +9,18 @@ Argo CD runs it only after a sync. Its releases have no revision, so the Job wou
 values as applied, and wait for a cluster that needs that sync. The check Job drains the pods instead.
 */}}
 {{- define "starling.scaleScript" -}}
+scale() {
+  {{ include "starling.scaleCommand" . }} "$@" --timeout {{ int .Values.scaleJob.timeoutSeconds }}
+}
 if [ "$APPLIED_CHECKSUM" = {{ include "starling.checksum" . }} ]; then
   {{- /* With OnDelete, broken pods are replaced only after the upgrade has ended. */}}
-  wait={{ if ne (toString .Values.updateStrategy) "OnDelete" }}--wait{{ end }}
+  scale{{ if ne (toString .Values.updateStrategy) "OnDelete" }} --wait{{ end }}
+  passwords retire
 elif [ "${APPLIED_PODS:-0}" -gt {{ include "starling.pods" . }} ]; then
-  wait=--wait-drained
+  scale --wait-drained
 else
   echo "This release removes no pods, so the shape is set after it has been applied."
-  exit 0
 fi
-exec {{ include "starling.scaleCommand" . }} $wait --timeout {{ int .Values.scaleJob.timeoutSeconds }}
 {{- end }}
 apiVersion: batch/v1
 kind: Job

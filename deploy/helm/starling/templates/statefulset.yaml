@@ -1,6 +1,7 @@
 {{- $name := include "starling.name" . }}
 {{- $secret := include "starling.secretName" . | quote }}
 {{- $selector := include "starling.selector" . | fromYaml }}
+{{- $mountsPassword := and (include "starling.hasPassword" .) .Values.auth.mountPassword }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -85,6 +86,9 @@ spec:
                 secretKeyRef: {name: {{ $secret }}, key: {{ quote $.Values.auth.passwordKey }}}
             {{- end }}
             {{- end }}
+            {{- if $mountsPassword }}
+            - {name: STARLING_AUTH_FILE, value: /etc/starling/password}
+            {{- end }}
             - name: STARLING_CLUSTER_SECRET
               valueFrom:
                 secretKeyRef: {name: {{ $secret }}, key: {{ quote .Values.auth.clusterSecretKey }}}
@@ -121,6 +125,10 @@ spec:
               - configMap: {name: {{ $name }}, items: [{key: shape.conf, path: shape.conf}]}
               - downwardAPI:
                   items: [{path: starling.conf, fieldRef: {fieldPath: "metadata.annotations['starling/config']"}}]
+              {{- if $mountsPassword }}
+              {{- /* Unlike the environment, a file follows the Secret. 288 is mode 0440. */}}
+              - secret: {name: {{ $secret }}, items: [{key: {{ quote .Values.auth.passwordKey }}, path: password, mode: 288}]}
+              {{- end }}
         {{- if not .Values.persistence.enabled }}
         - {name: data, emptyDir: {}}
         {{- end }}
