@@ -13,6 +13,9 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/replicatio
 
 from __future__ import annotations
 
+from io import BytesIO
+
+from starling.protocol.resp.large_bulks import IncomingBulk, is_large
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import MULTIBULK_MAX, read_ahead
 from starling.protocol.values import value
@@ -152,12 +155,20 @@ class CommandStream:
         self._args: list[bytes] = []
         self._args_bytes = 0
         """How many bytes of an incomplete command are already parsed, so that they are not parsed again."""
+        self._large: IncomingBulk | None = None
+        """The current argument if it is large. Only its header and CRLF are then in `_data`."""
+        self._raw: BytesIO | None = None
+        """The stream from the start of the current command, if `_data` lacks one of its arguments."""
 
     def feed(self, data: bytes) -> None:
         """Buffers bytes received from the primary, for next() to parse."""
         if self._at:
             del self._data[: self._at]
             self._at = 0
+        if self._raw is not None:
+            self._raw.write(data)
+            self._data += data if self._large is None else data[self._large.take(data) :]
+            return
         self._data += data
         self._parsed = read_ahead(self._data, len(data))
         if self._parsed:
@@ -187,17 +198,32 @@ class CommandStream:
             line, position = found
             if not line.startswith(b"$"):
                 raise PsyncError(f"Protocol error: expected '$', got '{line[:1].decode('latin-1')}'")
-            end = position + _number(line[1:], BULK_BYTES_MAX)
+            end = position + _number(line[1:], BULK_BYTES_MAX) if self._large is None else position
             if len(self._data) < end + 2:
+                if is_large(end - position):
+                    self._begin_large(position, end)
                 return None
-            argv.append(bytes(self._data[position:end]))
+            argv.append(bytes(self._data[position:end]) if self._large is None else self._large.value())
+            self._large = None
             position = end + 2
             self._args_bytes = position - start
         self._args = []
         return self._taken(argv, position)
 
+    def _begin_large(self, start: int, end: int) -> None:
+        if self._raw is None:
+            self._raw = BytesIO()
+            self._raw.write(self._data[self._at :])
+        self._large = IncomingBulk(end - start)
+        self._large.take(self._data[start:end])
+        del self._data[start:end]
+
     def _taken(self, argv: list[bytes], end: int) -> tuple[list[bytes], bytes]:
-        raw = bytes(self._data[self._at : end])
+        if self._raw is None:
+            raw = bytes(self._data[self._at : end])
+        else:
+            self._raw.truncate(self._raw.tell() - (len(self._data) - end))
+            raw, self._raw = self._raw.getvalue(), None
         self._at = end
         return argv, raw
 

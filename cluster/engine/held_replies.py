@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass
 
+from starling.protocol.resp.large_bulks import References
+
 # A MIGRATE source recognises these two errors by their first words (UNCONFIRMED in migrate.py), also
 # across releases, so their text must not change.
 WRITE_TIMEOUT_ERROR = (
@@ -48,22 +50,26 @@ class HeldReplies:
     __slots__ = ("_queue", "size_bytes")
 
     def __init__(self) -> None:
-        self._queue: deque[tuple[bytes | bytearray, AckRequirement | None]] | None = None
+        self._queue: deque[tuple[bytes | bytearray, AckRequirement | None, References]] | None = None
         """Created on first use, because even an empty deque takes 600 bytes."""
         self.size_bytes = 0
 
-    def add(self, data: bytes | bytearray, requirement: AckRequirement | None) -> None:
+    def add(
+        self, data: bytes | bytearray, requirement: AckRequirement | None, references: References
+    ) -> None:
         """Queues an encoded reply until the replica acknowledgement described by `requirement` has arrived.
         If that is None, the reply waits only for the replies ahead of it.
         """
         if self._queue is None:
             self._queue = deque()
-        self._queue.append((data, requirement))
-        self.size_bytes += len(data)
+        self._queue.append((data, requirement, references))
+        self.size_bytes += len(data) + references.size_bytes
 
-    def take(self, acknowledged: int, confirmed: int, read_lease_ends_ms: int, now_ms: int) -> bytearray:
+    def take(
+        self, acknowledged: int, confirmed: int, read_lease_ends_ms: int, now_ms: int, references: References
+    ) -> bytearray:
         """Removes and returns the queued replies that may be sent now. A reply past its deadline is replaced
-        with an error.
+        with an error. Their large strings are added to `references`.
 
         Each reply waits until the in-sync replicas (those eligible for promotion) reach its replication
         offset:
@@ -78,7 +84,7 @@ class HeldReplies:
         out = bytearray()
         queue = self._queue
         while queue:
-            data, requirement = queue[0]
+            data, requirement, large = queue[0]
             if requirement is None:
                 may_send = True
             elif requirement.writes:
@@ -87,11 +93,12 @@ class HeldReplies:
                 safe = acknowledged if requirement.redirects else confirmed
                 may_send = requirement.offset <= safe and requirement.request_ms <= read_lease_ends_ms
             if may_send or requirement is None:
+                references.extend(len(out), large)
                 out += data
             elif now_ms >= requirement.deadline_ms:
                 out += WRITE_TIMEOUT_ERROR if requirement.writes else READ_TIMEOUT_ERROR
             else:
                 break
             queue.popleft()
-            self.size_bytes -= len(data)
+            self.size_bytes -= len(data) + large.size_bytes
         return out

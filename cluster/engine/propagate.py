@@ -14,7 +14,8 @@ from collections.abc import Callable
 
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
-from starling.protocol.resp.primitives import encode_command
+from starling.protocol.resp.large_bulks import command_pieces, has_large
+from starling.protocol.resp.primitives import add_bytes, encode_command
 
 _MULTI = encode_command([b"MULTI"])
 _EXEC = encode_command([b"EXEC"])
@@ -107,10 +108,22 @@ class Propagation:
                 all_targets |= targets
             self._feed(_MULTI, pending[0][0], all_targets & allowed)
         for database, argv, targets in pending:
-            if targets & allowed:
+            if not targets & allowed:
+                continue
+            if has_large(argv):
+                self._feed_pieces(command_pieces(argv), database, targets & allowed)
+            else:
                 self._feed(encode_command(argv), database, targets & allowed)
         if wraps:
             self._feed(_EXEC, pending[-1][0], all_targets & allowed)
+
+    def _feed_pieces(self, pieces: list[bytes], database: int, targets: int) -> None:
+        self._feed(pieces[0], database, targets)
+        for piece in pieces[1:]:
+            self._feed(piece, database, targets & _REPLICAS)
+            # The AOF buffer's feed() could put a timestamp inside the command.
+            if targets & _AOF and self._aof_buffer.is_open:
+                add_bytes(self._aof_buffer.pending, piece)
 
     def _feed(self, data: bytes, database: int, targets: int) -> None:
         if targets & _REPLICAS:

@@ -6,9 +6,8 @@ from starling.protocol.psync cimport CommandStream
 @cython.final
 cdef class PrimaryLink:
     cdef CommandStream _stream
-    cdef list _batch
-    cdef bytearray _raw
-    cdef Py_ssize_t _batch_bytes
+    cdef list _batch, _raw
+    cdef Py_ssize_t _batch_bytes, _raw_bytes
     cdef tuple _transaction
     cdef dict __dict__
 

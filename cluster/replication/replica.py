@@ -36,6 +36,7 @@ from starling.protocol.psync import (
     TryLater,
     parse_psync_reply,
 )
+from starling.protocol.resp.large_bulks import join_small
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.values import value
 
@@ -182,10 +183,11 @@ class PrimaryLink:
         self._payload: Payload | None = None
         self._stream = CommandStream()
         self._batch: list[list[bytes]] = []
-        self._raw = bytearray()
+        self._raw: list[bytes] = []
+        self._raw_bytes = 0
         self._batch_bytes = 0
         self._marker = b"", 0
-        self._transaction: tuple[list[list[bytes]], bytearray] | None = None
+        self._transaction: tuple[list[list[bytes]], list[bytes]] | None = None
         self._acked_ms = 0
         self._awake_ms = self._stalled_at_ms = self._drained_ms = now_ms
         self._ack_requested = False
@@ -526,14 +528,16 @@ class PrimaryLink:
         if self._transaction is not None:
             self._in_transaction(name, argv, raw)
         elif name == b"multi":
-            self._transaction = ([], bytearray(raw))
+            self._transaction = ([], [raw])
         else:
+            self._raw.append(raw)
+            self._raw_bytes += len(raw)
             if name == b"replconf":
                 if [each.lower() for each in argv[1:2]] == [b"getack"]:
                     self._ack_requested = True
                 elif slot_records.is_record(argv):
                     self._batch.append(argv)
-                    self._batch_bytes = len(self._raw) + len(raw)
+                    self._batch_bytes = self._raw_bytes
                 elif argv[-1].startswith(SHARDING_COUNTS):
                     self._replication.sharding_counts = argv[-1]
                 elif self._replication.awaited_marker and argv[-1].startswith(
@@ -542,26 +546,26 @@ class PrimaryLink:
                     self._marker = argv[-1], len(self._batch)
             elif name in (b"publish", b"spublish") and self._replication.node_id:
                 # A cluster member gets the message over the bus.
-                self._replication.published_offset = self._replication.offset + len(self._raw) + len(raw)
+                self._replication.published_offset = self._replication.offset + self._raw_bytes
             elif name not in (b"ping", b""):
                 self._batch.append(argv)
-                self._batch_bytes = len(self._raw) + len(raw)
-            self._raw += raw
+                self._batch_bytes = self._raw_bytes
 
     def _in_transaction(self, name: bytes, argv: list[bytes], raw: bytes) -> None:
         # Apply the whole transaction at its EXEC, so that no client sees part of it and no offset points
         # inside it.
         assert self._transaction is not None
         commands, held = self._transaction
-        held += raw
+        held.append(raw)
         if name not in (b"exec", b"discard"):
             commands.append(argv)
             return
+        self._raw += held
+        self._raw_bytes += sum(map(len, held))
         if name == b"exec":
             # Keep MULTI and EXEC for the AOF, so that a crash cannot leave half of the transaction there.
             self._batch += [[b"MULTI"], *commands, [b"EXEC"]]
-            self._batch_bytes = len(self._raw) + len(held)
-        self._raw += held
+            self._batch_bytes = self._raw_bytes
         self._transaction = None
 
     def _flush(self) -> None:
@@ -570,9 +574,9 @@ class PrimaryLink:
             offset = replication.offset + self._batch_bytes if self._batch else replication.written_offset
             self._effects.append(Apply(self._batch, offset, *self._marker))
             self._batch, self._marker = [], (b"", 0)
-        if self._raw:
-            self._replication.feed_verbatim(bytes(self._raw))
-            self._raw = bytearray()
+        for piece in join_small(self._raw):
+            self._replication.feed_verbatim(piece)
+        self._raw, self._raw_bytes = [], 0
 
     def _acknowledge(self, now_ms: int) -> None:
         self._acked_ms = now_ms

@@ -27,6 +27,7 @@ from starling.cluster.replication.primary import ONLINE, Replica, Replicas
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Position
 from starling.protocol.psync import CommandStream, Continue, FullResync
+from starling.protocol.resp.large_bulks import join_small
 from starling.protocol.resp.primitives import encode_command
 
 NO_ID = "0" * 40
@@ -269,14 +270,15 @@ class Replication:
         if len(self._outgoing) == 1:
             self.on_outgoing()
 
-    def take_outgoing(self) -> bytes:
+    def take_outgoing(self) -> list[bytes]:
         """Moves the stream's new bytes into the backlog, which feeds the replicas, and returns them."""
-        data = b"".join(self._outgoing)
+        pieces = join_small(self._outgoing)
         self._outgoing.clear()
-        if self.backlog is not None and data:
-            self.backlog.append(data)
+        if self.backlog is not None and pieces:
+            for piece in pieces:
+                self.backlog.append(piece)
             self.trim_backlog()
-        return data
+        return pieces
 
     def trim_backlog(self) -> None:
         """Drops backlog data that exceeds `repl-backlog-size` and has been sent to every replica."""

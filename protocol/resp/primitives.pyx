@@ -8,6 +8,10 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes
 from cpython.long cimport PyLong_AsLongLongAndOverflow
 from libc.string cimport memcpy
 
+from starling.protocol.resp.large_bulks import LARGE_BYTES
+
+cdef Py_ssize_t large_bytes = LARGE_BYTES
+
 cdef extern from "Python.h":
     ctypedef struct PyByteArrayObject:
         Py_ssize_t ob_alloc, ob_exports
@@ -82,7 +86,7 @@ cpdef bint add_bulks(bytearray out, object values) except -1:
     cdef char* at
     cdef list items = <list>values if isinstance(values, list) else list(values)
     for value in items:
-        if type(value) is not bytes:
+        if type(value) is not bytes or PyBytes_GET_SIZE(value) >= large_bytes:
             return False
         size += bulk_size(PyBytes_GET_SIZE(value))
     at = extend(out, size)

@@ -1,6 +1,7 @@
 cimport cython
 
 from starling.protocol.resp.fast_reader cimport joined, read_arguments, read_length, read_plain
+from starling.protocol.resp.large_bulks cimport is_large
 
 
 cdef class Limits:
@@ -14,6 +15,7 @@ cdef class RequestReader:
     cdef public object on_pipeline
     cdef list _ready, _argv
     cdef bytearray _buffer
+    cdef object _large
     cdef Py_ssize_t _position, _missing, _bulk_size, _taken
     cdef bint _split
 

@@ -13,6 +13,7 @@ import hiredis
 from starling.protocol.integers import parse_integer
 from starling.protocol.resp.fast_reader import joined, read_arguments, read_length, read_plain
 from starling.protocol.resp.inline import split_args
+from starling.protocol.resp.large_bulks import IncomingBulk, is_large
 from starling.protocol.resp.types import ErrorReply, Reply
 
 
@@ -65,6 +66,7 @@ class RequestReader:
         "_argv",
         "_buffer",
         "_bulk_size",
+        "_large",
         "_missing",
         "_position",
         "_ready",
@@ -95,6 +97,8 @@ class RequestReader:
         self._argv: list[bytes] = []
         self._missing = 0
         self._bulk_size = -1
+        self._large: IncomingBulk | None = None
+        """The current argument if it is large. Only its CRLF then passes through the buffer."""
         self._taken = 0
 
     @property
@@ -116,8 +120,12 @@ class RequestReader:
             if self._taken + buffered + len(data) > self.limits.query_buffer_bytes:
                 raise QueryBufferExceeded("Protocol error: query buffer limit exceeded")
             self._split = True
-            rest = self._bulk_size - buffered
-            end = self._resume(data, rest) if self.authenticated and 0 <= rest <= len(data) - 2 else 0
+            if self._large is None:
+                rest = self._bulk_size - buffered
+                end = self._resume(data, rest) if self.authenticated and 0 <= rest <= len(data) - 2 else 0
+            else:
+                end = self._large.take(data)
+                self._taken += end
         if end < len(data):
             self._buffer += data[end:] if end else data
 
@@ -227,8 +235,15 @@ class RequestReader:
                     return None
             start, size = self._position, self._bulk_size
             if len(self._buffer) < start + size + 2:
+                if is_large(size):
+                    self._large, self._bulk_size = IncomingBulk(size), 0
+                    self._advance(start + self._large.take(self._buffer[start:]))
                 return None
-            self._argv.append(joined(self._buffer, start, start + size, b"", 0))
+            if self._large is None:
+                self._argv.append(joined(self._buffer, start, start + size, b"", 0))
+            else:
+                self._argv.append(self._large.value())
+                self._large = None
             self._advance(start + size + 2)
             self._bulk_size = -1
             self._missing -= 1

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from starling.protocol.doubles import format_double
 from starling.protocol.resp.builder import add_built
+from starling.protocol.resp.large_bulks import References, is_large
 from starling.protocol.resp.primitives import add_bulk, add_bulks, add_header, add_integer, add_line, add_ok
 from starling.protocol.resp.types import (
     LATER,
@@ -31,11 +32,17 @@ from starling.protocol.resp.types import (
 )
 
 
-def encode(value: Reply, protocol: int, out: bytearray) -> None:
-    """Appends a reply to `out` in RESP `protocol` (2 or 3). Raises TypeError if it is not a Reply."""
+def encode(value: Reply, protocol: int, out: bytearray, references: References | None = None) -> None:
+    """Appends a reply to `out` in RESP `protocol` (2 or 3). Raises TypeError if it is not a Reply.
+
+    If `references` is given, large strings may be added to it instead of being copied.
+    """
     kind = type(value)
     if kind is bytes:
-        add_bulk(out, value)  # type: ignore[arg-type]  # cast() would be a call for each value
+        if is_large(len(value)) and references is not None:  # type: ignore[arg-type]
+            _encode_reference(value, out, references)  # type: ignore[arg-type]
+        else:
+            add_bulk(out, value)  # type: ignore[arg-type]  # cast() would be a call for each value
     elif kind is int:
         add_integer(out, value)  # type: ignore[arg-type]
     elif value is OK:
@@ -45,25 +52,31 @@ def encode(value: Reply, protocol: int, out: bytearray) -> None:
     elif value is None:
         add_line(out, b"_" if protocol == 3 else b"$", b"" if protocol == 3 else b"-1")
     elif kind is list:
-        _encode_list(value, protocol, out)  # type: ignore[arg-type]
+        _encode_list(value, protocol, out, references)  # type: ignore[arg-type]
     elif not add_built(out, value):
-        _encode_other(value, protocol, out)
+        _encode_other(value, protocol, out, references)
 
 
-def _encode_other(value: Any, protocol: int, out: bytearray) -> None:
+def _encode_reference(value: bytes, out: bytearray, references: References) -> None:
+    add_header(out, b"$", len(value))
+    references.add(len(out), value)
+    out += b"\r\n"
+
+
+def _encode_other(value: Any, protocol: int, out: bytearray, references: References | None) -> None:
     """Encodes the less common types. Those that data commands return are tested before the table lookup."""
     kind = type(value)
     if kind is float:
         _encode_double_text(format_double(value), protocol, out)
     elif kind is Push:
         add_header(out, b">" if protocol == 3 else b"*", len(value))
-        _encode_items(value, protocol, out)
+        _encode_items(value, protocol, out, references)
     elif kind is MapReply:
         _map_header(len(value) // 2, protocol, out)
-        _encode_items(value, protocol, out)
+        _encode_items(value, protocol, out, references)
     elif kind is SetReply:
         add_header(out, b"~" if protocol == 3 else b"*", len(value))
-        _encode_items(value, protocol, out)
+        _encode_items(value, protocol, out, references)
     elif kind is dict:
         _encode_map(value, protocol, out)
     elif value is NULL_ARRAY:
@@ -76,26 +89,23 @@ def _encode_bulk(value: bytes, _protocol: int, out: bytearray) -> None:
     add_bulk(out, value)
 
 
-def _encode_items(items: list[Reply], protocol: int, out: bytearray) -> None:
+def _encode_items(items: list[Reply], protocol: int, out: bytearray, references: References | None) -> None:
     if add_bulks(out, items):
         return
     for item in items:
-        if type(item) is bytes:
-            add_bulk(out, item)
-        else:
-            encode(item, protocol, out)
+        encode(item, protocol, out, references)
 
 
-def _encode_list(value: list[Reply], protocol: int, out: bytearray) -> None:
+def _encode_list(value: list[Reply], protocol: int, out: bytearray, references: References | None) -> None:
     add_header(out, b"*", len(value))
-    _encode_items(value, protocol, out)
+    _encode_items(value, protocol, out, references)
 
 
 def _encode_repeated(value: Repeated, protocol: int, out: bytearray) -> None:
     written = value.written.get(protocol)
     if written is None:
         written = value.written[protocol] = bytearray()
-        _encode_list(value, protocol, written)
+        _encode_list(value, protocol, written, None)
     out += written
 
 
@@ -115,7 +125,7 @@ def _encode_map(value: dict[bytes, Reply], protocol: int, out: bytearray) -> Non
 
 def _encode_batch(value: Batch, protocol: int, out: bytearray) -> None:
     out += b"*%d\r\n" % value.replies
-    _encode_items(value, protocol, out)
+    _encode_items(value, protocol, out, None)
 
 
 def _encode_error(value: ErrorReply, _protocol: int, out: bytearray) -> None:
@@ -153,7 +163,7 @@ def _encode_verbatim(value: Verbatim, protocol: int, out: bytearray) -> None:
 def _encode_attributed(value: Attributed, protocol: int, out: bytearray) -> None:
     if protocol == 3:
         out += b"|%d\r\n" % (len(value.attributes) // 2)
-        _encode_items(value.attributes, protocol, out)
+        _encode_items(value.attributes, protocol, out, None)
     encode(value.reply, protocol, out)
 
 

@@ -257,4 +257,4 @@ class EngineHarness:
         The first call creates the replication backlog, so earlier writes are not included.
         """
         self.replication._create_backlog()
-        return bytes(self.replication.take_outgoing())
+        return b"".join(self.replication.take_outgoing())

@@ -13,6 +13,7 @@ from starling.cluster.server.slot_stats cimport SlotStats
 from starling.cluster.session.session cimport Session
 from starling.cluster.store.clock cimport Clock
 from starling.protocol.resp.builder cimport ReplyBuilder
+from starling.protocol.resp.large_bulks cimport References, is_large
 from starling.protocol.resp.primitives cimport new_buffer, trimmed
 from starling.protocol.resp.reader cimport RequestReader
 from starling.protocol.resp.writer cimport encode
@@ -35,7 +36,10 @@ cdef class ClientConnection:
     cdef OutputLimit _output_limit
     cdef WriteAcks _acks
     cdef HeldReplies _held
-    cdef bytearray _out, _awaiting_stream
+    cdef bytearray _out
+    cdef References _references
+    cdef list _awaiting_stream
+    cdef Py_ssize_t _awaiting_bytes
     cdef object _origin, _link_write, _link_unsent_bytes
     cdef bint _is_limited, _was_connected, _waiting, _resumed
     cdef long long _bytes_unread, _began_offset, _slice_ends_ns, _unsent_before_bytes, _replied_bytes
@@ -50,12 +54,15 @@ cdef class ClientConnection:
     cpdef received(self, bytes data)
     @cython.locals(began_ns=cython.longlong, context=Context, out=bytearray)
     cpdef _process(self)
-    @cython.locals(reply_bytes_max=cython.longlong, is_limited=cython.bint, start=Py_ssize_t)
+    @cython.locals(reply_bytes_max=cython.longlong, is_limited=cython.bint, start=Py_ssize_t, size=Py_ssize_t)
     cdef _serve_all(self, bytearray out)
     cdef bytearray _adopt(self, ReplyBuilder reply, bytearray out)
     @cython.locals(size=Py_ssize_t)
-    cdef _encode(self, object reply, bytearray out)
+    cdef _encode(self, object reply, bytearray out, References references)
+    cdef bint _reply(self, object reply, list argv, bytearray out, References references) except -1
     cpdef deliver(self, object value)
     cpdef write(self, object data)
+    cdef _write_replies(self, bytearray out, References references)
+    cdef _await_stream(self, object data)
     cpdef unsent_bytes(self)
     cpdef output_bytes(self)

@@ -35,6 +35,7 @@ from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.protocol.resp.builder import ReplyBuilder
+from starling.protocol.resp.large_bulks import References, is_large
 from starling.protocol.resp.primitives import new_buffer, trimmed
 from starling.protocol.resp.reader import Limits, ProtocolError, QueryBufferExceeded, RequestReader
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
@@ -75,6 +76,7 @@ class ClientConnection:
 
     __slots__ = (
         "_acks",
+        "_awaiting_bytes",
         "_awaiting_stream",
         "_began_offset",
         "_bytes_unread",
@@ -90,6 +92,7 @@ class ClientConnection:
         "_out",
         "_output_limit",
         "_reader",
+        "_references",
         "_replied_bytes",
         "_resumed",
         "_slice_ends_ns",
@@ -120,6 +123,8 @@ class ClientConnection:
         self._is_limited = False
         """Whether the client is one of the registry's UnauthenticatedClients."""
         self._out: bytearray | None = None
+        self._references = References()
+        """The large strings of the replies in `_out`."""
         self._waiting = False
         self._resumed = False
         self._bytes_unread = 0
@@ -129,7 +134,8 @@ class ClientConnection:
         self._slice_ends_ns = 0
         self._unsent_before_bytes = 0
         self._held = HeldReplies()
-        self._awaiting_stream = bytearray()
+        self._awaiting_bytes = 0
+        self._awaiting_stream: list[bytes | bytearray] = []
         """Encoded replies that are held back until all writes executed so far have been sent to the
         replicas.
         """
@@ -255,16 +261,15 @@ class ClientConnection:
 
     def deliver(self, value: Reply) -> None:
         """Sends a push message or a delayed reply, after the replies that are already queued."""
+        if self._out is not None and not self._held.size_bytes:
+            encode(value, self.session.protocol, self._out, self._references)
+            return
+        out, references = bytearray(), References()
+        encode(value, self.session.protocol, out, references)
         if self._held.size_bytes:
-            data = bytearray()
-            encode(value, self.session.protocol, data)
-            self._held.add(data, None)
-        elif self._out is not None:
-            encode(value, self.session.protocol, self._out)
+            self._held.add(out, None, references)
         else:
-            out = bytearray()
-            encode(value, self.session.protocol, out)
-            self.write(out)
+            self._write_replies(out, references)
 
     def close(self) -> None:
         """Closes the connection after sending all pending replies."""
@@ -309,11 +314,7 @@ class ClientConnection:
             if len(data) >= self._clients.reply_bytes_max and not self.check_output(len(data)):
                 return
             if self._clients.is_stream_due and self.session.kind is not _REPLICA:
-                if self._awaiting_stream:
-                    self._awaiting_stream += data
-                else:
-                    self._clients.wait_for_stream(self)
-                    self._awaiting_stream = data if type(data) is bytearray else bytearray(data)
+                self._await_stream(data)
                 return
             self._traffic.writes += 1
             self._traffic.bytes_written += len(data)
@@ -323,18 +324,39 @@ class ClientConnection:
             if self._link_unsent_bytes():
                 self.check_output()
 
+    def _write_replies(self, out: bytearray, references: References) -> None:
+        """Writes a buffer together with its large strings, which leaves `references` empty."""
+        if not references.size_bytes:
+            self.write(out)
+        elif self.check_output(len(out) + references.size_bytes):
+            for piece in references.take_pieces(out):
+                self.write(piece)
+        else:
+            references.clear()
+
+    def _await_stream(self, data: bytes | bytearray) -> None:
+        pieces = self._awaiting_stream
+        if not pieces:
+            self._clients.wait_for_stream(self)
+        if pieces and type(pieces[-1]) is bytearray and not is_large(len(data)):
+            pieces[-1] += data
+        else:
+            pieces.append(data)
+        self._awaiting_bytes += len(data)
+
     def send_after_stream(self) -> None:
         """Writes the replies that were held back until the preceding writes had been sent to the replicas.
         Then closes the connection if that was requested meanwhile, as by QUIT.
         """
-        data, self._awaiting_stream = self._awaiting_stream, bytearray()
-        self.write(data)
+        pieces, self._awaiting_stream, self._awaiting_bytes = self._awaiting_stream, [], 0
+        for piece in pieces:
+            self.write(piece)
         if self.session.close_after_reply and not self._held.size_bytes:
             self.close()
 
     def unsent_bytes(self) -> int:
         """Returns how many written bytes have not been sent yet."""
-        return self._link_unsent_bytes() + len(self._awaiting_stream) if self._link is not None else 0
+        return self._link_unsent_bytes() + self._awaiting_bytes if self._link is not None else 0
 
     def socket_state(self) -> SocketState:
         return self._link.socket_state() if self._link is not None else SocketState()
@@ -411,7 +433,7 @@ class ClientConnection:
             # Drop the arguments: they would keep a written value in memory even after its key is evicted.
             context: Context = self.session.context
             context.argv = []
-        self.write(out)
+        self._write_replies(out, self._references)
         if self._is_limited or not self.session.authenticated:
             self._update_limits()
         if self.session.close_after_reply:
@@ -448,6 +470,7 @@ class ClientConnection:
         session = self.session
         engine = self._engine
         reader = self._reader
+        references = self._references
         reply_bytes_max = self._clients.reply_bytes_max
         is_limited = self._is_limited
         while (argv := reader.next()) is not None:
@@ -461,8 +484,9 @@ class ClientConnection:
                 start = len(out)
                 if type(reply) is ReplyBuilder and not out:
                     self._out = out = self._adopt(reply, out)
-                self._encode(reply, out)
-                if len(out) >= reply_bytes_max and not self._check_reply(out, start):
+                self._encode(reply, out, references)
+                size = len(out) + references.size_bytes
+                if size >= reply_bytes_max and not self._check_reply(out, references, start):
                     return
             if is_limited and not self._check_limited(out):
                 return
@@ -475,16 +499,17 @@ class ClientConnection:
     def _check_limited(self, out: bytearray) -> bool:
         """Like _check_reply(), after a request of a client that may still be unauthenticated."""
         self._reader.authenticated = self.session.authenticated
-        return len(out) <= UNCOUNTED_BYTES or self._check_reply(out, len(out))
+        return len(out) <= UNCOUNTED_BYTES or self._check_reply(out, self._references, len(out))
 
-    def _check_reply(self, out: bytearray, start: int) -> bool:
+    def _check_reply(self, out: bytearray, references: References, start: int) -> bool:
         """Enforces the output limits after a reply has been encoded into `out` from index `start`. Returns
         whether the client is still connected, and otherwise discards `out`.
         """
         is_whole = start < len(out) and counts_in_full(self.session.last_command, out[start])
-        if self.check_output(len(out), len(out) - start if is_whole else 0):
+        if self.check_output(len(out) + references.size_bytes, len(out) - start if is_whole else 0):
             return True
         out.clear()
+        references.clear()
         return False
 
     def _adopt(self, reply: ReplyBuilder, out: bytearray) -> bytearray:
@@ -497,12 +522,12 @@ class ClientConnection:
         self._slot_stats.add(self.session.slot, 0, 0, len(large))
         return large
 
-    def _encode(self, reply: Reply, out: bytearray) -> None:
+    def _encode(self, reply: Reply, out: bytearray, references: References) -> None:
         """Appends the reply to the current request to `out`, and counts it for CLUSTER SLOT-STATS."""
-        size = len(out)
-        encode(reply, self.session.protocol, out)
+        size = len(out) + references.size_bytes
+        encode(reply, self.session.protocol, out, references)
         if self._slot_stats.is_enabled:
-            self._slot_stats.add(self.session.slot, 0, 0, len(out) - size)
+            self._slot_stats.add(self.session.slot, 0, 0, len(out) + references.size_bytes - size)
 
     def _serve_holding(self, out: bytearray) -> None:
         """Executes buffered requests like _serve_all(), but holds back each reply that must wait until
@@ -518,7 +543,7 @@ class ClientConnection:
                     self._wait()
                     return
                 self._resumed = False
-            elif reply is not NO_REPLY and not self._reply(reply, argv, out):
+            elif reply is not NO_REPLY and not self._reply(reply, argv, out, self._references):
                 return
             if is_limited and not self._check_limited(out):
                 return
@@ -545,20 +570,22 @@ class ClientConnection:
         finally:
             batch.is_filling = False
 
-    def _reply(self, reply: Reply, argv: list[bytes], out: bytearray) -> bool:
+    def _reply(self, reply: Reply, argv: list[bytes], out: bytearray, references: References) -> bool:
         """Encodes a reply into `out`. A reply that must wait for replica acks is held back instead. So are
         all replies after it, to preserve their order. Returns False if the reply exceeded an output limit.
         """
         acks, now_ms = self._acks, self._clients.host.world.now_ms()
         need = acks.requirement_for(self.session, argv, reply, self._began_offset, now_ms)
         is_held = need is not None or self._held.size_bytes > 0
-        data = bytearray() if is_held else out
-        start = len(data)
-        self._encode(reply, data)
-        if len(data) >= self._clients.reply_bytes_max and not self._check_reply(data, start):
+        if is_held:
+            out, references = bytearray(), References()
+        start = len(out)
+        self._encode(reply, out, references)
+        size = len(out) + references.size_bytes
+        if size >= self._clients.reply_bytes_max and not self._check_reply(out, references, start):
             return False
         if is_held:
-            self._held.add(data, need)
+            self._held.add(out, need, references)
             acks.wait(self)
         return True
 
@@ -570,10 +597,13 @@ class ClientConnection:
         now_ms = self._clients.host.world.now_ms()
         was_full = self._held.size_bytes >= HELD_BYTES_PAUSE
         ends_ms = sys.maxsize if abort else now_ms
-        data = self._held.take(acks.acknowledged, acks.confirmed, acks.read_lease_ends_ms(), ends_ms)
+        references = References()
+        data = self._held.take(
+            acks.acknowledged, acks.confirmed, acks.read_lease_ends_ms(), ends_ms, references
+        )
         if data:
             self._clients.host.before_reply()
-            self.write(data)
+            self._write_replies(data, references)
         if self._held.size_bytes:
             return
         acks.forget(self)
@@ -594,18 +624,18 @@ class ClientConnection:
         else:
             text = b"-ERR %s\r\n" % str(error).encode("latin-1")
             if self._held.size_bytes:
-                self._held.add(text, None)
+                self._held.add(text, None, References())
             else:
                 out += text
             self._clients.host.log("verbose", f"{error} from client: {address}")
 
     def _deliver_late(self, reply: Reply) -> None:
-        out = bytearray()
+        out, references = bytearray(), References()
         if self._acks.is_on or self._held.size_bytes:
-            self._reply(reply, self.session.context.argv, out)
+            self._reply(reply, self.session.context.argv, out, references)
         else:
-            self._encode(reply, out)
-        self.write(out)
+            self._encode(reply, out, references)
+        self._write_replies(out, references)
 
     def _finished(self, reply: Reply) -> None:
         """Sends the reply of a blocked request and unblocks the connection. May be called while requests of

@@ -5,7 +5,7 @@ from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.store.clock cimport Clock
 
 cdef int _READING, _WRITING, _BATCHES_MAX
-cdef Py_ssize_t _MERGE_BYTES_MAX, _SENT_BYTES_MAX, _CYCLE_BYTES_MAX
+cdef Py_ssize_t _MERGE_BYTES_MAX, _SENT_BYTES_MAX, _LARGE_SENT_BYTES_MAX, _CYCLE_BYTES_MAX
 
 
 @cython.final

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from starling.cluster.node.os.readiness import READING, WRITING, new_poll_set
 from starling.cluster.node.os.sockets import addresses
 from starling.cluster.node.os.tls import reason_of
-from starling.cluster.node.os.transmit import READ_BYTES, ready_in, receive, send
+from starling.cluster.node.os.transmit import READ_BYTES, SEND_BYTES, ready_in, receive, send
 from starling.cluster.node.world import Endpoint
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState
@@ -41,6 +41,10 @@ when all output waits until the batch ends.
 """
 _SENT_BYTES_MAX = 4 << 20
 """The most bytes sent to one connection at a time, so that a fast reader cannot starve other connections."""
+_LARGE_SENT_BYTES_MAX = SEND_BYTES
+"""The same limit within one large write, which many clients may be reading at once. The replication stream
+consists of small writes, so it stays ahead of them.
+"""
 _SOON_MS = 1
 _GRACE_S = 1.0
 _RETRY_S = 0.5
@@ -284,6 +288,8 @@ class SocketLink:
             while queue and left > 0:
                 if len(queue) > 1 and not self._taken_bytes:
                     self._join_first()
+                if len(queue[0]) > _LARGE_SENT_BYTES_MAX:
+                    left = min(left, _LARGE_SENT_BYTES_MAX)
                 sent = self._send(queue[0], self._taken_bytes)
                 left -= sent
                 self._queued_bytes -= sent

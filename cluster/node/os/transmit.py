@@ -11,6 +11,7 @@ from typing import Final
 from starling.cluster.node.os.readiness import PollSet
 
 READ_BYTES: Final = 1 << 16
+SEND_BYTES: Final = 1 << 19
 _EVENTS = 256
 
 
@@ -25,5 +26,8 @@ def receive(descriptor: int) -> bytes:
 
 
 def send(descriptor: int, data: bytes | bytearray, start: int) -> int:
-    """Sends data[start:] and returns the bytes accepted. Raises OSError, including BlockingIOError."""
-    return os.write(descriptor, memoryview(data)[start:] if start else data)
+    """Sends up to SEND_BYTES of data[start:] and returns the bytes accepted. Raises OSError, including
+    BlockingIOError.
+    """
+    is_whole = not start and len(data) <= SEND_BYTES
+    return os.write(descriptor, data if is_whole else memoryview(data)[start : start + SEND_BYTES])

@@ -36,9 +36,10 @@ cdef extern from * nogil:
 
 cdef enum:
     EVENTS = 256
-    SENT_BYTES_MAX = 0x7FFFF000  # macOS refuses a size above INT_MAX.
+    SENT_BYTES_MAX = 1 << 19
 
 READ_BYTES = 1 << 16
+SEND_BYTES = SENT_BYTES_MAX
 
 cdef object EPOLL = getattr(select, "epoll", None)
 

@@ -29,7 +29,7 @@ def test_there_is_no_stream_until_a_replica_connects() -> None:
     replication = primary()
     replication.feed(SET)
     assert not replication.feeds_anyone()
-    assert (replication.offset, replication.take_outgoing()) == (0, b"")
+    assert (replication.offset, b"".join(replication.take_outgoing())) == (0, b"")
 
 
 def test_the_first_replica_starts_a_history_with_a_new_id() -> None:
@@ -48,11 +48,11 @@ def test_select_precedes_the_first_write_and_each_database_change() -> None:
     replication.feed(SET)
     replication.feed(SET, 3)
     expected = SELECT_0 + SET + SET + encode_command([b"SELECT", b"3"]) + SET
-    assert replication.take_outgoing() == expected
+    assert b"".join(replication.take_outgoing()) == expected
     assert replication.offset == len(expected)
     replication.full_sync_started()
     replication.feed(SET, 3)
-    assert replication.take_outgoing() == encode_command([b"SELECT", b"3"]) + SET
+    assert b"".join(replication.take_outgoing()) == encode_command([b"SELECT", b"3"]) + SET
 
 
 def test_database_is_the_one_that_the_stream_selected() -> None:
@@ -152,7 +152,7 @@ def test_a_replica_forwards_the_stream_with_the_same_offsets() -> None:
     replication.adopt("a" * 40, 500)
     sub_replica = attached(replication)
     replication.feed_verbatim(SET)
-    assert replication.take_outgoing() == SET
+    assert b"".join(replication.take_outgoing()) == SET
     assert replication.offset == 500 + len(SET)
     assert replication.answer_psync(sub_replica, "a" * 40, 501)[0] == Continue("a" * 40)
 
@@ -172,19 +172,19 @@ def test_replicas_are_pinged_periodically() -> None:
     replication.tick(10_000)
     attached(replication)
     replication.tick(19_900)
-    assert replication.take_outgoing() == b""  # the period does not restart when a replica connects
+    assert b"".join(replication.take_outgoing()) == b""  # the period does not restart when a replica connects
     replication.tick(20_000)
     replication.tick(20_100)
-    assert replication.take_outgoing() == SELECT_0 + encode_command([b"PING"])
+    assert b"".join(replication.take_outgoing()) == SELECT_0 + encode_command([b"PING"])
     replication.tick(30_000)
-    assert replication.take_outgoing() == encode_command([b"PING"])
+    assert b"".join(replication.take_outgoing()) == encode_command([b"PING"])
     # During a manual failover, a PING would move the offset that the replica must reach.
     replication.offset_frozen = True
     replication.tick(40_000)
-    assert replication.take_outgoing() == b""
+    assert b"".join(replication.take_outgoing()) == b""
     replication.offset_frozen = False
     replication.tick(40_100)
-    assert replication.take_outgoing() == encode_command([b"PING"])
+    assert b"".join(replication.take_outgoing()) == encode_command([b"PING"])
 
 
 def test_the_backlog_is_freed_after_repl_backlog_ttl() -> None:

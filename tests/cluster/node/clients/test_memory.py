@@ -49,7 +49,9 @@ def test_a_no_evict_client_is_not_evicted() -> None:
     exempt.send(HALF_A_REQUEST + b"x" * 100_000)
     assert not exempt.is_closed
     assert other.is_closed  # It was the only evictable client.
-    assert exempt.send(b"x" * 100_000 + b"\r\nCLIENT NO-EVICT OFF\r\n", 100).endswith(b"+OK\r\n")
+    assert exempt.send(b"x" * 100_000 + b"\r\n", 100).endswith(b"x\r\n")
+    assert exempt.send(b"CLIENT NO-EVICT OFF\r\n") == b"+OK\r\n"
+    assert not exempt.is_closed
     exempt.send(HALF_A_REQUEST + b"x" * 100_000)
     assert exempt.is_closed
 

@@ -134,3 +134,11 @@ def test_a_write_is_retried_after_enobufs(world: OsWorld, monkeypatch: pytest.Mo
         client.sendall(b"x")
         run_until(world, lambda: bool(select.select([client], [], [], 0)[0]))
         assert client.recv(1) == b"x"
+
+
+def test_a_large_write_is_sent_in_steps(world: OsWorld) -> None:
+    end = Recorder()
+    with ExitStack() as stack:
+        connected(world, stack, [end])
+        end.link.write(bytes(10 << 20))
+        assert end.link.unsent_bytes() >= 9 << 20
