@@ -12,6 +12,7 @@ import os
 import stat
 import threading
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from pathlib import Path
 
 from starling.cluster.node.os.descriptors import open_file, read_file
@@ -19,6 +20,7 @@ from starling.cluster.node.os.system import swap_names, sync_file
 from starling.cluster.node.world import SYNCED
 
 _WRITE_OR_CREATE = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC
+_LARGE_FILE_BYTES = 1 << 20
 
 
 class OsFiles:
@@ -125,7 +127,8 @@ class OsFiles:
             sync_file(file.fileno())
 
     def rename(self, old: str, new: str) -> None:
-        Path(old).rename(new)
+        with _freed_in_thread(new):
+            Path(old).rename(new)
         sync_folder(Path(new).parent)
 
     def make_folder(self, name: str) -> None:
@@ -135,7 +138,7 @@ class OsFiles:
             sync_folder(path.parent)
 
     def remove(self, name: str) -> None:
-        with contextlib.suppress(FileNotFoundError):
+        with contextlib.suppress(FileNotFoundError), _freed_in_thread(name):
             _file(name).unlink()
 
     def enter(self, folder: str) -> str:
@@ -151,6 +154,18 @@ class OsFiles:
             return False
         self._locks.append(handle)
         return True
+
+
+@contextlib.contextmanager
+def _freed_in_thread(name: str) -> Iterator[None]:
+    """Keeps a large file open while it is deleted or replaced, and then closes it on a thread. The last
+    reference frees a file's blocks and cached pages, which takes long for an AOF or RDB file.
+    """
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(OSError):
+            if _file(name).stat().st_size >= _LARGE_FILE_BYTES:
+                stack.callback(run_in_thread, partial(os.close, os.open(name, os.O_RDONLY)))
+        yield
 
 
 def _swap_in(spare: str, name: str, data: bytes, *, durable: bool) -> None:
@@ -190,12 +205,12 @@ def temporary_path(path: Path, pid: int) -> Path:
     return path.with_name(f"temp-{pid}{path.suffix}")
 
 
-def run_in_thread(fsync: Callable[[], None]) -> None:
-    """Runs an fsync on a thread, or inline if none can start: a pause is better than a skipped fsync."""
+def run_in_thread(work: Callable[[], None]) -> None:
+    """Runs file I/O on a thread, or inline if none can start: a pause is better than a skipped fsync."""
     try:
-        threading.Thread(target=fsync, name="fsync", daemon=True).start()
+        threading.Thread(target=work, name="fsync", daemon=True).start()
     except (RuntimeError, MemoryError):
-        fsync()
+        work()
 
 
 def _sync(name: str) -> None:

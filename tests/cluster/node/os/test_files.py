@@ -148,3 +148,18 @@ def test_a_background_fsync_of_a_synced_file_does_not_use_up_the_reserve(
             filler.write(bytes(1 << 22))
         files.replace(name, text, durable=True)
         assert files.read(name) == text
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_large_file_is_freed_on_a_thread(tmp_path: Path, monkeypatch, is_replaced: bool) -> None:
+    large, small, jobs = tmp_path / "large", tmp_path / "small", []
+    large.write_bytes(bytes(2 << 20))
+    small.touch()
+    monkeypatch.setattr("starling.cluster.node.os.files.run_in_thread", jobs.append)
+    if is_replaced:
+        OsFiles().rename(str(small), str(large))
+    OsFiles().remove(str(large))
+    assert not large.exists()
+    (close,) = jobs
+    assert os.fstat(*close.args).st_size == 2 << 20
+    close()
