@@ -144,7 +144,8 @@ class Server:
     - `dirty` counts changes since the last snapshot.
     - `in_transfer` holds the keys of a running MIGRATE. Requests that access one are postponed.
     - `exports_slots` is true while a slot migration streams writes to another node.
-    - `slot_maps` caches the replies of CLUSTER SLOTS and CLUSTER SHARDS.
+    - `slot_maps` caches the replies of CLUSTER SLOTS and CLUSTER SHARDS, and `command_entries` those of
+      COMMAND and COMMAND DOCS.
     - `near_limit` is true while memory use is close to `maxmemory`. A write must then first call
       `perform_evictions`, which returns False if it cannot free enough memory. `is_oom` keeps that outcome
       for scripts, because nothing may be evicted inside a request.
@@ -167,6 +168,7 @@ class Server:
         "awaits_in_sync_replicas",
         "clock",
         "cluster_events",
+        "command_entries",
         "core",
         "databases",
         "dirty",
@@ -247,6 +249,7 @@ class Server:
         self.aof_buffer = AofBuffer(clock, has_timestamps=options.aof_timestamp_enabled)
         self.slot_state = ReplicatedSlotState(core, replication, self.aof_buffer)
         self.slot_stats = SlotStats()
+        self.command_entries: dict[object, dict[object, Reply]] = {}
         self.slot_maps: dict[object, tuple[object, Reply]] = {}
         self.exports_slots = False
         self.in_transfer: set[bytes] = set()

@@ -43,6 +43,12 @@ class BigNumber(bytes):
     __slots__ = ()
 
 
+class Encoded(bytes):
+    """A reply that is already in the client's RESP version. Only for a context that `encodes_replies`."""
+
+    __slots__ = ()
+
+
 class SetReply(list["Reply"]):
     """A RESP3 set; an array in RESP2."""
 

@@ -21,6 +21,7 @@ from starling.protocol.resp.types import (
     Batch,
     BigNumber,
     DoubleText,
+    Encoded,
     ErrorReply,
     MapReply,
     Push,
@@ -109,6 +110,17 @@ def _encode_repeated(value: Repeated, protocol: int, out: bytearray) -> None:
     out += written
 
 
+def encoded(value: Reply, protocol: int) -> Encoded:
+    """Returns a reply in the form that takes the least memory to keep and the least time to send."""
+    out = bytearray()
+    encode(value, protocol, out)
+    return Encoded(out)
+
+
+def _add_encoded(value: Encoded, _protocol: int, out: bytearray) -> None:
+    out += value
+
+
 def _map_header(pairs: int, protocol: int, out: bytearray) -> None:
     if protocol == 3:
         add_header(out, b"%", pairs)
@@ -175,6 +187,7 @@ def _encode_sentinel(value: object, _protocol: int, _out: bytearray) -> None:
 _ENCODERS: Final[dict[type, Callable[..., None]]] = {
     bytearray: _encode_bulk,
     Repeated: _encode_repeated,
+    Encoded: _add_encoded,
     Batch: _encode_batch,
     ErrorReply: _encode_error,
     bool: _encode_bool,

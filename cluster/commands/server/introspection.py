@@ -12,6 +12,7 @@ from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.spec.syntax import Argument
 from starling.protocol.glob import matcher
 from starling.protocol.resp.types import Reply, SetReply, Status
+from starling.protocol.resp.writer import encoded
 
 FLAGS = "LOADING STALE"
 ANY_ORDER = ("nondeterministic_output_order",)
@@ -30,7 +31,7 @@ KEY_NUMBER_FIELDS = {"range": ("lastkey", "keystep", "limit"), "keynum": ("keynu
          complexity=ALL_COMMANDS)  # fmt: skip
 def command_(ctx: Context) -> Reply:
     """Returns the arity, flags and key positions of all commands."""
-    return [describe(spec) for spec in ctx.server.runner.specs().values()]
+    return [_entry(ctx, describe, spec) for spec in ctx.server.runner.specs().values()]
 
 
 @command("COMMAND HELP", group="server", since="5.0.0", flags=FLAGS, acl="CONNECTION")
@@ -52,7 +53,8 @@ def command_info(ctx: Context, *names: bytes) -> Reply:
     """Returns the arity, flags and key positions of the given commands, or of all commands."""
     if not names:
         return command_(ctx)
-    return [None if spec is None else describe(spec) for spec in (_find(ctx, name) for name in names)]
+    found = (_find(ctx, name) for name in names)
+    return [None if spec is None else _entry(ctx, describe, spec) for spec in found]
 
 
 @command("COMMAND DOCS", "[command-name+]", group="server", since="7.0.0", flags=FLAGS, acl="CONNECTION",
@@ -60,7 +62,7 @@ def command_info(ctx: Context, *names: bytes) -> Reply:
 def command_docs(ctx: Context, *names: bytes) -> Reply:
     """Returns the documentation of the given commands, or of all commands."""
     found = (_find(ctx, name) for name in names) if names else ctx.server.runner.specs().values()
-    return {spec.name.encode(): document(spec) for spec in found if spec is not None}
+    return {spec.name.encode(): _entry(ctx, document, spec) for spec in found if spec is not None}
 
 
 @command("COMMAND LIST",
@@ -138,6 +140,16 @@ def _find(ctx: Context, name: bytes) -> CommandSpec | None:
     if spec is None or len(parts) == 1:
         return spec
     return spec.subcommands.get(parts[1]) if len(parts) == 2 else None
+
+
+def _entry(ctx: Context, build: Callable[[CommandSpec], Reply], spec: CommandSpec) -> Reply:
+    """Returns build(spec), cached because many clients ask for all commands whenever they connect."""
+    if not ctx.encodes_replies:
+        return build(spec)
+    entries = ctx.server.command_entries.setdefault((build, ctx.session.protocol), {})
+    if spec not in entries:
+        entries[spec] = encoded(build(spec), ctx.session.protocol)
+    return entries[spec]
 
 
 # COMMAND INFO

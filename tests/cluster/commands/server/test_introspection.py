@@ -3,7 +3,9 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.spec.command import COMMANDS
+from starling.protocol.resp.writer import encode
 from tests.support.engine_harness import EngineHarness
+from tests.support.local import Local
 
 
 def test_every_command_describes_itself() -> None:
@@ -78,3 +80,14 @@ def test_help_comes_from_the_declarations() -> None:
     assert isinstance(reply, list)
     assert reply[0] == b"CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
     assert b"SET <parameter> <value> [<parameter> <value> ...]" in reply
+
+
+@pytest.mark.parametrize("argv", [("COMMAND",), ("COMMAND", "DOCS"), ("COMMAND", "INFO", "get", "none")])
+def test_entries_are_built_once_for_each_protocol(argv, monkeypatch):
+    local, expected = Local(), {2: bytearray(), 3: bytearray()}
+    for protocol, out in expected.items():
+        local.call("HELLO", protocol)
+        encode(local.call(*argv), protocol, out)
+        assert local.raw(*argv) == out
+    monkeypatch.delattr("starling.cluster.commands.server.introspection._statuses")
+    assert local.raw(*argv) == expected[3]
