@@ -54,16 +54,33 @@ def cluster_slot_stats(ctx: Context, kind: bytes, *args: bytes) -> Reply:
         slots = sorted(slots, key=metric, reverse=is_descending)[:limit]
     else:
         raise CommandError(SYNTAX)
+    if ctx.encodes_replies:
+        return _reply(ctx, slots, metrics)
     return [[slot, {name: metric(slot) for name, metric in metrics.items()}] for slot in slots]
+
+
+def _reply(ctx: Context, slots: list[int], metrics: dict[bytes, _Metric]) -> Reply:
+    """Builds the reply without two objects per slot."""
+    out = ctx.reply()
+    out.array(len(slots))
+    for slot in slots:
+        out.array(2)
+        out.integer(slot)
+        out.map(len(metrics))
+        for name, metric in metrics.items():
+            out.bulk(name)
+            out.integer(metric(slot))
+    return out.finish()
 
 
 def _metrics(ctx: Context, slots: list[int], *, with_memory: bool = False) -> dict[bytes, _Metric]:
     """Returns a function from slot to value for each enabled metric, in the order of the reply."""
     databases, counters = [*filter(Keyspace.may_have_keys, ctx.server.databases)], ctx.server.slot_stats
 
-    def key_count(slot: int) -> int:
+    def total_count(slot: int) -> int:
         return sum([each.slot_count(slot) for each in databases])
 
+    key_count = databases[0].slot_count if len(databases) == 1 else total_count
     enabled = ctx.server.options.slot_metrics()
     metrics: dict[bytes, _Metric] = {b"key-count": key_count}
     if with_memory or "mem" in enabled:

@@ -3,6 +3,7 @@
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
+from starling.protocol.resp.writer import encoded
 from tests.support.local import Local
 
 
@@ -12,6 +13,7 @@ def test_slot_stats_reports_key_counts() -> None:
         local.call("SET", name, "v")
     counts = [[slot, {b"key-count": count}] for slot, count in ((0, 2), (1, 0), (2, 1))]
     assert local.call("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, 2) == counts
+    assert local.raw("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, 2) == encoded(counts, 2)
     fullest = local.call("CLUSTER", "SLOT-STATS", "ORDERBY", "key-count", "LIMIT", 3)
     assert fullest == [counts[0], counts[2], counts[1]]
     emptiest = local.call("CLUSTER", "SLOT-STATS", "ORDERBY", "KEY-COUNT", "ASC", "LIMIT", 1)
