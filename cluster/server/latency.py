@@ -10,7 +10,9 @@ Source: http://hdrhistogram.org and the output of redis-server 7.0.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Mapping
+from itertools import accumulate
 
 from starling.cluster.spec.options import ServerOptions
 
@@ -50,30 +52,35 @@ def round_duration(usec: int) -> int:
     return usec >> shift << shift
 
 
-def percentile_usec(durations: Mapping[int, int], percent: float) -> float:
-    """Returns the latency in microseconds at the given percentile, or the minimum if `percent` is 0.
+def cumulative(durations: Mapping[int, int]) -> tuple[list[int], list[int]]:
+    """Returns the durations in order, and for each the number of calls that took at most that long."""
+    ordered = sorted(durations)
+    return ordered, list(accumulate(map(durations.__getitem__, ordered)))
+
+
+def percentiles_usec(durations: Mapping[int, int], percents: Iterable[float]) -> list[float]:
+    """Returns the latency in microseconds at each percentile, or the minimum for 0.
     `durations` maps each duration to its number of calls, and must not be empty.
     """
-    if not percent:
-        return _lowest_ns(min(durations) * 1000) / 1000
-    wanted = max(1, int(percent / 100 * sum(durations.values()) + 0.5))
-    seen = usec = 0
-    for usec in sorted(durations):
-        seen += durations[usec]
-        if seen >= wanted:
-            break
-    return _highest_ns(usec * 1000) / 1000
+    ordered, calls = cumulative(durations)
+    found = []
+    for percent in percents:
+        index = bisect_left(calls, int(percent / 100 * calls[-1] + 0.5), hi=len(calls) - 1)
+        found.append((_highest_ns if percent else _lowest_ns)(ordered[index] * 1000) / 1000)
+    return found
 
 
 def buckets(durations: Mapping[int, int]) -> dict[int, int]:
     """Returns LATENCY HISTOGRAM's cumulative counts by bound in microseconds, without empty buckets."""
     found: dict[int, int] = {}
-    bucket_ns, seen = BUCKET_NS, 0
-    for usec in sorted(durations):
-        while usec * 1000 > _highest_ns(bucket_ns):
-            bucket_ns *= 2
-        seen += durations[usec]
-        found[_highest_ns(bucket_ns) // 1000] = seen
+    ordered, calls = cumulative(durations)
+    bucket_ns, start = BUCKET_NS, 0
+    while start < len(ordered):
+        bound_usec = _highest_ns(bucket_ns) // 1000
+        end = bisect_right(ordered, bound_usec)
+        if end > start:
+            found[bound_usec] = calls[end - 1]
+        bucket_ns, start = 2 * bucket_ns, end
     return found
 
 

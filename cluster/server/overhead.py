@@ -11,6 +11,9 @@ from starling.cluster.store.footprint import TABLE_SHARE_BYTES
 
 _EXPIRY, _REPLICA = attrgetter("expiry"), Kind.REPLICA
 
+MEASURED_CLIENTS_MAX = 64
+"""With more clients, their memory is as the cron measured it within the last second, as in Redis."""
+
 
 class Overhead(NamedTuple):
     """Memory overhead by purpose, in bytes.
@@ -41,10 +44,17 @@ def overhead(server: Server) -> Overhead:
     return Overhead(
         backlog=min(server.replication.stream_bytes(), server.options.repl_backlog_size),
         replicas=server.replication.surplus_bytes(),
-        clients=sum([each.memory_bytes() for each in server.sessions.values() if each.kind is not _REPLICA]),
+        clients=_client_bytes(server),
         append_only=len(server.aof_buffer.pending),
         tables=TABLE_SHARE_BYTES * entries,
         cluster_links=sum([SESSION_BYTES + link.unsent_bytes for link in server.host.bus_links()]),
         scripts=server.scripting.scripts.text_bytes,
         functions=sum(map(len, server.scripting.libraries.codes())),
     )
+
+
+def _client_bytes(server: Server) -> int:
+    if len(server.sessions) > MEASURED_CLIENTS_MAX:
+        clients = len(server.sessions) - len(server.replication.replicas)
+        return clients * SESSION_BYTES + server.statistics.client_excess_bytes
+    return sum([each.memory_bytes() for each in server.sessions.values() if each.kind is not _REPLICA])

@@ -54,6 +54,8 @@ class Statistics:
     acl_denials: Counter[str] = field(default_factory=Counter)
     """Denials by the reason that ACL LOG gives. As in Redis 7.4, CONFIG RESETSTAT keeps them."""
     connections: int = 0
+    client_excess_bytes: int = 0
+    """What all clients but replicas used beyond an idle client's memory, at the cron's last check."""
     validated_payloads: int = 0
     http_warning_minute: int = -1
     expired_fields: int = 0

@@ -5,7 +5,7 @@ Source: https://valkey.io/commands/client-kill/
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -58,13 +58,11 @@ class ClientFilter:
     def select(self, ctx: Context) -> list[Session]:
         """Returns the matching clients, in the order of `ids` if there are any."""
         sessions = ctx.server.sessions
-        return [
-            session
-            for session in map(sessions.get, self.ids or sessions)
-            if session is not None
-            and not (self.skips_me and session is ctx.session)
-            and all(predicate(session) for predicate in self.predicates.values())
-        ]
+        found: Iterable[Session] = filter(None, map(sessions.get, self.ids or sessions))
+        for predicate in self.predicates.values():
+            found = filter(predicate, found)
+        skipped = ctx.session if self.skips_me else None
+        return [session for session in found if session is not skipped]
 
 
 def parse_filter(ctx: Context, args: Sequence[bytes], *, kills: bool) -> ClientFilter:

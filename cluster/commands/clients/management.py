@@ -180,7 +180,7 @@ def client_info(ctx: Context) -> Reply:
 def client_list(ctx: Context, *args: bytes) -> Reply:
     """Lists the client connections, one per line."""
     sessions = parse_filter(ctx, args, kills=False).select(ctx)
-    return Verbatim(b"".join(describe(ctx, session) for session in sessions))
+    return Verbatim(b"".join([describe(ctx, session) for session in sessions]))
 
 
 @command(

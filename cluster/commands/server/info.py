@@ -9,14 +9,14 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from functools import lru_cache
-from operator import attrgetter, countOf
+from operator import attrgetter
 
 from starling.cluster.commands.server.info_text import info_text
+from starling.cluster.server.client_info import ClientCounts
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import Usage
-from starling.cluster.server.latency import percentile_usec
+from starling.cluster.server.latency import percentiles_usec
 from starling.cluster.server.overhead import overhead
-from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
@@ -25,8 +25,6 @@ from starling.protocol.resp.types import Reply, Verbatim
 
 Fields = dict[str, object]
 
-_KIND, _WAITING = attrgetter("kind"), attrgetter("waiting")
-_WATCHED, _IS_SENTINEL = attrgetter("watched"), attrgetter("origin.is_sentinel")
 _EXPIRED, _HITS, _MISSES = attrgetter("expired"), attrgetter("hits"), attrgetter("misses")
 _LOCAL_EXPIRIES = attrgetter("expiry.local")
 
@@ -90,18 +88,17 @@ def _tcp_port(ctx: Context) -> int:
 
 
 def _clients(ctx: Context) -> Fields:
-    sessions, watches, waiters = ctx.server.sessions.values(), ctx.server.watches, ctx.server.waiters
-    kinds = list(map(_KIND, sessions))
+    counts, watches, waiters = ClientCounts(ctx.server), ctx.server.watches, ctx.server.waiters
     return {
-        "connected_clients": len(sessions) - kinds.count(Kind.REPLICA) - sum(map(_IS_SENTINEL, sessions)),
+        "connected_clients": counts.connected,
         "cluster_connections": len(ctx.server.host.bus_links()),
         "maxclients": ctx.server.options.maxclients,
         "client_recent_max_input_buffer": 0,
         "client_recent_max_output_buffer": 0,
-        "blocked_clients": len(sessions) - countOf(map(_WAITING, sessions), None),
+        "blocked_clients": counts.blocked,
         "tracking_clients": len(ctx.server.tracking.clients),
-        "pubsub_clients": kinds.count(Kind.PUBSUB),
-        "watching_clients": sum(map(bool, map(_WATCHED, sessions))) if watches.sessions else 0,
+        "pubsub_clients": counts.pubsub,
+        "watching_clients": counts.watching,
         "clients_in_timeout_table": waiters.timed_count,
         "total_watched_keys": len(watches.sessions),
         "total_blocking_keys": waiters.key_count,
@@ -364,13 +361,13 @@ def _commandstats(ctx: Context) -> Fields:
 
 
 def _latencystats(ctx: Context) -> Fields:
-    percentiles = ctx.server.options.latency_tracking_info_percentiles
+    percentiles = [*map(float, ctx.server.options.latency_tracking_info_percentiles)]
     if not ctx.server.options.latency_tracking:
         return {}
     return {
         f"latency_percentiles_usec_{name}": ",".join(
-            f"p{float(percent):g}={percentile_usec(stats.durations, float(percent)):.3f}"
-            for percent in percentiles
+            f"p{percent:g}={usec:.3f}"
+            for percent, usec in zip(percentiles, percentiles_usec(stats.durations, percentiles), strict=True)
         )
         for name, stats in ctx.server.statistics.commands.items()
         if stats.durations and percentiles

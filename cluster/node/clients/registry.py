@@ -16,11 +16,15 @@ from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import PortKind, World
 from starling.cluster.server.host import SocketState
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import Kind, Session
+from starling.cluster.session.session import SESSION_BYTES, Kind, Session
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN, ClientOrigin
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.protocol.resp.reader import Limits
+
+CHECKED_AT_ONCE = 400
+"""How many connections the periodic check handles per loop iteration, in about a millisecond."""
+_NORMAL, _REPLICA = Kind.NORMAL, Kind.REPLICA
 
 
 class ClientHost(RequestHooks, Protocol):
@@ -71,6 +75,7 @@ class Clients:
         the write.
         """
         self._stream_waiters: list[OpenConnection] = []
+        self._checks: Iterator[bool] | None = None
         self.checked_ns = 0
         """The monotonic time of the last check that this node did not lose its slots while it was suspended
         or busy.
@@ -174,19 +179,42 @@ class Clients:
         Called once a second.
         """
         self.traffic.sample(self.host.world.now_ms())
-        self.traffic.note_buffers([connection.buffers() for connection in self])
-        timeout_ms = self.host.options.timeout * 1000
-        now_ms = self.host.clock.now_ms
-        for connection in self:
-            session = connection.session
-            connection.check_output()
-            connection.note_progress()
-            may_idle = session.kind is not Kind.NORMAL or session.monitors or session.waiting is not None
-            if timeout_ms and not may_idle and now_ms - session.last_interaction_ms > timeout_ms:
-                if self.server.import_stage.is_importer(session.id):
-                    continue  # An import cannot continue on another connection.
-                self.host.log("verbose", "Closing idle client")
-                session.close()
+        if self._checks is None:
+            self._checks = self._check_all()
+            self._check_some()
+
+    def _check_some(self) -> None:
+        checks, self._checks = self._checks, None  # After an exception, the next tick starts again.
+        if checks is not None and next(checks, False):
+            self._checks = checks
+            self.host.world.call_at(self.host.world.now_ms() + 1, self._check_some)
+
+    def _check_all(self) -> Iterator[bool]:
+        input_bytes = output_bytes = excess_bytes = 0
+        for count, session_id in enumerate(list(self.connections), 1):
+            connection = self.connections.get(session_id)
+            if connection is not None:
+                unserved, unsent = connection.buffers()
+                input_bytes, output_bytes = max(input_bytes, unserved), max(output_bytes, unsent)
+                if connection.session.kind is not _REPLICA:
+                    excess_bytes += connection.session.memory_bytes() - SESSION_BYTES
+                connection.check_output()
+                connection.note_progress()
+                if self.server.options.timeout:
+                    self._close_if_idle(connection.session)
+            if count % CHECKED_AT_ONCE == 0:
+                yield True
+        self.traffic.note_buffers(input_bytes, output_bytes)
+        self.server.statistics.client_excess_bytes = excess_bytes
+
+    def _close_if_idle(self, session: Session) -> None:
+        if session.kind is not _NORMAL or session.monitors or session.waiting is not None:
+            return
+        is_idle = self.host.clock.now_ms - session.last_interaction_ms > self.server.options.timeout * 1000
+        # An import cannot continue on another connection.
+        if is_idle and not self.server.import_stage.is_importer(session.id):
+            self.host.log("verbose", "Closing idle client")
+            session.close()
 
     def close_all(self) -> None:
         """Closes all connections at shutdown."""

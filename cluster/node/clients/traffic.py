@@ -49,13 +49,10 @@ class Traffic:
         """Records the counters for computing rates. Called once a second."""
         self._samples.append((now_ms, self._counts()))
 
-    def note_buffers(self, buffers: list[tuple[int, int]]) -> None:
-        """Records the largest input and output buffer among all clients, for INFO's
-        client_recent_max_*_buffer fields. `buffers` holds (input bytes, output bytes) per client. Called once
-        a second.
-        """
-        self._inputs.append(max([unserved for unserved, _ in buffers], default=0))
-        self._outputs.append(max([unsent for _, unsent in buffers], default=0))
+    def note_buffers(self, input_bytes: int, output_bytes: int) -> None:
+        """Records the largest buffers among all clients, for client_recent_max_*_buffer, once a second."""
+        self._inputs.append(input_bytes)
+        self._outputs.append(output_bytes)
 
     def buffer_fields(self) -> dict[str, str | int]:
         """Returns the buffer fields of INFO clients."""

@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import accumulate, islice, starmap
+from itertools import islice, starmap
 from typing import Final, NamedTuple
 
 from prometheus_client import Metric, generate_latest
@@ -22,6 +22,7 @@ from starling.cluster.commands.cluster.nodes import info_fields
 from starling.cluster.commands.server.info import SECTIONS
 from starling.cluster.node.monitoring.autopilot_metrics import autopilot_metrics
 from starling.cluster.server.context import Context
+from starling.cluster.server.latency import cumulative
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandStats
@@ -401,8 +402,8 @@ def _commands(server: Server) -> Iterator[MetricFamily]:
 
 
 def _histogram(name: str, labels: dict[str, str], stats: CommandStats) -> Iterator[Sample]:
-    usecs = sorted(stats.durations)
-    seen = [0, *accumulate(stats.durations[usec] for usec in usecs)]
+    usecs, calls = cumulative(stats.durations)
+    seen = [0, *calls]
     for limit in BUCKETS_USEC:
         yield Sample(f"{name}_bucket", labels | {"le": f"{limit}"}, seen[bisect_right(usecs, limit)])
     yield Sample(f"{name}_bucket", labels | {"le": "+Inf"}, seen[-1])

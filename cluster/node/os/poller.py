@@ -24,6 +24,7 @@ from starling.cluster.server.host import SocketState
 from starling.cluster.store.clock import Clock
 
 _READING, _WRITING = READING, WRITING
+_new_tuple = tuple.__new__
 _BATCHES_MAX = 4
 """The most rounds of polling and serving all ready connections before the event loop gets to run its timers
 and other sockets.
@@ -238,7 +239,8 @@ class SocketLink:
 
     def socket_state(self) -> SocketState:
         unsent_writes = len(self._queue) if self._is_full else 0
-        return SocketState(self._descriptor, unsent_writes, bool(self._watched & _READING))
+        # CLIENT LIST asks for every client, and the constructor of a NamedTuple is interpreted.
+        return _new_tuple(SocketState, (self._descriptor, unsent_writes, bool(self._watched & _READING)))
 
     def read_soon(self) -> bytes:
         """Waits up to a millisecond for input and returns it directly, bypassing the connection's handler.

@@ -18,6 +18,7 @@ from starling.cluster.node.standalone.client import StandaloneClient
 from starling.cluster.node.standalone.handshake import KEY_BYTES, PrimaryEnd, RelayEnd, Route
 from starling.cluster.node.standalone.tunnel import PING
 from starling.cluster.node.world import Endpoint, Timer
+from starling.cluster.server.client_info import ClientCounts
 from starling.cluster.spec.client_origin import ClientOrigin
 
 _RETRY_MS: Final = 25
@@ -69,7 +70,7 @@ class StandalonePort:
     def info_fields(self, section: str) -> dict[str, str | int]:
         if section == "clients":
             return {
-                "relayed_clients": sum(each.origin.is_relayed for each in self._server.sessions.values()),
+                "relayed_clients": ClientCounts(self._server).relayed,
                 "relay_connections": len(self._relayed),
                 "relay_waiting_connections": len(self._waiting),
             }

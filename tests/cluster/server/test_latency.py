@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.server.latency import buckets, percentile_usec, round_duration, slow_threshold_usec
+from starling.cluster.server.latency import buckets, percentiles_usec, round_duration, slow_threshold_usec
 from starling.cluster.spec.options import ServerOptions
 
 
@@ -36,12 +36,12 @@ def test_long_durations_are_rounded_to_few_values() -> None:
 )
 def test_values_are_rounded_as_in_redis(usec: int, shown: float) -> None:
     """The expected values are what redis-server 7.0 shows in INFO latencystats."""
-    assert percentile_usec({usec: 1}, 50) == shown
+    assert percentiles_usec({usec: 1}, [50]) == [shown]
 
 
 def test_percentiles_count_calls() -> None:
     durations = {1: 50, 5: 49, 100: 1}
-    shown = [percentile_usec(durations, percent) for percent in (0, 50, 50.6, 99, 99.9, 100)]
+    shown = percentiles_usec(durations, (0, 50, 50.6, 99, 99.9, 100))
     assert shown == [1.0, 1.003, 5.023, 5.023, 100.351, 100.351]
 
 
