@@ -110,7 +110,7 @@ class RunningCluster:
         output.
         """
         subcommand, *others = args
-        return _output_of([*self.command_of("starling", subcommand), *others], timeout_s)
+        return _output_of([*self.command_of("starling", *subcommand.split()), *others], timeout_s)
 
     def command_of(self, tool: str, *first: str) -> list[str]:
         """Returns the command line of redis-cli or a `starling` subcommand, with this cluster's TLS

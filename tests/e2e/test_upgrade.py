@@ -7,8 +7,10 @@ from contextlib import closing, contextmanager, nullcontext
 
 import pytest
 
+from starling.tools.admin.client import config
 from starling.tools.admin.members.form import cluster_info, view
 from starling.tools.bench import servers
+from starling.tools.up.local import HOST
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Appender
@@ -127,6 +129,25 @@ class MixedSeededCluster(MixedCluster, SeededCluster):
     def _prepare_downgrade(self, folder):
         """Those releases finish loading before they connect to their primary."""
 
+    def _set(self, port, *pair):
+        return self.starling("config set", f"{HOST}:{port}", *pair)
+
+    def _values(self, name):
+        return {config(self.client(port), name) for port in self.ports}
+
+    def check_change_beside_old_nodes(self):
+        assert "will not inherit" in self._set(min(self.upgraded), "slowlog-max-len", "77")
+        assert self._values("slowlog-max-len") == {"77"}
+
+    def check_shared_change(self):
+        """Shares a password while a replica is down, which then has to log in without masterauth."""
+        replica = next(port for port in self.ports if not self.myself(port).is_primary)
+        self.terminate(replica)
+        assert "whole cluster" in self._set(self.port, "slowlog-max-len", "88", "requirepass", "shared")
+        self.restart(replica)
+        self.wait_until_ok(60)
+        assert (self._values("slowlog-max-len"), self._values("requirepass")) == ({"88"}, {"shared"})
+
     def _are_old_nodes_counted(self):
         """Those report the count too. It differs from 0 only while some node lacks a capability."""
         counts = {self.info(port)["cluster_nodes_without_capabilities"] for port in self.ports}
@@ -203,6 +224,7 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
             writer.wait_for_writes()
             cluster.replace(promoted, upgrade=True)
             cluster.replace(new_replica, upgrade=True)
+            cluster.check_change_beside_old_nodes()
             # Old voters elect a new node after a crash.
             cluster.kill(old_primary)
             until("the election", lambda: bool(cluster.myself(promoted).slots), 60)
@@ -230,6 +252,7 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
         assert {one.id for one in status.members} == {one.id for one in founded.members}
         for port in cluster.ports:
             cluster.check_bus(port)
+        cluster.check_shared_change()
 
 
 @pytest.mark.timeout(900)
@@ -253,6 +276,7 @@ def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_
             check_service()
             cluster.fail_over_to(first)
             check_service()
+            cluster.check_change_beside_old_nodes()
             # Two old voters replace a new primary after a crash.
             cluster.kill(first)
             until("the election", lambda: any(cluster.myself(port).slots for port in (primary, second)), 60)
@@ -264,3 +288,4 @@ def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_
         assert writer.lost() == []
         status = cluster.status()
         assert (status.cluster_id, set(status.voters)) == (founded.cluster_id, set(founded.voters))
+        cluster.check_shared_change()
