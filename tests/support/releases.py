@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import atexit
+import compileall
 import os
+import shutil
 import subprocess
 import sys
+import tempfile
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -38,9 +43,22 @@ def unpack(commit: str, folder: Path, *paths: str) -> None:
     subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True)
 
 
-def node_command(commit: str, folder: Path) -> tuple[str, ...]:
-    """Unpacks a release into the folder and returns the command that starts one of its nodes."""
+@cache
+def _with_bytecode(commit: str) -> Path:
+    """Unpacks a release once per process. Nodes that start together would each compile its modules."""
+    folder = Path(tempfile.mkdtemp(prefix="starling-release-"))
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
     unpack(commit, folder, *_PACKAGES)
+    for name in ("cluster", "protocol"):
+        compileall.compile_dir(folder / name, quiet=1)
+    return folder
+
+
+def node_command(commit: str, folder: Path) -> tuple[str, ...]:
+    """Links a release into the folder and returns the command that starts one of its nodes."""
+    for name in _PACKAGES:
+        (folder / name).unlink(missing_ok=True)
+        (folder / name).symlink_to(_with_bytecode(commit) / name)
     # Without cached bytecode every start would compile the whole package.
     environment = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={folder}")
     return (*environment, sys.executable, "-m", "starling.tools.cli", "node")
