@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import gc
 import os
+import re
 import signal
 from collections.abc import Iterator
 from contextlib import nullcontext
@@ -44,11 +45,21 @@ NO_BROWSER = "no Chromium is installed here"
 SLOW_FOLDERS = {
     Path(__file__).parent / name for name in ("apps", "containers", "e2e", "hosts", "parity", "peers")
 }
+SLOW_MODULE = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.(slow|e2e|parity)\b", re.MULTILINE)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Keeps `make test` from importing the files whose tests it would all deselect."""
+    if config.getoption("markexpr") != "not slow" or not collection_path.match("test_*.py"):
+        return None
+    source = collection_path.read_text()
+    is_slow = SLOW_MODULE.search(source) or not SLOW_FOLDERS.isdisjoint(collection_path.parents)
+    return True if is_slow and "pytest.mark.smoke" not in source else None
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Marks the tests that run real servers as slow. Other files mark themselves if they take over 2 s."""
+    """Marks the tests that run real servers as slow. Others that take over 0.5 s mark themselves."""
     for item in items:
         markers = {marker.name for marker in item.iter_markers()}
         has_servers = markers & {"e2e", "parity"} or "real_server" in getattr(item, "fixturenames", ())

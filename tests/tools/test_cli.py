@@ -22,6 +22,7 @@ def test_node_arguments_are_passed_on_unchanged(monkeypatch: pytest.MonkeyPatch)
     assert seen == [["--help", "-", "--port", "7000"]]
 
 
+@pytest.mark.slow
 def test_node_starts_without_importing_the_subcommands_dependencies() -> None:
     code = (
         "import sys, starling.tools.cli, starling.cluster.node.process;"

@@ -20,6 +20,7 @@ def test_help_lists_every_subcommand(capsys: pytest.CaptureFixture[str]) -> None
         assert f" {subcommand} " in text
 
 
+@pytest.mark.slow
 def test_importing_the_subcommands_does_not_import_the_server() -> None:
     code = "import sys, starling.tools.subcommands; sys.exit('starling.cluster.server' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)

@@ -70,6 +70,7 @@ def _plain(value: List | Set | SortedSet) -> object:
 
 @settings(max_examples=50)
 @given(st.lists(writes, max_size=30))
+@pytest.mark.slow
 def test_propagated_commands_reproduce_the_data_on_a_replica(script: list[tuple[bytes, ...]]) -> None:
     primary, replica = Local(cluster=True), Local(cluster=True)
     replica.server.random.seed(2)

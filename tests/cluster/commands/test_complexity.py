@@ -93,6 +93,7 @@ def traced() -> Iterator[None]:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
+@pytest.mark.slow
 def test_cost_does_not_grow_with_size(nodes: dict[tuple[str, int], Local], traced: None, case: Case) -> None:
     counted = []
     for size in SIZES:
@@ -119,6 +120,7 @@ def test_the_counters_detect_linear_work() -> None:
 
 
 @pytest.mark.parametrize(("add", "difference"), [("SADD {} {}", "SDIFF"), ("ZADD {} 0 {}", "ZDIFF")])
+@pytest.mark.slow
 def test_a_difference_with_many_small_collections_is_not_quadratic(add: str, difference: str) -> None:
     def counted(size: int) -> float:
         node, others = Local(), [f"other{number}" for number in range(size // 2)]

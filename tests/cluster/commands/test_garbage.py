@@ -48,6 +48,7 @@ def collector() -> Iterator[None]:
 
 @pytest.mark.usefixtures("collector")
 @pytest.mark.parametrize("group", GROUPS)
+@pytest.mark.slow
 def test_commands_create_no_cyclic_garbage(group: str) -> None:
     local = Local()
     for _ in range(2):  # the first round creates long-lived objects

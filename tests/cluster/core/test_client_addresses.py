@@ -54,6 +54,7 @@ def seen(cluster, name, *, without=()):
 
 
 @pytest.mark.parametrize("seed", range(5))
+@pytest.mark.slow
 def test_changes_reach_every_member_despite_loss_and_restarts(seed):
     cluster = CoreCluster(seed, conditions=LinkConditions(loss=0.1, reordering=0.1))
     cluster.form(4, 1)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from starling.cluster.core.admin_commands import Forget, Reset
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.gossip.statistics import LONG_MS
@@ -41,6 +43,7 @@ def test_forming_a_cluster_emits_join_and_role_events() -> None:
     assert {event.address for event in events} == {"", "10.0.0.1:7002", "10.0.0.1:7003", "10.0.0.1:7004"}
 
 
+@pytest.mark.slow
 def test_an_idle_cluster_emits_no_events() -> None:
     cluster = formed(3, 1)
     cluster.run(60_000)

@@ -2,6 +2,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from starling.cluster.core.admin_commands import (
     AddSlots,
     Replicate,
@@ -153,6 +155,7 @@ def test_a_restarted_owner_does_not_serve_without_acks() -> None:
         assert not again.is_ok
 
 
+@pytest.mark.slow
 def test_a_resumed_primary_never_serves_alongside_its_successor() -> None:
     for seed in range(8):
         cluster = Cluster(seed)

@@ -259,6 +259,7 @@ def test_parse_errors_give_the_reason(before: str, after: str, reason: str) -> N
 
 @settings(max_examples=300)
 @given(st.data())
+@pytest.mark.slow
 def test_a_damaged_file_is_parsed_or_rejected_cleanly(data: st.DataObject) -> None:
     text = list(REDIS)
     for _ in range(data.draw(st.integers(1, 5))):

@@ -204,6 +204,7 @@ def test_writes_of_scripts_count_between_measurements() -> None:
     assert 5 < len(local.server.databases[0]) <= 12
 
 
+@pytest.mark.slow
 def test_a_large_cache_evicts_for_several_writes_at_once() -> None:
     local = limited("allkeys-lru", 5000)
     sizes = []

@@ -156,6 +156,7 @@ WRITES = {
 @pytest.mark.parametrize("flags", ["WRITE", ""])
 @pytest.mark.parametrize("name", WRITES)
 @pytest.mark.no_shadow("has its own replica, and much data")
+@pytest.mark.slow
 def test_writes_reach_a_replica_without_the_library(name, flags, size):
     pair = Pair(WRITES[name], flags, size)
     before = content(pair.primary)
@@ -170,6 +171,7 @@ def test_writes_reach_a_replica_without_the_library(name, flags, size):
 
 @pytest.mark.parametrize("name", WRITES)
 @pytest.mark.no_shadow("has its own replica, and much data")
+@pytest.mark.slow
 def test_a_refused_write_without_the_write_flag_changes_nothing(name):
     for size in (3, 140):
         pair = Pair(WRITES[name], "READONLY", size)

@@ -103,6 +103,7 @@ def test_the_usual_values_are_replies(serving, protocol):
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.slow
 def test_another_value_is_one_error_and_the_write_is_propagated_once(serving, protocol):
     single, raw = serving(lambda _: value, protocol)
     replica = single.connect()

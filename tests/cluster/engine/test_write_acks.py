@@ -4,6 +4,8 @@ simulated nodes which replies clients get, and when.
 
 from __future__ import annotations
 
+import pytest
+
 from starling.cluster.node.world import Link
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
@@ -149,6 +151,7 @@ def test_a_lagging_replica_leaves_the_in_sync_set_and_rejoins() -> None:
     cluster.until(lambda: in_sync(first) == both, 10_000)
 
 
+@pytest.mark.slow
 def test_an_out_of_sync_replica_is_not_promoted_even_as_the_last_one() -> None:
     cluster = formed(replicas=2)
     first, one, other = cluster.hosts[0], cluster.hosts[3], cluster.hosts[6]
@@ -250,6 +253,7 @@ def test_the_old_primary_takes_over_again_if_its_successor_restarts_without_data
     assert cluster.get("b") == b"1"
 
 
+@pytest.mark.slow
 def test_writes_wait_for_a_new_primarys_first_replica() -> None:
     cluster = formed(replicas=2)
     cluster.simulation.run_for(2000)  # until the primaries' config epochs differ
@@ -266,6 +270,7 @@ def test_writes_wait_for_a_new_primarys_first_replica() -> None:
     assert Raw(cluster, host).send("SET b 1", wait_ms=500) == b"+OK\r\n"
 
 
+@pytest.mark.slow
 def test_keys_migrated_to_a_new_shard_survive_its_failover() -> None:
     cluster = SimCluster(5, 8, cluster_write_acks="1", cluster_node_timeout="1000")
     cluster.form(primaries=3)

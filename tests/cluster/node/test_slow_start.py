@@ -12,6 +12,7 @@ KEYS = [f"{{b}}{number}" for number in range(50)]
 
 @pytest.mark.parametrize("appendonly", ["yes", "no"])
 @pytest.mark.parametrize("index", [0, 3], ids=["primary", "replica"])
+@pytest.mark.slow
 def test_the_cluster_logic_waits_until_the_data_is_loaded(monkeypatch, appendonly, index):
     cluster = SimCluster(
         1, 6, cluster_node_timeout="500", appendonly=appendonly, repl_diskless_sync_delay="0"

@@ -59,6 +59,7 @@ def test_sandbox_escapes_fail(script: str) -> None:
     assert local.call("EVAL", check, 0) == [b"1", b"nil", b"X"]
 
 
+@pytest.mark.slow
 def test_the_collector_cannot_be_stopped() -> None:
     local = Local()
     local.call("EVAL", "collectgarbage('stop')", 0)
@@ -186,6 +187,7 @@ def program(seed: int) -> str:
     )
 
 
+@pytest.mark.slow
 def test_random_programs_terminate_and_reach_no_python_object() -> None:
     """Runs randomly generated Lua programs, which must terminate and never obtain a Python object. A crash in
     Lua would abort the test run, so it needs no assertion. Set STARLING_LUA_PROGRAMS to try more programs.

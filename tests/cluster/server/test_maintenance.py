@@ -118,6 +118,7 @@ def test_a_source_reports_the_move_that_makes_it_a_replica_of_the_target():
 
 
 @pytest.mark.parametrize("how", ["crash", "", "FORCE", "TAKEOVER"])
+@pytest.mark.slow
 def test_a_failover_is_not_reported(how):
     cluster = formed(5)
     primary, replica = cluster.hosts[0], cluster.hosts[3]

@@ -28,6 +28,7 @@ def expire_all(db: Keyspace, budget: int = 100) -> None:
 
 
 @pytest.mark.parametrize(("tag", "names"), [(b"", 2000), (b"{tag}", 300), (b"{tag}", 14_000)])
+@pytest.mark.slow
 def test_exactly_the_expired_keys_are_deleted(tag: bytes, names: int) -> None:
     """Random writes, TTL changes and deletions, in many slots, in one table, and in a table that splits."""
     db, rng, expected = Keyspace(Clock(NOW_MS)), Random(names), dict[bytes, int]()

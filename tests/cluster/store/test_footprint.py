@@ -102,6 +102,7 @@ def test_a_reference_cycle_terminates() -> None:
     ],
 )
 @pytest.mark.no_shadow("measures allocations")
+@pytest.mark.slow
 def test_the_estimate_matches_what_python_allocates(template: str) -> None:
     """The tolerance is 25%, because tables keep spare capacity and keys share some integer objects."""
     local, count = Local(), 1000

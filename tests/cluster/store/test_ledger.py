@@ -29,6 +29,7 @@ def settled_bytes(database: Keyspace) -> int:
     return database.ledger_bytes()
 
 
+@pytest.mark.slow
 def test_the_ledger_agrees_with_a_new_one_after_random_writes() -> None:
     local, random = Local(), Random(1)
     database = local.server.databases[0]
@@ -88,6 +89,7 @@ def fill(local: Local, kind: str, elements: list[bytes]) -> None:
 @pytest.mark.parametrize("position", [0, COUNT // 2 + 101])
 @pytest.mark.parametrize("kind", ["RPUSH", "SADD", "HSET", "ZADD", "XADD"])
 @pytest.mark.no_shadow("replaying this much data takes seconds")
+@pytest.mark.slow
 def test_one_huge_element_among_many_is_counted_once(kind: str, position: int) -> None:
     local = Local()
     database = local.server.databases[0]
@@ -99,6 +101,7 @@ def test_one_huge_element_among_many_is_counted_once(kind: str, position: int) -
 
 
 @pytest.mark.no_shadow("replaying this much data takes seconds")
+@pytest.mark.slow
 def test_a_change_behind_a_running_scan_is_found() -> None:
     local = Local()
     database = local.server.databases[0]

@@ -14,6 +14,7 @@ from starling.cluster.store.values.stream import Stream
 
 
 @pytest.mark.parametrize("size", [2, 100, 1000, 40_000])
+@pytest.mark.slow
 def test_prefetching_any_request_changes_nothing(size: int) -> None:
     database, names = Keyspace(Clock(1)), [b"{tag}%d" % number for number in range(size)]
     fields = Hash.from_items(zip(names, names, strict=True))

@@ -14,6 +14,7 @@ from starling.cluster.store.table import DRAWN_SLOT_MAX
 
 
 @pytest.mark.parametrize("tag", [b"", b"{same}"])
+@pytest.mark.slow
 def test_samples_are_roughly_uniform_and_contain_only_stored_keys(tag: bytes) -> None:
     database = Keyspace(Clock(1000))
     source = Random(1)

@@ -61,6 +61,7 @@ def test_a_changed_byte_is_malformed(message: bus.Message, data: st.DataObject) 
 
 @settings(max_examples=300)
 @given(messages, st.data())
+@pytest.mark.slow
 def test_a_corrupt_body_with_a_valid_checksum_decodes_or_is_malformed(
     message: bus.Message, data: st.DataObject
 ) -> None:

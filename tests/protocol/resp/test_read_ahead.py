@@ -23,6 +23,7 @@ def test_it_stops_at_the_first_non_canonical_command() -> None:
 
 
 @pytest.mark.parametrize("chunk_bytes", [7, 100, 5000, 1 << 20])
+@pytest.mark.slow
 def test_offsets_count_every_byte_for_any_chunk_size(chunk_bytes: int) -> None:
     kinds = [[b"SET", b"k", b"v"], [b"SET", b"k", b"\r\n"], [b"PING"], [b"DEL", *[b"k"] * 3000]]
     commands = Random(1).choices(kinds, (50, 5, 3, 1), k=500)

@@ -30,6 +30,7 @@ def test_certificate_options_require_tls(certificates: Certificates) -> None:
         tls_context(certificates.folder / "nowhere", None, None)
 
 
+@pytest.mark.slow
 def test_every_admin_subcommand_has_the_access_options(capsys: pytest.CaptureFixture[str]) -> None:
     for subcommand in [
         "create",

@@ -67,6 +67,7 @@ def test_other_errors_are_not_retried() -> None:
         when_loaded(call)
 
 
+@pytest.mark.slow
 def test_tools_wait_for_a_real_node(
     start: Start, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -78,6 +78,7 @@ def test_copy_left_by_a_failed_migrate_is_replaced_unless_the_source_failed_over
 @pytest.mark.usefixtures("no_pauses")
 @pytest.mark.parametrize("keeps_marks", [False, True])
 @pytest.mark.parametrize("victim", [1, 2])
+@pytest.mark.slow
 def test_move_survives_a_failover_before_any_step(victim, keeps_marks):
     baseline = with_replicas()
     move_slots(baseline.cluster(1), moves(baseline, 0, 1), CountingProgress())

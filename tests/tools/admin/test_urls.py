@@ -96,6 +96,7 @@ def test_every_parameter_for_an_address_takes_a_url():
         "restore {0} redis://:hunter2@{0}",
     ],
 )
+@pytest.mark.slow
 def test_no_error_shows_the_password(line, capsys):
     assert main(line.format(f"127.0.0.1:{free_port()}").split()) in (1, 2)
     out, err = capsys.readouterr()

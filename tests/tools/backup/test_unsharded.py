@@ -51,6 +51,7 @@ def assert_same_databases(port, other_port):
         assert_equal(found, contents(other_port, database=database))
 
 
+@pytest.mark.slow
 def test_all_databases_go_in_and_out_and_survive_a_failover(nodes, server, starling, tmp_path):
     source = server()
     source.call("FUNCTION", "LOAD", LIBRARY)

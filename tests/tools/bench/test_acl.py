@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import pytest
+
 from starling.tools.bench.acl import run_acl
 from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE
@@ -7,6 +9,7 @@ from tests.tools.bench.conftest import needs_redis_benchmark
 
 
 @needs_redis_benchmark
+@pytest.mark.slow
 def test_acl_throughput_is_a_multiple_of_the_default_users(plan: Plan) -> None:
     rows = list(run_acl(plan))
     assert [row.title for row in rows] == [

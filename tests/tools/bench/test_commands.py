@@ -23,6 +23,7 @@ def test_every_command_finds_its_data() -> None:
 
 
 @needs_redis_benchmark
+@pytest.mark.slow
 def test_each_command_runs_unpipelined_and_at_depth_16(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(commands, "COMMANDS", {"PING": COMMANDS["PING"], "SPOP": COMMANDS["SPOP"]})
     assert [row.title for row in run_commands(plan)] == [

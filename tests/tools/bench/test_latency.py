@@ -10,6 +10,7 @@ from tests.tools.bench.conftest import REDIS_STAND_IN, LocalClient, needs_redis_
 
 
 @needs_redis_benchmark
+@pytest.mark.slow
 def test_p50_and_p99_are_measured_for_each_command(plan: Plan) -> None:
     rows = list(run_latency(plan))
     assert [row.title.split()[0] + row.title.split()[-1] for row in rows] == [

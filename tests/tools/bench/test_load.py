@@ -86,6 +86,7 @@ def test_data_is_sent_in_batches(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @needs_redis_benchmark
+@pytest.mark.slow
 def test_a_fixed_number_of_requests_reaches_the_server() -> None:
     with running(REDIS_STAND_IN) as server:
         for key, pipeline, sent in (("plain", 1, 1600), ("pipelined", 16, 8000)):

@@ -22,6 +22,7 @@ def test_each_data_set_has_the_requested_number_of_keys(title: str) -> None:
     assert client.call("DBSIZE") == 30
 
 
+@pytest.mark.slow
 def test_bytes_per_key_are_measured_in_one_round(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
     title = "string of 100 bytes"
     monkeypatch.setattr(memory, "CONTENTS", {title: CONTENTS[title]})

@@ -44,6 +44,7 @@ def ask(answers: list[bytes], pauses_at: int = 0) -> list[float]:
             server.join()
 
 
+@pytest.mark.slow
 def test_every_request_due_during_a_pause_counts_as_delayed() -> None:
     """The latency client keeps sending while the server is stalled. A client that waited for each reply would
     record only one slow request.

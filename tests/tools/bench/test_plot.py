@@ -2,6 +2,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from starling.tools.bench.plot import save
 from starling.tools.bench.records import Record
 
@@ -13,6 +15,7 @@ ROWS = [
 ]
 
 
+@pytest.mark.slow
 def test_the_same_rows_give_the_same_svg_which_names_the_worst_current_ones(tmp_path: Path) -> None:
     for name in ("one.svg", "two.svg"):
         save(tmp_path / name, ROWS)

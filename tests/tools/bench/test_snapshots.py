@@ -12,6 +12,7 @@ from starling.tools.bench.servers import REFERENCE
 from starling.tools.bench.snapshots import run_snapshots, watch
 
 
+@pytest.mark.slow
 def test_bgsave_rdb_load_and_full_sync_are_measured(plan: Plan) -> None:
     rows = list(run_snapshots(plan))
     assert [row.title for row in rows] == [

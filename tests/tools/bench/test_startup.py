@@ -8,6 +8,7 @@ from starling.tools.bench.servers import REFERENCE, Program
 from starling.tools.bench.startup import ROUNDS_FACTOR, read, run_startup
 
 
+@pytest.mark.slow
 def test_startup_time_and_cpu_time_are_measured(plan: Plan) -> None:
     (row,) = run_startup(plan)
     assert row.id == "until a node listens"

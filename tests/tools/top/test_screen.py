@@ -144,6 +144,7 @@ def test_hanging_action_does_not_block_quitting(monkeypatch: pytest.MonkeyPatch)
     assert is_over
 
 
+@pytest.mark.slow
 def test_action_runs_only_after_confirmation() -> None:
     fake = four_nodes()
 
@@ -174,6 +175,7 @@ def test_refresh_after_quitting_does_not_raise() -> None:
         asyncio.run(drive())
 
 
+@pytest.mark.slow
 def test_a_self_managing_cluster_shows_its_autopilot_which_a_key_pauses_and_resumes() -> None:
     fake = ManagedCluster()
 

@@ -64,6 +64,7 @@ def test_sunioncard_and_sdiffcard(local: Local) -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.slow
 def test_results_match_python_sets_for_every_combination_of_forms(seed: int) -> None:
     random, local = Random(seed), Local()
     pools = [

@@ -36,6 +36,7 @@ def test_the_radix_tree_node_count_matches_a_recursive_count(rows: set[bytes]) -
 
 
 @given(st.sets(keys, min_size=1, max_size=20), st.randoms())
+@pytest.mark.slow
 def test_the_radix_tree_node_count_follows_additions_and_removals(rows: set[bytes], random) -> None:
     local, stored = Local(), []
     local.options.stream_node_max_entries = 1

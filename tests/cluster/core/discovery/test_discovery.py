@@ -45,6 +45,7 @@ def test_a_node_joins_a_cluster_that_was_formed_by_hand() -> None:
     assert {core(host).cluster_id for host in cluster.hosts} == {""}
 
 
+@pytest.mark.slow
 def test_an_idle_cluster_sends_no_hello() -> None:
     cluster = founded(8)
     cluster.run(5000)

@@ -333,6 +333,7 @@ def test_replica_no_failover_prevents_an_election() -> None:
     assert ",nofailover " in core.nodes_text()
 
 
+@pytest.mark.slow
 def test_several_shards_fail_over_in_parallel() -> None:
     cluster = Cluster(4)
     cluster.form(7, 1)

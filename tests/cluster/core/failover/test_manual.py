@@ -129,6 +129,7 @@ def test_takeover_requests_no_votes() -> None:
 
 
 @pytest.mark.parametrize("seed", range(2, 8))
+@pytest.mark.slow
 def test_the_cluster_state_stays_ok_during_a_manual_failover(seed: int) -> None:
     """Other nodes may learn that the old primary has stepped down before they learn of the new one."""
     cluster = Cluster(seed)

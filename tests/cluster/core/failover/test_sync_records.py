@@ -118,6 +118,7 @@ def test_a_replaced_primary_stays_doubted_until_its_messages_are_too_old_to_coun
     assert doubted_by(core) == ()
 
 
+@pytest.mark.slow
 def test_the_vote_of_a_replaced_primary_does_not_complete_a_majority() -> None:
     cluster = Cluster()
     cluster.form(3, 2)

@@ -141,6 +141,7 @@ def test_the_hostname_of_a_silent_member_is_resolved() -> None:
 
 
 @pytest.mark.parametrize("seed", [2, 6, 7, 8])
+@pytest.mark.slow
 def test_two_nodes_that_swap_addresses_do_not_answer_indirect_probes_for_each_other(seed):
     script = Script()
     script.run(

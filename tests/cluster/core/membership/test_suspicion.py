@@ -304,6 +304,7 @@ def test_a_failure_report_is_renewed_in_the_next_round() -> None:
     assert not core.peers[cluster.id("n4")].failed
 
 
+@pytest.mark.slow
 def test_simultaneous_failures_share_a_bitmap() -> None:
     cluster = Cluster()
     cluster.load(15, 1)

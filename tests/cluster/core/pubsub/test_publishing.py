@@ -127,6 +127,7 @@ def test_messages_of_one_loop_iteration_share_a_frame() -> None:
     assert pubsub.frames["publish"] == 9
 
 
+@pytest.mark.slow
 def test_publishers_of_a_large_cluster_share_their_links() -> None:
     pubsub = PubSubCluster(50)
     for name in pubsub.cluster.nodes:
@@ -138,6 +139,7 @@ def test_publishers_of_a_large_cluster_share_their_links() -> None:
     assert max(Counter(source for source, _ in links).values()) <= 20
 
 
+@pytest.mark.slow
 def test_breaking_links_neither_lose_nor_reorder_messages() -> None:
     for seed in range(5):
         pubsub = PubSubCluster(12, seed=seed, lost=0.05)
@@ -235,6 +237,7 @@ def test_held_bytes_are_bounded() -> None:
     assert texts(deliver(core, 1, frame_from_member(3, [half], first=5))) == [half]
 
 
+@pytest.mark.slow
 def test_held_empty_messages_are_bounded_too() -> None:
     core = make_core(link_sendbuf_limit=1 << 20)
     add_member(core, 1)
@@ -307,6 +310,7 @@ def pause(pubsub, name):
 
 
 @pytest.mark.parametrize(("primaries", "sharded"), [(3, False), (8, False), (3, True)])
+@pytest.mark.slow
 def test_a_node_that_was_paused_gets_every_message(primaries, sharded):
     pubsub = PubSubCluster(primaries, 1)
     paused = "n4" if sharded else next_on_the_ring(pubsub, "n1")
@@ -342,6 +346,7 @@ def test_a_forwarder_that_is_paused_after_it_acknowledged_loses_nothing():
 
 
 @pytest.mark.parametrize(("primaries", "sharded"), [(1, False), (6, False), (1, True)])
+@pytest.mark.slow
 def test_a_message_larger_than_a_frame_arrives_in_order(primaries, sharded):
     pubsub = PubSubCluster(primaries, 1, lost=0.1)
     messages = [b"before", random.Random(1).randbytes(FRAME_BYTES_MAX + 12345), b"after"]
@@ -367,6 +372,7 @@ def test_a_channel_name_may_be_larger_than_a_frame_too():
 
 
 @pytest.mark.parametrize("nodes", [3, 12])
+@pytest.mark.slow
 def test_the_sendbuf_limit_bounds_the_backlog_and_drops_are_counted(nodes):
     pubsub = PubSubCluster(nodes)
     core, paused = pubsub.cluster.core("n1"), next_on_the_ring(pubsub, "n1")

@@ -45,6 +45,7 @@ def expire_expected_slots(core: Core) -> None:
 
 @settings(max_examples=60, deadline=None)
 @given(claims, st.randoms(use_true_random=False))
+@pytest.mark.slow
 def test_ownership_does_not_depend_on_the_order_of_claims(
     made: list[tuple[int, int, int, set[int]]], shuffler: Random
 ) -> None:

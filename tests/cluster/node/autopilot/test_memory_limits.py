@@ -19,6 +19,7 @@ from tests.cluster.node.migration.atomic.test_memory import MB, fill_cache, limi
         (500, "allkeys-lru", 100, 100),
     ],
 )
+@pytest.mark.slow
 def test_a_node_reports_the_limit_that_it_cannot_evict_for(maxmemory, policy, cgroup, expected):
     cluster = Balancing(maxmemory=str(maxmemory * MB), maxmemory_policy=policy)
     cluster.put(0, 10)

@@ -1,5 +1,7 @@
 """Tests for what a new coordinator knows and reports, on whole simulated nodes."""
 
+import pytest
+
 from starling.protocol.gossip.autopilot_state import StepKind
 from tests.cluster.core.discovery.seeded import Seeded, core, restart
 from tests.cluster.node.autopilot.managed import Managed
@@ -19,6 +21,7 @@ def test_a_restarted_coordinator_knows_the_seeds_by_their_names_and_warns_of_ano
     assert "off" in warning and "slots on" in warning
 
 
+@pytest.mark.slow
 def test_a_new_coordinator_reports_the_move_that_it_has_inherited_as_work():
     cluster = Managed(2, cluster_slot_migration_max_bandwidth="10")
     cluster.scale(4)

@@ -5,6 +5,7 @@ import socket
 import subprocess
 import sys
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -172,6 +173,7 @@ def test_a_truncated_or_corrupted_frame_is_dropped() -> None:
     assert single.node.bus.stats.corrupt == 2 * len(frame)
 
 
+@pytest.mark.slow
 def test_cryptography_is_not_imported_at_startup() -> None:
     code = "import sys, starling.cluster.node.process; sys.exit('cryptography' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0

@@ -207,6 +207,7 @@ def test_a_peer_without_the_secret_receives_a_refusal() -> None:
     assert not refused.is_open
 
 
+@pytest.mark.slow
 def test_a_cluster_can_enable_and_rotate_a_secret_and_still_fail_over() -> None:
     cluster = SimCluster(1, 6, cluster_node_timeout="2000")
     cluster.form(3)

@@ -135,6 +135,7 @@ def test_a_node_that_sends_to_itself_rejects_nothing():
     assert net.buses[0].stats.unauthenticated == 0
 
 
+@pytest.mark.slow
 def test_a_running_cluster_names_the_receiver_of_every_answer():
     cluster = SimCluster(1, 6, cluster_node_timeout="1000", cluster_secret=SECRET[0], cluster_write_acks="1")
     cluster.form(3)

@@ -44,6 +44,7 @@ def test_an_invalid_acl_configuration_aborts_startup() -> None:
         loaded(None, user=(("bob", "+nosuch"),))
 
 
+@pytest.mark.slow
 def test_acl_load_disconnects_only_the_clients_that_lose_their_user_or_channel(
     start: Start, tmp_path: Path
 ) -> None:

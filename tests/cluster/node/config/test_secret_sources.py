@@ -126,6 +126,7 @@ def running(folder: Path, variable: str, password: str) -> Iterator[redis.Redis]
         node.process.stdout.close()
 
 
+@pytest.mark.slow
 def test_a_password_can_be_rotated_in_the_environment_or_with_config_set(tmp_path: Path) -> None:
     config = tmp_path / "redis.conf"
     config.write_text("bind 127.0.0.1\nuser default on nopass ~* &* +@all\n")
@@ -140,6 +141,7 @@ def test_a_password_can_be_rotated_in_the_environment_or_with_config_set(tmp_pat
         assert client.ping()
 
 
+@pytest.mark.slow
 def test_an_empty_password_file_stops_the_start(start: Start, tmp_path: Path) -> None:
     (tmp_path / "password").touch()
     code, output = start("--port", str(free_port()), "--requirepass-file", "password").end()

@@ -84,6 +84,7 @@ def test_protected_mode_hides_metrics_but_not_probes_from_remote_clients() -> No
     assert fetch(single, "/metrics")[0] == 200
 
 
+@pytest.mark.slow
 def test_prometheus_client_is_imported_only_with_a_metrics_port() -> None:
     program = (
         "import sys\n"

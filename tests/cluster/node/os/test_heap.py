@@ -16,6 +16,7 @@ VALUE_BYTES = 1 << 16
 
 
 @pytest.mark.parametrize("kept_keys", [0, 5], ids=["at the end", "between other keys"])
+@pytest.mark.slow
 def test_free_memory_is_released_gradually(start: Start, kept_keys: int) -> None:
     _, client = ready(start, "--save", "", "--enable-debug-command", "yes")
     with client, client.pipeline() as requests:

@@ -66,6 +66,7 @@ def send(client: redis.Redis, count: int, request: Callable[[int], tuple[object,
 
 
 @pytest.mark.parametrize(("value_bytes", "writes", "kept_min"), [(300, 25_000, 9000), (1000, 10_000, 4500)])
+@pytest.mark.slow
 def test_eviction_keeps_as_many_keys_as_fit(
     client: redis.Redis, value_bytes: int, writes: int, kept_min: int
 ) -> None:
@@ -128,6 +129,7 @@ def test_loaded_keys_are_counted(client: redis.Redis) -> None:
     settles(client, 3.8, 5.5)
 
 
+@pytest.mark.slow
 def test_buffers_are_counted(client: redis.Redis) -> None:
     with client.client() as other:
         other.execute_command("MULTI")

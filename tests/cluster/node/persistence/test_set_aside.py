@@ -5,6 +5,8 @@ from __future__ import annotations
 import itertools
 import random
 
+import pytest
+
 from starling.cluster.node.persistence.set_aside import COPIES_MAX
 from starling.tools.sim.nodes.cluster import SimHost
 from tests.cluster.core.discovery.seeded import LIMIT_MS, Seeded, core, remove, restart
@@ -39,6 +41,7 @@ def until_spare(cluster: Seeded, host: SimHost, old_id: str) -> None:
     cluster.until(lambda: core(host).me.node_id != old_id and cluster.is_whole(), LIMIT_MS)
 
 
+@pytest.mark.slow
 def test_the_files_are_kept_whenever_the_power_fails() -> None:
     cluster, host = removed_replica()
     old_id, kept = core(host).me.node_id, {f"removed-1/{name}" for name in files_with_key(host)}

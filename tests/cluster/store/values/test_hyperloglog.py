@@ -44,6 +44,7 @@ def test_sparse_and_dense_encodings_agree(count: int) -> None:
 
 
 @given(st.integers(0, 1 << 32))
+@pytest.mark.slow
 def test_registers_of_six_bits_are_packed_and_unpacked(seed: int) -> None:
     source = random.Random(seed)
     registers = bytes(source.randrange(64) for _ in range(REGISTERS))

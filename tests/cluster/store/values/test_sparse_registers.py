@@ -46,6 +46,7 @@ def test_registers_are_raised_and_never_lowered(wanted: list[tuple[int, int]]) -
 
 @pytest.mark.parametrize("spread", [40, 300, REGISTERS])
 @pytest.mark.parametrize("value_max", [1, 3, VALUE_MAX])
+@pytest.mark.slow
 def test_using_marks_gives_the_same_bytes_as_a_full_walk(spread: int, value_max: int) -> None:
     source = random.Random(spread + value_max)
     marked = new_sketch()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from starling.tools.sim.nodes.cluster import PORT
 from tests.support.managed import blank_nodes, coordinator_of, core_of, id_of, spare_of, stable_cluster
 
@@ -18,6 +20,7 @@ def test_spares_are_no_cause_for_a_warning(starling) -> None:
     assert "WARNING" not in checked.out + starling(cluster, f"rebalance {FIRST} --dry-run").out
 
 
+@pytest.mark.slow
 def test_changes_that_the_autopilot_would_undo_need_a_pause(starling) -> None:
     cluster = stable_cluster(4)
     reshard = f"reshard {FIRST} --to {id_of(coordinator_of(cluster))} --slots 2 --yes"

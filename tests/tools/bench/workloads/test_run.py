@@ -63,6 +63,7 @@ def test_selected_rows_of_each_kind_are_measured(capsys: pytest.CaptureFixture[s
         ("""--workloads --node "it's" """, "not a valid command"),
     ],
 )
+@pytest.mark.slow
 def test_bad_arguments_are_explained(args: str, message: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["bench", *shlex.split(args)]) == 2
     assert message in " ".join(capsys.readouterr().err.replace("│", " ").split())

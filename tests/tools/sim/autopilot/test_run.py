@@ -29,21 +29,25 @@ def is_violated(invariant, *kinds, duration_ms=2000, unsharded=False):
 
 
 @pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.slow
 def test_the_invariants_hold(seed):
     assert try_autopilot(seed).reason == ""
 
 
 @pytest.mark.parametrize("seed", [3, 11])
+@pytest.mark.slow
 def test_the_invariants_hold_in_an_unsharded_cluster(seed):
     assert try_autopilot(seed, unsharded=True).reason == ""
 
 
+@pytest.mark.slow
 def test_votes_of_a_lost_election_do_not_block_a_change_of_voters():
     """Two of five voters vote in later epochs than the winner's, and then the cluster shrinks."""
     kinds = select(without=["aimed", "outages", *VARIATIONS])
     assert try_autopilot(1712, kinds, unsharded=True, duration_ms=3000).reason == ""
 
 
+@pytest.mark.slow
 def test_a_change_of_two_voters_at_once_is_found(monkeypatch):
     wanted = VoterChanges._wanted
 
@@ -57,6 +61,7 @@ def test_a_change_of_two_voters_at_once_is_found(monkeypatch):
     assert is_violated(13, "replicas", unsharded=True)
 
 
+@pytest.mark.slow
 def test_a_second_cluster_is_found_when_a_majority_of_the_seeds_may_found(monkeypatch):
     problem = Seeds.problem
     monkeypatch.setattr(
@@ -65,6 +70,7 @@ def test_a_second_cluster_is_found_when_a_majority_of_the_seeds_may_found(monkey
     assert is_violated(1, "wiped-seeds", duration_ms=6000)
 
 
+@pytest.mark.slow
 def test_overlapping_steps_are_found_when_the_coordinator_does_not_wait_for_a_move(monkeypatch):
     advance = OpenStep.advance
 
@@ -82,11 +88,13 @@ def test_a_record_that_only_the_coordinator_has_stored_is_found(monkeypatch):
     assert is_violated(4, "scale")
 
 
+@pytest.mark.slow
 def test_a_released_node_that_keeps_its_keys_is_found(monkeypatch):
     monkeypatch.setattr(AutopilotHost, "delete_obsolete_data", lambda _self: None)
     assert is_violated(8, "drain")
 
 
+@pytest.mark.slow
 def test_trace_is_the_same_in_another_process_and_with_a_timeline():
     code = "from starling.tools.sim.autopilot.run import try_autopilot; print(try_autopilot(2).trace_hash)"
     environment = os.environ | {"PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(sys.path)}

@@ -9,6 +9,7 @@ from starling.tools.sim.cores.measure import Case
 from starling.tools.sim.cores.runs import invalid_reason
 
 
+@pytest.mark.slow
 def test_only_the_coordinators_idle_traffic_grows_with_the_cluster():
     small, large = (autopilot(Case(nodes, duration_ms=2000)).figures for nodes in (12, 36))
     assert small["stable_ms"] is not None

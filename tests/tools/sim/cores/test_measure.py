@@ -9,6 +9,7 @@ CASE = Case(nodes=12, loss=0.02)
 
 
 @pytest.mark.parametrize("name", ["idle", "rumor", "rumor-with-dead", "crash", "failover", "heal", "shards"])
+@pytest.mark.slow
 def test_measurement_completes_and_is_deterministic(name: str) -> None:
     first, again = MEASURES[name](CASE), MEASURES[name](CASE)
     assert first == again
@@ -36,6 +37,7 @@ def test_short_pauses_cause_no_false_fail(fast_failover: bool) -> None:
     assert (outcome.figures["false_fails"], outcome.figures["failovers"]) == (0, 0)
 
 
+@pytest.mark.slow
 def test_fast_failover_heals_a_crash_before_the_node_timeout_and_adds_no_idle_traffic() -> None:
     slow, fast = (Case(nodes=12, node_timeout_ms=15_000, fast_failover=on) for on in (False, True))
     assert min(MEASURES["failover"](slow).times_ms) > 15_000

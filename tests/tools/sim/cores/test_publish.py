@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import pytest
+
 from starling.tools.sim.cores.measure import Case
 from starling.tools.sim.cores.publish import MESSAGES, publish, publish_with_dead
 
@@ -12,6 +14,7 @@ def test_messages_arrive_once_and_in_order_with_one_frame_per_node() -> None:
     assert figures["receipts_per_node"] < 1.0
 
 
+@pytest.mark.slow
 def test_packet_loss_loses_no_message() -> None:
     outcome = publish(Case(nodes=20, loss=0.05))
     figures = outcome.figures

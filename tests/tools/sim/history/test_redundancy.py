@@ -19,6 +19,7 @@ def state():
 
 
 @pytest.mark.parametrize(("victim", "survivor"), [(0, 3), (3, 0)])
+@pytest.mark.slow
 def test_last_copy_is_protected_until_the_other_node_is_back_in_sync(state, victim, survivor):
     hosts = state.cluster.hosts
     hosts[victim].crash()

@@ -8,6 +8,7 @@ from starling.tools.sim.nodes.power_cuts import POLICIES, try_power_cuts
 
 @pytest.mark.parametrize("policy", POLICIES)
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.slow
 def test_power_cuts_lose_no_more_than_the_policy_allows(seed: int, policy: str) -> None:
     found = try_power_cuts((seed, policy))
     assert found.broken == ""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from starling.cluster.node.server import ServerNode
 from starling.cluster.store.values.list import List
 from starling.protocol.resp.types import Push
@@ -68,6 +70,7 @@ def test_pop_served_to_a_blocked_client_is_replicated() -> None:
     assert list(entry.value) == [b"b"]
 
 
+@pytest.mark.slow
 def test_packet_loss_and_a_crash_neither_lose_nor_duplicate_messages() -> None:
     cluster = SimCluster(8, 9)
     cluster.form(primaries=3)

@@ -17,6 +17,7 @@ def libraries(host):
 
 
 @pytest.mark.parametrize("has_slots", [False, True])
+@pytest.mark.slow
 def test_only_a_target_without_slots_gives_up_its_libraries_for_those_of_the_source(has_slots):
     cluster = Managed(spares=1, cluster_write_acks="0")
     source, target = cluster.hosts[0], cluster.hosts[1 if has_slots else 6]
