@@ -54,11 +54,10 @@ def differences(clients: Iterable[Client], owners: Container[Address] = ()) -> l
 
 def drift(nodes: Sequence[NodeSettings], *, in_full: bool = False) -> list[str]:
     """Describes what differs between the nodes, and between a node and the shared state."""
-    found = [
-        f"{each.node} is waiting for the cluster's shared state"
-        for each in nodes
-        if not each.shared.is_current
-    ]
+    found = []
+    waiting = [each.node for each in nodes if not each.shared.is_current]
+    if waiting and any(each.shared.version for each in nodes):
+        found.append(f"the shared state may be outdated on {some_nodes(waiting, in_full=in_full)}")
     for kind in KINDS:
         for name, by_node in differing(kind, nodes).items():
             effect = f", so {_CONSEQUENCES[name]}" if kind == DIRECTIVE and name in _CONSEQUENCES else ""
