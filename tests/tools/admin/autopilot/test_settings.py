@@ -5,6 +5,7 @@ import re
 import pytest
 
 from starling.tools.sim.nodes.cluster import SimCluster
+from tests.support.managed import stable_cluster, wait_stable
 from tests.tools.admin.autopilot.test_subcommands import FIRST, at
 from tests.tools.backup.helpers import LIBRARY
 
@@ -77,3 +78,38 @@ def test_bad_input_changes_nothing(starling, manual):
         result = starling(manual, line.format(FIRST))
         assert (result.code != 0, error in result.err, result.out) == (True, True, ""), result
     assert values(manual, "timeout") == {b"0"}
+
+
+def test_a_self_managing_cluster_shares_the_changes(starling):
+    cluster = stable_cluster(4, maxmemory="1gb")
+    for line in (
+        "config set {} maxmemory 4gb maxmemory-policy allkeys-lru",
+        "acl setuser {} app on '>pw' '~app:*' +@all -@dangerous",
+        f'function load {{}} "{LIBRARY}"',
+    ):
+        assert starling(cluster, line.format(FIRST)).out.endswith("for the whole cluster.\n")
+    joiner = cluster.add_host()
+    wait_stable(cluster)
+    cluster.until(lambda: values(cluster, "maxmemory") == {b"%d" % 2**32}, 20_000)
+    assert "-@dangerous  # shared" in starling(cluster, f"acl list {at(joiner)}").out
+    assert "maxmemory-policy allkeys-lru  # shared" in starling(cluster, f"config get {FIRST}").out
+    same = starling(cluster, f"config diff {FIRST}")
+    assert (same.code, "maxmemory is shared, which overrides a file or flag" in same.out) == (0, True)
+    assert starling(cluster, f"call {FIRST} ACL SETUSER app off").code == 0
+    assert "user app was changed locally" in starling(cluster, f"status {FIRST}").out
+    for line in (
+        "config unset {} maxmemory",
+        "acl deluser {} app",
+        "function delete {} greetings",
+        "config diff {}",
+    ):
+        assert starling(cluster, line.format(FIRST)).code == 0
+    assert values(cluster, "maxmemory") == {b"%d" % 2**30}
+
+
+def test_without_a_majority_nothing_goes_node_by_node(starling):
+    cluster = stable_cluster(3)
+    for host in cluster.hosts[1:]:
+        host.crash()
+    assert starling(cluster, f"config set {FIRST} timeout 500").code == 1
+    assert values(cluster, "timeout") == {b"0"}
