@@ -11,6 +11,7 @@ import time
 from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from hashlib import sha256
 from pathlib import Path
 from threading import Event
 
@@ -24,9 +25,12 @@ from starling.tools.admin.client import Address, AdminError, ServerError, show
 from starling.tools.admin.common.slots import ranges, show_ranges
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.migration.retry import UnstableClusterError, is_transient
+from starling.tools.admin.settings.copying import count_entries
+from starling.tools.admin.settings.state import Entries
+from starling.tools.backup import shared_state
 from starling.tools.backup.folder import BackupFolder, shard_file_name
 from starling.tools.backup.layout import Layout, Nodes
-from starling.tools.backup.manifest import Manifest, ShardEntry
+from starling.tools.backup.manifest import SHARED_NAME, Manifest, ShardEntry
 from starling.tools.backup.pause import PAUSE_LEASE_S, PAUSE_LEASE_S_MAX, Pause, PauseError
 from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.rdb_file import RdbFile, UnreadableFileError
@@ -55,6 +59,7 @@ class Backup:
         self._avoided: dict[Address, str] = {}
         self._pause_lease_s = PAUSE_LEASE_S
         self._created = ""
+        self._shared: Entries = {}
 
     def run(self, path: Path) -> Manifest:
         """Writes a complete backup to the directory, or raises AdminError and leaves no backup there."""
@@ -64,6 +69,9 @@ class Backup:
                 entries = self._describe(folder, copies)
                 is_consistent = self._options.consistent or len(copies) == 1
                 manifest = Manifest(self._created, self._nodes.is_cluster, is_consistent, entries)
+                if self._shared:
+                    folder.write(SHARED_NAME, data := shared_state.encode(self._shared))
+                    manifest.shared_sha256 = sha256(data).hexdigest()
                 folder.finish(manifest)
         except OSError as error:
             raise AdminError(f"cannot write the backup to {path}: {error.strerror or error}") from error
@@ -112,6 +120,7 @@ class Backup:
 
     def _copy(self, folder: BackupFolder) -> list[ShardCopy]:
         layout, cancel = self._stable_layout(), Event()
+        self._shared = shared_state.fetch(self._nodes, layout, self._say)
         copies = [
             ShardCopy(shard, shard_file_name(index), self._nodes.access, self._avoided, cancel)
             for index, shard in enumerate(layout.serving)
@@ -196,6 +205,8 @@ class Backup:
         for entry in manifest.shards:
             keys = "" if entry.keys is None else f"{counted(entry.keys, 'key')}, "
             self._say(f"{entry.file}: {keys}{decimal(entry.bytes)}, from {entry.source_role} {entry.source}")
+        if self._shared:
+            self._say(f"{SHARED_NAME}: {count_entries(self._shared)}")
         if paused_s := max(copy.paused_s for copy in copies):
             self._say(f"Writes were paused for about {paused_s:.2f} s.")
         counts = [entry.keys for entry in manifest.shards]

@@ -32,8 +32,8 @@ class BackupFolder:
             if (self.path / manifest.NAME).exists():
                 raise AdminError(f"{self.path} already holds a backup; choose another directory")
             self.clear()
-            if other := next(self.path.glob(_SHARD_FILES), None):
-                raise AdminError(f"{other} already exists; choose another directory")
+            if other := self._files():
+                raise AdminError(f"{other[0]} already exists; choose another directory")
             self.create(manifest.NAME).close()  # Fail before any snapshot if the directory is not writable.
             self.clear()
         except BaseException:
@@ -48,12 +48,17 @@ class BackupFolder:
 
     def clear(self) -> None:
         """Removes the files of an unfinished backup."""
-        leftovers = list(self.path.glob(_SHARD_FILES + _PARTIAL))
+        leftovers = self._files(_PARTIAL)
         if self.partial(manifest.NAME).exists():
             # finish() was interrupted, and may have renamed some files.
-            leftovers += [*self.path.glob(_SHARD_FILES), self.partial(manifest.NAME)]
+            leftovers += [*self._files(), self.partial(manifest.NAME)]
         for path in leftovers:
             path.unlink()
+
+    def _files(self, suffix: str = "") -> list[Path]:
+        return [
+            path for name in (_SHARD_FILES, manifest.SHARED_NAME) for path in self.path.glob(name + suffix)
+        ]
 
     def partial(self, name: str) -> Path:
         """Returns the path that a file has until the backup is complete."""
@@ -63,14 +68,17 @@ class BackupFolder:
         """Opens a new file that only its owner can read, because it holds all the data of a shard."""
         return os.fdopen(os.open(self.partial(name), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
 
-    def finish(self, content: manifest.Manifest) -> None:
-        """Gives the fsynced RDB files their names, and then publishes the manifest."""
-        with self.create(manifest.NAME) as file:
-            file.write(content.text().encode())
+    def write(self, name: str, data: bytes) -> None:
+        with self.create(name) as file:
+            file.write(data)
             file.flush()
             sync_file(file.fileno())
-        for shard in content.shards:
-            self.partial(shard.file).rename(self.path / shard.file)
+
+    def finish(self, content: manifest.Manifest) -> None:
+        """Gives the fsynced files their names, and then publishes the manifest."""
+        self.write(manifest.NAME, content.text().encode())
+        for path in self._files(_PARTIAL):
+            path.rename(path.with_suffix(""))
         sync_file(self._descriptor)
         self.partial(manifest.NAME).rename(self.path / manifest.NAME)
         sync_file(self._descriptor)

@@ -12,6 +12,7 @@ from starling.tools.admin.client import AdminError
 from starling.tools.admin.common.slots import SLOT_COUNT
 
 NAME = "manifest.json"
+SHARED_NAME = "shared.json"
 FORMAT = "starling-backup"
 VERSION = 1
 """Raise the version only for a change that older readers would misread. They ignore unknown fields."""
@@ -46,6 +47,8 @@ class Manifest:
     cluster: bool
     consistent: bool
     shards: list[ShardEntry]
+    shared_sha256: str = ""
+    """The checksum of the file with the shared state, or "" if there is none."""
 
     def text(self) -> str:
         """Returns the content of the manifest file."""
@@ -81,7 +84,8 @@ def _parse(fields: Any, path: Path) -> Manifest:
         if not end <= first <= last < SLOT_COUNT:
             raise ValueError(f"the slot range {first}-{last} is invalid or overlaps another")
         end = last + 1
-    return Manifest(str(fields["created"]), bool(fields["cluster"]), bool(fields["consistent"]), shards)
+    created, shared = str(fields["created"]), str(fields.get("shared_sha256", ""))
+    return Manifest(created, bool(fields["cluster"]), bool(fields["consistent"]), shards, shared)
 
 
 def _shard(fields: Any) -> ShardEntry:

@@ -18,11 +18,15 @@ from rich.console import Console
 from starling.protocol.rdb.errors import quote_key
 from starling.tools.admin.client import AdminError, show
 from starling.tools.admin.common.slots import show_ranges
-from starling.tools.admin.common.units import counted
+from starling.tools.admin.common.units import counted, first_few
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.migration import retry
 from starling.tools.admin.nodes.preflight import require_commands, require_size
-from starling.tools.backup import functions
+from starling.tools.admin.settings.change import Changes
+from starling.tools.admin.settings.copying import copy_entries
+from starling.tools.admin.settings.state import Entries
+from starling.tools.admin.settings.values import title
+from starling.tools.backup import functions, shared_state
 from starling.tools.backup.inputs import AOF_ADVICE, Inputs
 from starling.tools.backup.layout import ALL_SLOTS, Nodes
 from starling.tools.backup.passes import Passes
@@ -33,6 +37,7 @@ from starling.tools.backup.target import Target
 
 _T = TypeVar("_T")
 _ATTEMPTS = 4
+_NAMES_SHOWN = 20
 _OTHER_WRITERS = "Another client may be writing to the target"
 
 
@@ -42,6 +47,7 @@ class RestoreOptions:
 
     replace: bool = False
     skip_unsupported: bool = False
+    with_settings: bool = False
 
 
 class Restore:
@@ -58,6 +64,7 @@ class Restore:
 
     def run(self, confirm: Callable[[str], None]) -> None:
         """Raises AdminError unless the target ends up with every key and library of the files."""
+        shared = self._shared_state()
         with closing(self._survey):
             with self._stage("checking files") as stage:
                 self._survey.run(stage)
@@ -70,6 +77,26 @@ class Restore:
                 self.has_written = True
                 keys = self._write_and_verify(passes)
         self._say(f"Restored and verified {self._describe(keys)}.")
+        if shared:  # It comes last, because it may change the password of the connections above.
+            primary, access = self._patiently(self._target.primaries)[0].address, self._nodes.access
+            with closing(Changes(primary, access, self._say)) as changes:
+                copy_entries(changes, shared, access, self._say)
+
+    def _shared_state(self) -> Entries:
+        """Returns the users and settings to restore, and announces them."""
+        manifests = self._inputs.manifests.items()
+        files = [(folder, each.shared_sha256) for folder, each in manifests if each.shared_sha256]
+        if not self._options.with_settings:
+            if files:
+                self._say("The backup also has users or settings; pass --with-settings to restore them.")
+            return {}
+        entries = {key: value for each in files for key, value in shared_state.load(*each).items()}
+        names = [title(*key) + (" (deleted)" if value is None else "") for key, value in entries.items()]
+        if names:
+            self._say(f"After the keys, these will be restored: {first_few(names, _NAMES_SHOWN)}.")
+        else:
+            self._say("warning: the files have no users or settings")
+        return entries
 
     def _say(self, line: str) -> None:
         self._console.print(line, markup=False)

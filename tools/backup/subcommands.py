@@ -31,7 +31,7 @@ BACKUP_RULES = "+info +psync +replconf +cluster|nodes +cluster|shards +config|ge
 RESTORE_RULES = (
     "~* +@read +@write +@connection +info +time +cluster|nodes +cluster|shards +config|get +function|list"
 )
-IMPORT_RULES = RESTORE_RULES + " +cluster|import +cluster|importapply +psync +replconf"
+IMPORT_RULES = RESTORE_RULES + " +cluster|import +cluster|importapply +psync +replconf +acl|list"
 
 Server = Annotated[
     str,
@@ -92,6 +92,9 @@ def restore(
     skip_unsupported: Annotated[
         bool, typer.Option("--skip-unsupported", help="Leave out keys of module types and arrays.")
     ] = False,
+    with_settings: Annotated[
+        bool, typer.Option("--with-settings", help="Also apply the backup's shared users and settings.")
+    ] = False,
     yes: Yes = False,
     *,
     access: Access,
@@ -107,7 +110,7 @@ def restore(
     address, inputs, run = parse_address(where), Inputs(paths, database), None
     try:
         with _sigterm_as_interrupt(), _rare_collections(), closing(Nodes(address, access, say)) as nodes:
-            run = Restore(nodes, inputs, RestoreOptions(replace, skip_unsupported), out)
+            run = Restore(nodes, inputs, RestoreOptions(replace, skip_unsupported, with_settings), out)
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)
@@ -146,6 +149,9 @@ def import_(
         str | None,
         typer.Option(help="Password for the source's Sentinels. Defaults to its login.", show_default=False),
     ] = None,
+    with_settings: Annotated[
+        bool, typer.Option("--with-settings", help="Also copy the users and settings that differ.")
+    ] = False,
     yes: Yes = False,
     *,
     access: Access,
@@ -167,7 +173,7 @@ def import_(
             closing(source),
             closing(Nodes(parse_address(where), access, say)) as nodes,
         ):
-            run = Import(source, nodes, upstream, out)
+            run = Import(source, nodes, upstream, out, with_settings=with_settings)
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)

@@ -28,6 +28,7 @@ from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.migration import retry
 from starling.tools.admin.nodes.preflight import DeniedError, denials, require_commands, require_size
 from starling.tools.admin.nodes.replicas import shortage
+from starling.tools.admin.settings.state import DIRECTIVE, USER
 from starling.tools.backup import functions
 from starling.tools.backup.inputs import Inputs
 from starling.tools.backup.layout import ALL_SLOTS, Nodes, Shard
@@ -37,6 +38,7 @@ from starling.tools.backup.snapshot import SnapshotConnection
 from starling.tools.backup.survey import Survey
 from starling.tools.importing.feed import Feed
 from starling.tools.importing.sentinels import QUORUM_RAISE
+from starling.tools.importing.settings import SettingsCopy
 from starling.tools.importing.source import Source
 from starling.tools.importing.writer import FrozenTarget, Writer
 
@@ -51,11 +53,20 @@ _WAY_BACK_S = 15.0
 class Import:
     """One run of `starling import`. `upstream` overrides the address from which the source replicates."""
 
-    def __init__(self, source: Source, nodes: Nodes, upstream: Address | None, console: Console) -> None:
+    def __init__(
+        self,
+        source: Source,
+        nodes: Nodes,
+        upstream: Address | None,
+        console: Console,
+        *,
+        with_settings: bool = False,
+    ) -> None:
         self._source = source
         self._nodes = nodes
         self._upstream = upstream
         self._console = console
+        self._settings = SettingsCopy(source, nodes.access, self._say, is_wanted=with_settings)
         self._has_begun = self._has_ended = self._is_undone = False
 
     def outcome(self) -> str:
@@ -76,6 +87,7 @@ class Import:
     def run(self, confirm: Callable[[str], None]) -> None:
         """Raises AdminError unless the target ends up as the only side that accepts writes."""
         self._check(confirm)
+        self._settings.copy_before_switch(self._shard().primary, USER)
         try:
             for attempts_left in reversed(range(_ATTEMPTS)):
                 try:
@@ -91,6 +103,8 @@ class Import:
             if not self._source.is_fenced:
                 self._source.sentinels.rearm(self._say)
         self._has_ended = True
+        if self._settings.pending:
+            self._settings.finish(self._shard().primary)
         self._say("The target accepts writes, and the source refuses them. Point the clients at the target.")
         if count := len(self._source.sentinels.found):
             self._say(f"The quorum of {counted(count, 'Sentinel')} stays raised by {QUORUM_RAISE}.")
@@ -135,6 +149,9 @@ class Import:
                 raise AdminError(f"the source is a replica; import its primary, {show(_primary_of(old))}")
             source.is_fenced = True
             if new.get("import_stage") != "copying":
+                self._settings.compare(primary)
+                if self._settings.pending:
+                    confirm("The data is already imported. Copy these users and settings?")
                 return
         elif "import_stage" not in new and (key_count(new) or functions.installed(primary)):
             what = counted(key_count(new), "key") if key_count(new) else "function libraries"
@@ -149,6 +166,7 @@ class Import:
             self._say("warning: the source has no config file, so it will accept writes again if it restarts")
         if source.pause_denial is not None:
             self._say(f"warning: writes will fail during the switch, as the source {source.pause_denial}")
+        self._settings.compare(primary)
         unfinished = f", discarding the {counted(key_count(new), 'key')} of an unfinished import,"
         confirm(
             f"Import {counted(key_count(old), 'key')} from {show(source.client.address)} into "
@@ -184,6 +202,8 @@ class Import:
                         evictions = info(writer.client, "stats")["evicted_keys"]
                         self._copy(inputs, survey, target, writer)
                         self._catch_up(feed, writer)
+                        # Only now is it known whether the data fits into the source's maxmemory.
+                        self._settings.copy_before_switch(writer.client.address, DIRECTIVE)
                         with source.blamed():
                             source.sentinels.disarm(source.client)
                         self._catch_up(feed, writer)

@@ -24,7 +24,7 @@ from starling.tools.importing.sentinels import Sentinels
 
 RULES = (
     "&__sentinel__:hello +info +psync +replconf +replicaof +config +client|pause +client|unpause "
-    "+function|list +pubsub|numsub +subscribe"
+    "+function|list +pubsub|numsub +subscribe +acl|list"
 )
 _ADVICE = {
     "NOPERM": f"The source's user needs the ACL rules `{RULES}`",
@@ -114,13 +114,17 @@ class Source:
 
     def fence(self, upstream: Address, access: Access) -> None:
         """Makes the server a read-only replica. The target lets it sync only once the import has ended."""
-        user, password = ("", "", *access.login)[-2:]
         self._old_settings = {name: config(self.client, name) for name in _SETTINGS}
         self.is_fenced = True
-        self.call("CONFIG", "SET", "replica-read-only", "yes", "masteruser", user, "masterauth", password)
+        self.call("CONFIG", "SET", "replica-read-only", "yes")
+        self.replicate_as(access)
         with suppress(ServerError):  # A server without certificates cannot replicate, but is fenced anyway.
             self.client.call("CONFIG", "SET", "tls-replication", "yes" if access.tls else "no")
         self.call("REPLICAOF", *upstream)
+
+    def replicate_as(self, access: Access) -> None:
+        user, password = ("", "", *access.login)[-2:]
+        self.call("CONFIG", "SET", "masteruser", user, "masterauth", password)
 
     def unfence(self, report: Callable[[str], None]) -> None:
         """Makes the server a primary again. The target must be unable to end its import."""

@@ -2,8 +2,10 @@
 
 import pytest
 
+from starling.testing import Cluster
 from starling.tools.admin.checks.settings import differences
 from starling.tools.admin.client import config
+from starling.tools.backup.subcommands import BACKUP_RULES
 from tests.support.waiting import until
 from tests.tools.backup.helpers import LIBRARY, at, field
 
@@ -54,3 +56,37 @@ def test_a_plain_server_and_its_replica_are_changed_and_saved(server, starling, 
     assert "cannot reconnect" not in starling(
         "config", "set", at(primary.port), "masterauth", "pw", "-a", "pw"
     )
+
+
+def test_the_shared_state_is_backed_up_and_restored_on_request(server, starling, tmp_path):
+    folder, options = tmp_path / "backup", {"unsharded": True, "replicas": 0, "cluster_settle_ms": 200}
+    with Cluster(tmp_path / "old", **options) as old:
+        where = at(config(old.primary().admin, "standalone-port"))
+        starling("function", "load", where, LIBRARY)
+        starling("acl", "setuser", where, "app", *RULES[1].split())
+        starling("acl", "setuser", where, "saver", "on", ">s", *BACKUP_RULES.split())
+        starling("acl", "deluser", where, "gone")
+        assert "not backed up" in starling("backup", f"redis://saver:s@{where}", tmp_path / "keys")
+        settings = "timeout 500 maxmemory 1kb min-replicas-to-write 1 requirepass hunter2"
+        starling("config", "set", where, *settings.split())
+        starling("backup", where, folder, "-a", "hunter2")
+        users = starling("acl", "list", where, "-a", "hunter2")
+    file = folder / "shared.json"
+    assert ("hunter2" in file.read_text(), file.stat().st_mode & 0o777) == (False, 0o600)
+    plain = server("--user", "gone", "on")
+    assert "no users or settings" in starling(
+        "restore", at(plain.port), tmp_path / "keys", "-y", "--with-settings"
+    )
+    assert "pass --with-settings" in starling("restore", at(plain.port), folder, "-y")
+    assert plain.call("ACL", "USERS") == [b"default", b"gone"]
+    assert "will not inherit" in starling("restore", at(plain.port), folder, "-y", "--with-settings")
+    assert plain.call("ACL", "USERS") == [b"app", b"default", b"saver"]
+    with Cluster(tmp_path / "new", **options) as new:
+        where = at(new.primary().port)
+        assert starling("restore", where, folder, "-y", "--with-settings").count("is not copied") == 2
+        assert "NOAUTH" in starling("acl", "list", where, code=1)
+        assert starling("acl", "list", where, "-a", "hunter2") == users
+        assert starling("config", "get", where, "-a", "hunter2") == "timeout 500  # shared\n"
+    file.write_text(file.read_text().replace("500", "600"))
+    args = "restore", at(plain.port), folder, "-y", "--with-settings", "-a", "hunter2"
+    assert "shared.json is damaged" in starling(*args, code=1)

@@ -366,3 +366,32 @@ def test_the_ports_for_applications_are_explained(old, target, starling):
     )
     for args in (("import", old.address), ("status",), ("check",)):
         assert f"{sentinel} is a Sentinel port" in starling(*args, sentinel, code=1)
+
+
+def test_users_and_settings_are_shown_and_copied_on_request(old, starling, before, tmp_path):
+    old.run(
+        "ACL SETUSER app on >pw ~* +@all -@dangerous",
+        "CONFIG SET maxmemory-policy allkeys-lru appendfsync no",
+    )
+    with Target(tmp_path / "target", password="first", replicas=0) as target, closing(target.clients):
+        args, primary = (
+            ["import", f"redis://:hunter2@{old.address}", target.address, "-a", "first"],
+            target.admin(),
+        )
+        shown = starling(*args, code=1)
+        assert "maxmemory-policy differs: allkeys-lru on the source; noeviction on the target" in shown
+        assert all(text in shown for text in ("user app differs", "user default differs", "--with-settings"))
+        assert primary.call("ACL", "USERS") == [b"default"]
+        seen = []
+        before(
+            "CLIENT PAUSE",
+            lambda: seen.extend(config(primary, each) for each in ("maxmemory-policy", "appendfsync")),
+        )
+        assert "would remove the target's password" in starling(*args, "--yes", "--with-settings")
+        assert seen == ["allkeys-lru", "everysec"]
+        until("the way back", lambda: b"link_status:up" in old.do("INFO"))
+        old.run("CONFIG SET requirepass hunter2", "AUTH hunter2")
+        assert "hunter2" not in starling(*args, "--yes", "--with-settings")
+        old.run("CLIENT KILL TYPE master")
+        primary.call_all([("AUTH", "hunter2"), ("AUTH", "app", "pw"), ("INCR", "a")])
+        until("the way back", lambda: old.do("GET", "a") == b"$1\r\n2\r\n")

@@ -139,7 +139,10 @@ class Changes:
             except AdminError as error:
                 errors[client] = error
         if not replies:
-            raise AdminError(_without_secrets(str(next(iter(errors.values()), "no primary is reachable"))))
+            for client, failure in errors.items():
+                if isinstance(failure, ServerError):
+                    raise ServerError(client.address, _without_secrets(failure.reply))
+            raise next(iter(errors.values()), AdminError("no primary is reachable"))
         self._changed.update(each.address for each in replies)
         self._warn(f"Nodes that join later will not inherit the change: {self.unshared}")
         if not is_replicated:

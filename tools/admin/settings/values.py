@@ -42,8 +42,12 @@ def are_equal(kind: str, name: str, values: Iterable[str | None], *, across_rele
 
 def accepts(rules: str | None, password: str) -> bool:
     """Whether a user with these rules can log in with the password."""
-    args = (rules or "").split(" ")
-    return "on" in args and ("nopass" in args or f"#{_digest(password)}" in args)
+    return is_open(rules) or {"on", f"#{_digest(password)}"} <= set((rules or "").split(" "))
+
+
+def is_open(rules: str | None) -> bool:
+    """Whether a user with these rules needs no password."""
+    return {"on", "nopass"} <= set((rules or "").split(" "))
 
 
 def _digest(text: str) -> str:
@@ -129,4 +133,4 @@ def describe(kind: str, name: str, by_node: Mapping[str, str | None], *, in_full
 
 
 def some_nodes(nodes: list[str], *, in_full: bool = False) -> str:
-    return first_few(nodes, len(nodes) if in_full else _NODES_SHOWN)
+    return first_few(sorted(nodes), len(nodes) if in_full else _NODES_SHOWN)

@@ -1,0 +1,85 @@
+"""Copies directives, users and function libraries from a backup or another server into a cluster."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+
+from starling.tools.admin.client import Access, AdminError, info
+from starling.tools.admin.common.units import counted, first_few, show_bytes
+from starling.tools.admin.settings.change import Changes
+from starling.tools.admin.settings.state import DIRECTIVE, KINDS, LIBRARY, USER, Entries, read_settings
+from starling.tools.admin.settings.values import is_open, title
+
+_NOUNS = {DIRECTIVE: ("setting",), USER: ("user",), LIBRARY: ("function library", "function libraries")}
+_NAMES_SHOWN = 10
+
+
+def own_user(access: Access) -> tuple[str, str]:
+    """Returns the kind and name of the user that the tool logs in as."""
+    return USER, access.login[0] if access.login[1:] else "default"
+
+
+def count_entries(keys: Iterable[tuple[str, str]]) -> str:
+    """Returns a phrase such as "2 settings, 1 user"."""
+    kinds = [kind for kind, _ in keys]
+    return ", ".join(counted(kinds.count(kind), *_NOUNS[kind]) for kind in KINDS if kind in kinds)
+
+
+def copy_entries(
+    changes: Changes, entries: Entries, access: Access, report: Callable[[str], None]
+) -> list[tuple[str, str]]:
+    """Applies the entries that cannot harm the target, and returns those. Raises AdminError if any fails.
+
+    The tool's own user comes last, and only if all else has succeeded, so that the same login can try again.
+    """
+    own, copied = own_user(access), []
+    failures: list[str] = []
+    # Before the password is set, protected mode would shut out the other members.
+    for kind, name in sorted(
+        entries, key=lambda key: (key == (DIRECTIVE, "protected-mode"), key == own, key)
+    ):
+        value = entries[kind, name]
+        if (kind, name) == own and failures:
+            break
+        if value is not None and (harm := _harm(changes, kind, name, value)):
+            report(f"warning: {title(kind, name)} is not copied: {harm}")
+            continue
+        try:
+            changes.apply(*_command(kind, name, value))
+            copied.append((kind, name))
+        except AdminError as error:
+            failures.append(f"{title(kind, name)} ({error})")
+            if getattr(error, "code", "") != "ERR":
+                break
+    changes.check_replica_login()
+    changes.conclude(f"Copied {count_entries(copied)}" if copied else "")
+    if failures:
+        raise AdminError(f"could not copy {first_few(failures, _NAMES_SHOWN)}")
+    return copied
+
+
+def _command(kind: str, name: str, value: str | None) -> tuple[str, ...]:
+    if value is None:
+        return "ACL", "DELUSER", name
+    if kind == USER:
+        root, *selectors = re.split(r" (?=\()", value)
+        return "ACL", "SETUSER", name, "reset", *root.split(" "), *selectors
+    return ("CONFIG", "SET", name, value) if kind == DIRECTIVE else ("FUNCTION", "LOAD", "REPLACE", value)
+
+
+def _harm(changes: Changes, kind: str, name: str, value: str) -> str:
+    """Says why a value that suited its origin would open the target, evict its keys or stop its writes."""
+    if (kind, name) == (USER, "default") and is_open(value):
+        held = read_settings(changes.client).values.get(USER, {}).get(name)
+        return "" if is_open(held) else "it would remove the target's password"
+    if kind != DIRECTIVE or name not in ("maxmemory", "cluster-write-acks", "min-replicas-to-write"):
+        return ""
+    servers, wanted = changes.servers, int(value) if value.isdecimal() else 0
+    for fields in (info(each) for each in servers.clients if each.address in servers.owners):
+        used, replicas = int(fields["used_memory"]), int(fields["connected_slaves"])
+        if name == "maxmemory" and 0 < wanted < used:
+            return f"it is {show_bytes(wanted)}, but a primary of the target uses {show_bytes(used)}"
+        if name != "maxmemory" and replicas < wanted:
+            return f"it is {wanted}, but a primary of the target has {counted(replicas, 'replica')}"
+    return ""

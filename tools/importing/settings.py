@@ -1,0 +1,107 @@
+"""Shows the users and settings in which the source of an import differs from its target, and copies them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing
+
+from starling.cluster.spec.no_effect import DEFAULT_ONLY, NO_EFFECT
+from starling.cluster.spec.options import DIRECTIVES, ChangeRefused, ServerOptions
+from starling.tools.admin.client import Access, Address, AdminError, Client
+from starling.tools.admin.settings.change import Changes
+from starling.tools.admin.settings.copying import copy_entries, own_user
+from starling.tools.admin.settings.state import DIRECTIVE, USER, Entries, NodeSettings, read_settings
+from starling.tools.admin.settings.values import are_equal, describe, title
+from starling.tools.importing.source import Source
+
+_OF_THE_DEPLOYMENT = (
+    "cluster-",
+    "slot-",
+    "repl",
+    "log",
+    "shutdown-",
+    "protected-",
+    "sentinel-",
+    "standalone-",
+)
+"""The prefixes of directives that describe how the servers are run, which applications do not notice."""
+_OF_DURABILITY = ("save", "append", "no-append", "aof-", "auto-aof-", "rdb", "stop-writes-", "min-replicas-")
+"""These are shown but never copied, because the cluster's guarantees depend on its own values."""
+
+
+class SettingsCopy:
+    """Copies nothing unless `is_wanted`. `pending` holds what is still to be copied."""
+
+    def __init__(
+        self, source: Source, access: Access, report: Callable[[str], None], *, is_wanted: bool
+    ) -> None:
+        self._source, self._access, self._report, self._is_wanted = source, access, report, is_wanted
+        self.pending: Entries = {}
+
+    def compare(self, primary: Client) -> None:
+        """Prints the differences. Raises AdminError if they are to be copied, but cannot be."""
+        old, new = read_settings(self._source.client), read_settings(primary)
+        for kind, error in (old.errors | new.errors).items():
+            if self._is_wanted:
+                raise AdminError(f"cannot compare the {kind}s: {error}")
+            self._report(f"The {kind}s may differ, but cannot be compared: {error}")
+        if self._is_wanted and new.shared.unavailable:
+            raise AdminError(f"--with-settings cannot change the target: {new.shared.unavailable}")
+        found: Entries = {}
+        for kind, name, theirs, ours in _differences(old, new):
+            is_kept = kind == DIRECTIVE and _stays(name, theirs)
+            values = describe(kind, name, {"the source": theirs, "the target": ours})
+            self._report(f"{title(kind, name)} differs: {values}{' (never copied)' if is_kept else ''}")
+            if not is_kept:
+                found[kind, name] = theirs
+        if self._is_wanted:
+            self.pending = found
+        elif found:
+            self._report("warning: applications may depend on these; pass --with-settings to copy them")
+
+    def copy_before_switch(self, primary: Address, kind: str) -> None:
+        """Leaves out the tool's own user, whose old password it needs to connect after a failover."""
+        self._copy(primary, [key for key in self.pending if key[0] == kind and key != own_user(self._access)])
+
+    def finish(self, primary: Address) -> None:
+        """Copies the rest. The source then replicates with its own login, which the target now has."""
+        source = self._source
+        if own_user(self._access) in self._copy(primary, [*self.pending]):
+            source.replicate_as(source.access)
+            source.save_role(self._report)
+
+    def _copy(self, primary: Address, keys: list[tuple[str, str]]) -> list[tuple[str, str]]:
+        if not keys:
+            return []
+        with closing(Changes(primary, self._access, self._report)) as changes:
+            copied = copy_entries(
+                changes, {key: self.pending[key] for key in keys}, self._access, self._report
+            )
+        for key in keys:
+            del self.pending[key]
+        return copied
+
+
+def _differences(old: NodeSettings, new: NodeSettings) -> Iterator[tuple[str, str, str, str | None]]:
+    for kind in sorted(old.values.keys() & new.values.keys()):
+        for name, theirs in sorted(old.values[kind].items()):
+            ours = new.values[kind].get(name)
+            is_compared = kind == USER or (ours is not None and _matters(name))
+            if is_compared and not are_equal(kind, name, (theirs, ours), across_releases=kind == DIRECTIVE):
+                yield kind, name, theirs, ours
+
+
+def _matters(name: str) -> bool:
+    """The user `default` stands for requirepass."""
+    option = DIRECTIVES.get(name)
+    if option is None or option.secret or name in NO_EFFECT or name in DEFAULT_ONLY:
+        return False
+    return name == "databases" or (option.shared and not name.startswith(_OF_THE_DEPLOYMENT))
+
+
+def _stays(name: str, value: str) -> bool:
+    try:
+        ServerOptions().change({name: value})
+    except ChangeRefused:
+        return True
+    return name.startswith(_OF_DURABILITY) or (name, value) == ("maxmemory", "0")
