@@ -77,7 +77,7 @@ def _measure(aging: Aging, targets: Sequence[Target]) -> dict[str, dict[str, flo
 def _prepare(aging: Aging, client: Client) -> int:
     """Empties and configures a server, and returns its `used_memory`."""
     _live_bytes(client)
-    start_defragmenting(client, aging.ignored_bytes)
+    start_defragmenting(client)
     client.call_all([("FLUSHALL", "SYNC"), ("MEMORY", "PURGE")])
     used = _used_bytes(client)
     if aging.limit_bytes:
@@ -86,9 +86,9 @@ def _prepare(aging: Aging, client: Client) -> int:
     return used
 
 
-def start_defragmenting(client: Client, ignored_bytes: int) -> None:
-    """Turns on active defragmentation at its highest default effort, so that it ends within seconds."""
-    client.call("CONFIG", "SET", "active-defrag-ignore-bytes", ignored_bytes, "active-defrag-cycle-min", 25)
+def start_defragmenting(client: Client) -> None:
+    """Turns on active defragmentation for small data sets too, at an effort that ends it in seconds."""
+    client.call("CONFIG", "SET", "active-defrag-ignore-bytes", "1mb", "active-defrag-cycle-min", 25)
     with suppress(ServerError):  # A peer that was built without its own jemalloc refuses.
         client.call("CONFIG", "SET", "activedefrag", "yes")
 
@@ -108,6 +108,9 @@ def settle(targets: Sequence[Target], *, purge: bool = False) -> None:
             size = held + int(fields["used_memory"])
             if target not in lowest or size < 0.995 * lowest[target]:
                 lowest[target], fell_s = size, time.monotonic()
+            # A peer may keep running for as long as fragmentation remains, even if it cannot reduce it.
+            if target.server.program.is_starling and fields["active_defrag_running"] != "0":
+                fell_s = time.monotonic()
 
 
 def used_memory_error(client: Client, empty_bytes: int) -> float:

@@ -41,8 +41,6 @@ class Aging:
     phases: Sequence[Phase]
     limit_bytes: int = 0
     """How far `maxmemory` is above the empty server's `used_memory`, or 0 for no limit."""
-    ignored_bytes: int = _MB
-    """The value of active-defrag-ignore-bytes. Its default would exempt small data sets."""
     standalone: bool = False
 
 
@@ -53,9 +51,9 @@ def agings(keys: int) -> dict[str, Aging]:
     for limit in (20, 100):
         count = keys * limit // 100
         phases = [Phase(_strings(50), range(count)), Phase(_strings(400), range(count, 2 * count))]
-        found[f"aged:cache-{limit}mb"] = Aging(phases, limit * mb, 100 * mb, standalone=True)
+        found[f"aged:cache-{limit}mb"] = Aging(phases, limit * mb, standalone=True)
     phases = [Phase(_strings(200), range(2 * keys)), Phase([DELETE], range(2 * keys), spares_tenth=True)]
-    found["aged:delete-2m"] = Aging(phases, 0, 100 * mb, standalone=True)
+    found["aged:delete-2m"] = Aging(phases, standalone=True)
     for name in TYPES:
         phases = [fill(name, (2, 3, 5), 20 * mb)]
         for sizes in ((150, 300, 600), (10, 20, 30)):

@@ -126,7 +126,7 @@ def _defrag(target: Target, plan: Plan) -> list[float]:
     _age(target, plan.keys // 2, DELETE)
     target.client.call("CONFIG", "RESETSTAT")
     with probed(target.server.port) as waits_ms:
-        start_defragmenting(target.client, 1)
+        start_defragmenting(target.client)
         settle([target])
     target.client.call("CONFIG", "SET", "activedefrag", "no")
     if info(target.client, "stats")["active_defrag_hits"] == "0":
