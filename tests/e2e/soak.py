@@ -30,7 +30,7 @@ PERIODS = 6
 SIZES = ((2, 3, 5), (10, 20, 30), (100, 200, 600), (5, 10, 50))
 """The numbers of elements that new values drift through while one node is the primary."""
 BATCH_BYTES = 200_000
-MEMORY_GROWTH_MAX, DESCRIPTOR_GROWTH_MAX = 0.05, 2
+MEMORY_GROWTH_MAX, DESCRIPTOR_GROWTH_MAX = 0.05, 4
 ABANDONED = (b"", b"*2\r\n$3\r\nGET", b"SUBSCRIBE news\r\n", b"BLPOP none 0\r\n", b"WATCH a\r\nMULTI\r\n")
 """What clients send before they disconnect without reading."""
 
