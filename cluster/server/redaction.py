@@ -8,7 +8,7 @@ from starling.cluster.spec.options import BY_NAME
 
 HIDDEN: Final = b"(redacted)"
 _SECRET_OPTIONS: Final = frozenset(name.encode() for name, option in BY_NAME.items() if option.secret)
-_ALL_FROM: Final = {"auth": 1, "acl|setuser": 2}
+_ALL_FROM: Final = {"auth": 1, "acl|setuser": 2, "cluster|shared": 4}
 """Maps a command name to the argv index from which all its arguments are hidden in MONITOR and SLOWLOG."""
 _OPTIONS_FROM: Final = {"hello": 2, "migrate": 6, "config|set": 2}
 """Maps a command name to the argv index at which its options start. Passwords that follow options such as
@@ -18,9 +18,8 @@ AUTH are hidden in MONITOR and SLOWLOG.
 
 def redacted(name: str, argv: list[bytes]) -> list[bytes]:
     """Returns the request with its secrets replaced. `name` is the name before `rename-command`."""
-    if name == "cluster|shared":
-        wrapped = b"|".join(argv[2:4]).lower().decode(errors="replace")
-        return [*argv[:2], *redacted(wrapped, argv[2:])]
+    if name == "cluster|shared" and b"|".join(argv[2:4]).lower() == b"config|set":
+        return [*argv[:2], *redacted("config|set", argv[2:])]
     first = _ALL_FROM.get(name)
     if first is not None:
         return [*argv[:first], *(HIDDEN for _ in argv[first:])]

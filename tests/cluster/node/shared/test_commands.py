@@ -151,6 +151,7 @@ def test_passwords_stay_out_of_logs_and_rewritten_files(cluster):
     monitor.call("MONITOR")
     client.call("CONFIG", "SET", "slowlog-log-slower-than", 0)
     client.call("CLUSTER", "SHARED", "ACL", "SETUSER", "a", ">hunter2")
+    client.call("CLUSTER", "SHARED", "ACL", "MISSPELLED", "a", ">hunter2")
     client.call("CLUSTER", "SHARED", "CONFIG", "SET", "masterauth", "hunter2", "requirepass", "hunter2")
     assert client.call("CONFIG", "REWRITE") == b"OK"
     shown = [
