@@ -18,7 +18,9 @@ from starling.cluster.server.shared.entries import (
     REQUIREPASS,
     credentials,
     directive_value,
+    label,
     password_rule,
+    shared_entries,
     shared_entry,
     user_value,
     user_values,
@@ -87,6 +89,7 @@ class Precedence:
 
     def __init__(self, files: Files, log: Log, options: ServerOptions, content: Content) -> None:
         self._files = files
+        self._log = log
         self._path = f"{options.cluster_config_file}.own"
         self.own = directive_values(options)
         self.fingerprints: dict[Key, str] = {}
@@ -95,6 +98,7 @@ class Precedence:
         self._known: dict[str, Edited] = {}
         self._stored: dict[str, Edited] | None = None
         self._saved = b""
+        self._labels: list[str] = []
         try:
             self._read()
         except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
@@ -113,11 +117,12 @@ class Precedence:
             stored = json.loads(data)
             self.outdated_aof = stored["outdated-aof"]
             self._stored = {name: Edited(*fields[:2]) for name, fields in stored["values"].items()}
-            self._saved = data
+            self._saved, self._labels = data, list(stored["names"])
 
     def save(self) -> None:
         """Writes the file if it has changed. Raises OSError."""
-        data = json.dumps({"outdated-aof": self.outdated_aof, "values": self._known}).encode()
+        stored = {"outdated-aof": self.outdated_aof, "names": self._labels, "values": self._known}
+        data = json.dumps(stored).encode()
         if data != self._saved:
             self._files.write_atomically(self._path, data, private=True)
             self._saved = data
@@ -142,6 +147,15 @@ class Precedence:
         for key, value in values.items():
             if key != DEFAULT_USER or value not in (unchanged, implied):
                 self._add(content, key)
+        self._log_removed(content)
+
+    def _log_removed(self, content: Content) -> None:
+        before, self._labels = self._labels, [*map(label, self.fingerprints)]
+        shared = {label(key) for key, entry in shared_entries(content).items() if entry.value is not None}
+        for name in sorted(shared.intersection(before).difference(self._labels)):
+            self._log(
+                "warning", f"The {name} was removed from this node's configuration, but is still shared."
+            )
 
     def caught_up(self, content: Content) -> None:
         """On a node without a history, finds the values that differ from those that the shared ones replaced.

@@ -111,3 +111,14 @@ def test_a_restart_before_the_first_aof_is_complete_loads_the_snapshot(cluster, 
         cluster.run(10_000)
         cluster.assert_nothing_lost()
         cluster.write()
+
+
+def test_removing_a_shared_user_from_the_file_is_not_ignored_silently(cluster):
+    cluster.use_acl_file(b"user app on\n")
+    cluster.share("ACL", "SETUSER", "app", "+get")
+    for host in cluster.replicas:
+        host.disk.contents["users.acl"] = b""
+    cluster.replicas[0].call("ACL", "LOAD")
+    cluster.restart_with(cluster.replicas[1])
+    for host in cluster.replicas:
+        assert sum("user 'app' was removed" in line for line in host.world.lines) == 1
