@@ -62,7 +62,7 @@ class Nodes:
             with suppress(redis.RedisError, AdminError):
                 return holds()
 
-        return until(what, attempt, TIMEOUT_S, pause_s=0.1)
+        return until(what, attempt, TIMEOUT_S, pause_s=0.25)
 
     def with_role(self, role):
         return [port for port in self._processes if self.call(port, "ROLE")[0] == role]
@@ -77,6 +77,20 @@ class Nodes:
             return is_stable and (info["connected_slaves"] or info.get("master_link_status") == "up")
 
         self.eventually("a stable cluster", lambda: all(map(is_settled, self.ports)))
+
+    def promote(self, port):
+        if self.call(port, "ROLE")[0] == b"master":
+            return True
+        self.call(port, "CLUSTER", "FAILOVER")
+        return until("the promotion", lambda: self.call(port, "ROLE")[0] == b"master", 10, pause_s=0.1)
+
+    def replace(self, replicas):
+        """The replicas of an unsharded cluster vote, so they go one by one."""
+        for ports in [replicas] if self.is_sharded else [[port] for port in replicas]:
+            self.kill(*ports, wipes=True)
+            self.start(*ports)
+            self.settle()
+            self.assert_changes_hold(*ports)
 
     def assert_changes_hold(self, *ports):
         """Asks as soon as a node answers. Only the library may come later, with a replica's data."""
@@ -122,10 +136,11 @@ def test_changes_outlast_a_failover_a_restart_and_every_original_node(start, tmp
     nodes.assert_changes_hold(*nodes.ports)
     nodes.settle()
 
-    for port in nodes.ports:
-        nodes.kill(port, wipes=True)
-        nodes.start(port)
-        nodes.settle()
-        nodes.assert_changes_hold(port)
+    replicas, primaries = nodes.with_role(b"slave"), nodes.with_role(b"master")
+    nodes.replace(replicas)
+    for port in replicas[: len(primaries)]:
+        nodes.eventually("a hand-over", lambda port=port: nodes.promote(port))
+    nodes.settle()
+    nodes.replace(primaries)
     for port in nodes.with_role(b"master"):
         assert nodes.eventually("a call", lambda port=port: nodes.call(port, "FCALL", "f", 0)) == 1

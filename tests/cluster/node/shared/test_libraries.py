@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.cluster.node.autopilot.managed import Managed
 from tests.cluster.node.shared.cluster import codes, differences, library
 
 pytestmark = pytest.mark.slow
@@ -75,3 +76,15 @@ def test_shared_libraries_do_not_prevent_an_import(cluster):
     assert [client.call("CLUSTER", "IMPORT", step) for step in ("START", "COMPLETE", "END")] == [b"OK"] * 3
     cluster.run(200)
     assert_everywhere(cluster, library(1))
+
+
+def test_libraries_change_while_shards_are_added_and_removed():
+    cluster = Managed(spares=2)
+    entry = cluster.hosts[0]
+    for shards in ("4", "3"):
+        assert entry.call("CLUSTER", "SHAPE", "SET", "SHARDS", shards) == b"OK"
+        cluster.until(lambda: any(host.node.migrations.is_migrating for host in cluster.hosts), 60_000)
+        assert entry.call("CLUSTER", "SHARED", "FUNCTION", "LOAD", "REPLACE", library(shards)) == b"lib"
+        cluster.until_stable()
+        assert_everywhere(cluster, library(shards))
+    assert not any(host.node.server.statistics.unexpected_errors for host in cluster.hosts)
