@@ -20,6 +20,8 @@ from starling.cluster.spec.command import CommandSpec
 from starling.cluster.spec.errors import LOADING
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
+JOIN_WAIT_MS: Final = 500
+"""How long a blank node holds requests after its start, in case its seeds already have a cluster."""
 ADMIN_WAIT_MS: Final = 1000
 CLIENT_WAIT_MS: Final = 5000
 
@@ -46,7 +48,7 @@ class CatchUp:
         self._server = server
         self._core = core
         self.is_active = False
-        self._since_ms = 0
+        self._since_ms = self._started_ms = world.now_ms()
         self._trusted_id = 0
         """The highest ID of the clients that connected while the node was up to date."""
 
@@ -79,8 +81,12 @@ class CatchUp:
 
     def check(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> Reply:
         core, login = self._core, _login_name(spec, argv)
-        if not core.members or login == MEMBER or (login is None and self._never_waits(session, spec)):
+        if login == MEMBER or (login is None and self._never_waits(session, spec)):
             return None
+        if not core.members:
+            # Tools that start a cluster log in to each node before they start the next.
+            is_early = self._world.now_ms() - self._started_ms < JOIN_WAIT_MS
+            return LATER if is_early and login != DEFAULT else None
         is_loading, waited_ms = self._server.loading, self._world.now_ms() - self._since_ms
         is_repair = self._is_repair(session, spec, argv) if login is None else self._is_admin(login)
         if not is_loading and waited_ms < (CLIENT_WAIT_MS if core.is_ok and not is_repair else ADMIN_WAIT_MS):

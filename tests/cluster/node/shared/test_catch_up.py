@@ -60,3 +60,8 @@ def test_connections_from_before_a_node_joined_need_the_password(cluster):
     assert client.call("ACL", "LIST").startswith(b"NOAUTH")
     assert subscriber.is_closed
     assert established.call("PING") == b"PONG"
+
+
+def test_the_first_requests_to_a_new_node_wait_until_it_has_joined(cluster):
+    cluster.share("CONFIG", "SET", "requirepass", "pw")
+    assert cluster.add_host().call("ACL", "SETUSER", "intruder", "on").startswith(b"NOAUTH")
