@@ -7,12 +7,14 @@ them. All other packaging settings are in pyproject.toml.
 
 from __future__ import annotations
 
+import gc
 import json
 import os
+import subprocess
 import sys
 from collections.abc import Callable
 from concurrent.futures import Executor, ProcessPoolExecutor, ThreadPoolExecutor
-from contextlib import chdir
+from contextlib import chdir, suppress
 from functools import partial
 from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
@@ -53,8 +55,31 @@ CYTHON = modules_with(".pyx")
 PYTHON = [name for name in modules_with(".pxd") if name not in CYTHON]
 """Modules that Cython compiles from their .py file, with the C types that their .pxd file declares."""
 
-C_FLAGS = ["-O2", "-fno-plt", "-ffunction-sections", "-g0", "-w", "-DCYTHON_CLINE_IN_TRACEBACK=0"]
-"""The modules mostly call the Python runtime, and -fno-plt saves a jump in each such call."""
+RUNTIME = "starling._cython"
+"""Cython generates this module from the support code that it would otherwise repeat in every module."""
+
+C_FLAGS = ["-O2", "-fno-plt", "-ffunction-sections", "-g0", "-w", "-Wno-all", "-DCYTHON_CLINE_IN_TRACEBACK=0"]
+"""The modules mostly call the Python runtime, and -fno-plt saves a jump in each such call. -w only hides
+warnings; without -Wno-all, GCC still spends a tenth of its time on finding them.
+"""
+
+LIGHT_GCC_FLAGS = [
+    "-O1",
+    # These parts of -O2 are cheap, and keep error handling out of the way of the usual path.
+    "-freorder-blocks-algorithm=stc", "-fpeephole2", "-foptimize-sibling-calls", "-falign-functions",
+    # These passes are slow on functions with hundreds of error exits, and find little between opaque calls.
+    "-fno-thread-jumps", "-fno-tree-dominator-opts", "-fno-tree-pta", "-fno-ipa-modref", "-fno-tree-dse",
+    "-fno-dse", "-fno-tree-loop-optimize", "-fno-move-loop-invariants", "-fno-tree-bit-ccp", "-fno-tree-slsr",
+    "-fno-tree-reassoc", "-fno-tree-sink", "-fno-if-conversion2", "-fno-forward-propagate",
+    "-fno-ipa-reference", "-fno-tree-copy-prop", "-fno-tree-ch", "-fira-region=one",
+    # Less code to optimize. The only arrays on the stack are Cython's own argument lists.
+    "--param=max-inline-insns-single=20", "-DCYTHON_UNPACK_METHODS=0", "-fno-stack-protector",
+    "--param=ggc-min-heapsize=262144",
+]  # fmt: skip
+"""For the code that Cython generates from Python, which is large and mostly calls other functions."""
+
+FULLY_OPTIMIZED = [*CYTHON, "starling.cluster.store.values.geohash"]
+"""The modules that spend their time in their own loops and arithmetic."""
 
 LINK_FLAGS = ["-Wl,--sort-section=name"] if sys.platform == "linux" else []
 """Cython names C functions by kind. Sorting them keeps startup code, typed code and Python wrappers on
@@ -112,10 +137,26 @@ class Compile(build_ext):
         (self._folder / MANIFEST).write_text(json.dumps(made, indent=1))
 
     def build_extension(self, ext: Extension) -> None:
+        self._light_flags = [] if IS_SANITIZED else self._prepare_light_flags()
         with ThreadPoolExecutor(os.cpu_count()) as pool:
             ext.extra_objects = in_parallel("Compiling", pool, self._compile, [*self._c_files])
         ext.extra_link_args = SANITIZERS if IS_SANITIZED else LINK_FLAGS
         super().build_extension(ext)
+
+    def _prepare_light_flags(self) -> list[str]:
+        """Precompiles Python.h with LIGHT_GCC_FLAGS, and returns the flags that use both. Returns none if the
+        compiler rejects them, as Clang does.
+        """
+        header = Path(self.build_temp, "precompiled.h")
+        header.parent.mkdir(parents=True, exist_ok=True)
+        header.write_text("#define PY_SSIZE_T_CLEAN\n#include <Python.h>\n")
+        includes = [f"-I{folder}" for folder in self.compiler.include_dirs]
+        command = [*self.compiler.compiler_so, *includes, *C_FLAGS, *LIGHT_GCC_FLAGS, "-c", header]
+        try:
+            subprocess.run(command, check=True, capture_output=True)
+        except (OSError, subprocess.CalledProcessError):
+            return []
+        return [*LIGHT_GCC_FLAGS, "-include", str(header)]
 
     def _compile(self, name: str) -> str:
         """Compiles a module unless its object file is up to date, and returns the path of that file."""
@@ -126,6 +167,8 @@ class Compile(build_ext):
         flags = [*C_FLAGS, f"-DPyInit_{name.rpartition('.')[2]}=PyInit_{entry_point(name)}"]
         if IS_SANITIZED:
             flags += [*SANITIZED_C_FLAGS, f"--param=asan-stack={int(name in STACK_CHECKED)}"]
+        elif name not in FULLY_OPTIMIZED:
+            flags += self._light_flags
         return str(self.compiler.compile([source], self.build_temp, extra_postargs=flags)[0])
 
     def get_ext_fullpath(self, _ext_name: str) -> str:
@@ -141,6 +184,7 @@ def to_c() -> dict[str, str]:
         build_dir=str(ROOT / "build" / "cython"),
         language_level=3,
         compiler_directives=DIRECTIVES,
+        shared_utility_qualified_name=RUNTIME,
         quiet=True,
     )
     wanted = [
@@ -148,7 +192,10 @@ def to_c() -> dict[str, str]:
         for suffix, names in ((".py", PYTHON), (".pyx", CYTHON))
         for name in names
     ]
-    with chdir(staged_sources()), ProcessPoolExecutor() as pool:
+    wanted.append(Extension(RUNTIME, []))
+    # With the default threshold, garbage collection takes a fifth of Cython's time.
+    pool = ProcessPoolExecutor(initializer=gc.set_threshold, initargs=(500_000,))
+    with chdir(staged_sources()), pool:
         return {
             each.name: each.sources[0] for (each,) in in_parallel("Translating to C", pool, translate, wanted)
         }
@@ -166,10 +213,12 @@ def in_parallel(step: str, pool: Executor, work: Callable[[Any], Any], modules: 
 def show_progress(step: str, done: int, total: int) -> None:
     """Updates one line on a terminal, and prints every tenth module to a log."""
     text = f"{step}: {done} of {total} modules"
-    if sys.stdout.isatty():
-        print(f"\r{text}", end="\n" if done == total else "", flush=True)
-    elif done % 10 == 0 or done == total:
+    if not sys.stdout.isatty() and (done % 10 == 0 or done == total):
         print(text, flush=True)
+    # pip hides a build's output, so this goes straight to the terminal, unless the job is in the background.
+    with suppress(OSError), Path("/dev/tty").open("w") as terminal:
+        if os.tcgetpgrp(terminal.fileno()) == os.getpgrp():
+            print(f"\r{text} \x1b[K", end="\n" if done == total else "", file=terminal)
 
 
 def path_of(name: str, suffix: str) -> str:
