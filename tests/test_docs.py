@@ -12,7 +12,7 @@ from starling.tools import reference
 pytestmark = pytest.mark.xdist_group("docs")
 
 ROOT = Path(__file__).parents[1]
-PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
+PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 SOURCES = [path for folder in ("protocol", "cluster", "tools") for path in (ROOT / folder).rglob("*.py")]
 SUBCOMMANDS = reference.subcommands()
 CODE_BLOCK = re.compile(r"```[a-z]*\n(.*?)```", re.DOTALL)
