@@ -13,7 +13,7 @@ class Capability(IntFlag):
     """The optional cluster bus features that a node supports, one bit each, up to 64.
 
     Only append: a bit keeps its meaning in all later releases. Unknown bits from a later release are kept and
-    ignored. The oldest supported release (commit 41037ec) advertises none.
+    ignored. The oldest supported release (0.2) advertises none.
     """
 
     EXTENSIBLE = 1 << 0

@@ -51,7 +51,7 @@ The decoder rejects larger values, so that incrementing a value from a peer cann
 FIRST_PROBE_NUMBER = 1 << 31
 """The sequence number of a node's first probe (ping).
 
-The oldest supported release (commit 41037ec) starts at 1 instead. A lower number therefore shows that the
+The oldest supported release (0.2) starts at 1 instead. A lower number therefore shows that the
 sender runs that release, for example after a downgrade, and has none of the optional bus features.
 """
 

@@ -1,16 +1,16 @@
 """Finds out which optional bus features each member supports (`Peer.capabilities`).
 
-The oldest supported release, 41037ec, rejects any frame that it cannot parse in full. The query is therefore
+The oldest supported release, 0.2, rejects any frame that it cannot parse in full. The query is therefore
 a message that it accepts but never sends: Rumors without a rumor. Every release answers that with an empty
 RumorAcks. Later releases append their capabilities to the answer, which is safe because only they send the
-query. So an answer without capabilities identifies 41037ec, and no answer leaves them unknown.
+query. So an answer without capabilities identifies 0.2, and no answer leaves them unknown.
 
 Nodes ask each other directly because an old node would not forward the information. A node asks:
 - every member after its own start, and each member that joins;
 - a member whose query says that it has just started: it may have been upgraded;
 - a member whose incarnation passes the `valid_until` of its last answer. That bound is stored in the member's
   nodes.conf, and every release starts above it, so this detects a restart with another release;
-- a member that numbers its probes as 41037ec does: it was downgraded, with an older copy of nodes.conf.
+- a member that numbers its probes as 0.2 does: it was downgraded, with an older copy of nodes.conf.
 The previous answer stays in force until the new one arrives. A cluster at rest sends no queries.
 
 The answer also carries the address that the member announces to clients (`Peer.client_endpoint`), because old

@@ -66,7 +66,7 @@ one sample in forty exceeds this fraction needlessly. With the majority unreacha
 thousands stays below it.
 """
 _NO_HEALTH = 0, DEFAULT_PRIORITY, False
-"""The defaults of the health fields, which are not encoded. Release 41037ec would reject them."""
+"""The defaults of the health fields, which are not encoded. Release 0.2 would reject them."""
 
 
 @dataclass(slots=True)

@@ -12,7 +12,7 @@ so that a paused or dead node delays only its own subscribers.
 Messages for a member are dropped, and counted, when:
 - it is marked FAIL, or acknowledges nothing for twice the node timeout;
 - its backlog exceeds cluster-link-sendbuf-limit;
-- it runs release 41037ec and the message needs more than one frame.
+- it runs release 0.2 and the message needs more than one frame.
 A forwarder that dies loses what it had acknowledged but not forwarded. The receivers count that as a gap.
 """
 
