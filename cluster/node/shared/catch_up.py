@@ -10,6 +10,7 @@ from collections.abc import Collection
 from typing import Final
 
 from starling.cluster.core.core import Core
+from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.session.acl.member import MEMBER
@@ -29,8 +30,10 @@ _HARMLESS: Final = frozenset(
     ("ping", "info", "quit", "reset", "hello", "select", "client", "cluster", "command", "dbsize")
 )
 """These commands never wait, except for their admin subcommands."""
-_FOR_REPAIRS: Final = frozenset(("script|kill", "function|kill"))
-_ADMIN_COMMANDS: Final = ("cluster|failover", "cluster|autopilot", "psync")
+_FOR_REPAIRS: Final = ("cluster|", "shutdown", "script|kill", "function|kill")
+_FOR_KNOWN_ADMINS: Final = ("config|", "acl|", "client|", "save", "bgsave", "bgrewriteaof")
+"""These also need a stored copy of the users. No command that reveals data is in either list."""
+_ADMIN_COMMANDS: Final = ("cluster|failover", "cluster|autopilot")
 
 
 def _login_name(spec: CommandSpec, argv: list[bytes]) -> bytes | None:
@@ -43,7 +46,8 @@ def _login_name(spec: CommandSpec, argv: list[bytes]) -> bytes | None:
 
 
 class CatchUp:
-    def __init__(self, world: World, server: Server, core: Core) -> None:
+    def __init__(self, world: World, server: Server, core: Core, precedence: Precedence) -> None:
+        self._precedence = precedence
         self._world = world
         self._server = server
         self._core = core
@@ -89,13 +93,21 @@ class CatchUp:
             return LATER if is_early and login != DEFAULT else None
         is_loading, waited_ms = self._server.loading, self._world.now_ms() - self._since_ms
         is_repair = self._is_repair(session, spec, argv) if login is None else self._is_admin(login)
-        if not is_loading and waited_ms < (CLIENT_WAIT_MS if core.is_ok and not is_repair else ADMIN_WAIT_MS):
+        is_sharing = self.knows_of_shared_state()
+        is_admin = is_repair or (not is_sharing and "admin" in spec.categories)
+        if not is_loading and waited_ms < (CLIENT_WAIT_MS if core.is_ok and not is_admin else ADMIN_WAIT_MS):
             return LATER
-        if is_repair or not core.shared.content.version:
+        if is_repair or not is_sharing:
             return None
         code = "MASTERDOWN" if session.origin.is_standalone else "CLUSTERDOWN"
         text = f"{code} This node may lack shared changes, and waits for {core.shared.waits_for}"
         return ErrorReply((LOADING if is_loading else text).encode())
+
+    def knows_of_shared_state(self) -> bool:
+        """Whether there is any sign that the cluster shares something, even if this node has no copy."""
+        shared, recorded = self._core.shared, self._core.autopilot_saved.record.shared
+        signs = (shared.content, shared.store.staged, shared.catch_up.needed, recorded)
+        return self._precedence.has_file or any(each is not None and each.version for each in signs)
 
     def _never_waits(self, session: Session, spec: CommandSpec) -> bool:
         if session.origin.is_sentinel:
@@ -111,7 +123,9 @@ class CatchUp:
             return argv[2].upper() in (b"STATUS", b"LIST")
         if session.origin.is_standalone:
             return False
-        return session.origin.is_sentinel or "admin" in spec.categories or spec.name in _FOR_REPAIRS
+        if session.origin.is_sentinel or spec.name.startswith(_FOR_REPAIRS):
+            return True
+        return spec.name.startswith(_FOR_KNOWN_ADMINS) and bool(self._core.shared.content.version)
 
     def _is_admin(self, name: bytes) -> bool:
         user = self._server.users.get(name)

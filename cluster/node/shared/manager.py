@@ -82,7 +82,7 @@ class SharedManager:
         self._core = core
         self._precedence = precedence
         self._folder = folder
-        self._catch_up = CatchUp(host.world, server, core)
+        self._catch_up = CatchUp(host.world, server, core, precedence)
         self._libraries = SharedLibraries(server, core, host.engine)
         self._submitter = Submitter(host.world, server, core, precedence)
         self._content = EMPTY
@@ -103,8 +103,13 @@ class SharedManager:
 
     def data_loaded(self) -> None:
         self._catch_up.restart_wait()
-        keys = (key for key in self._content.entries if key[0] == Kind.DIRECTIVE)
-        self._apply([key for key in keys if key in self._entries or key == APPENDONLY])
+        self._apply([key for key in self._entries if key[0] == Kind.DIRECTIVE])
+        if not self._server.options.appendonly:
+            self._apply([APPENDONLY])
+        elif self._precedence.wanted(self._content, APPENDONLY) == b"no":
+            self._host.log(
+                "warning", "The shared state is lost. Keeping 'appendonly yes' until the next restart."
+            )
         self._update()
 
     def execute(self, effect: SharedEffect) -> None:
@@ -141,14 +146,17 @@ class SharedManager:
 
     def _update(self) -> None:
         shared = self._core.shared
-        is_current = shared.is_current and (self._host.data_set.is_loaded or not shared.content.version)
+        is_loaded = self._host.data_set.is_loaded
+        is_current = shared.is_current and (is_loaded or not self._catch_up.knows_of_shared_state())
         if not is_current:
             self._catch_up.begin()
         elif self._core.members or shared.content.version:
             self._precedence.caught_up(shared.content)
         if shared.content is not self._content:
             self._take_content()
-        if self._host.data_set.is_loaded:
+        if is_current and not shared.content.version:
+            self._precedence.remove_file()
+        if is_loaded:
             self._save()
             self.sync_libraries()
             self._report()
@@ -157,6 +165,7 @@ class SharedManager:
 
     def _take_content(self) -> None:
         before, self._content = self._entries, self._core.shared.content
+        self._reported = None
         entries = self._entries = shared_entries(self._content)
         changed = {key for key, _ in before.items() ^ entries.items()}
         if DEFAULT_USER in changed and REQUIREPASS in entries:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from hashlib import sha256
 from typing import Final, NamedTuple
 
@@ -118,6 +119,17 @@ class Precedence:
             self.outdated_aof = stored["outdated-aof"]
             self._stored = {name: Edited(*fields[:2]) for name, fields in stored["values"].items()}
             self._saved, self._labels = data, list(stored["names"])
+
+    @property
+    def has_file(self) -> bool:
+        """The file exists only while the cluster has shared state."""
+        return bool(self._saved)
+
+    def remove_file(self) -> None:
+        if self._saved:
+            with suppress(OSError):
+                self._files.remove(self._path)
+                self._saved = b""
 
     def save(self) -> None:
         """Writes the file if it has changed. Raises OSError."""

@@ -37,6 +37,7 @@ def test_without_a_majority_only_administrators_are_served(cluster):
     for request in (
         "KEYS *",
         "SUBSCRIBE a",
+        "SYNC",
         "AUTH app pw",
         "HELLO 2 AUTH app pw",
         "CLUSTER SHARED ACL SETUSER a",
@@ -65,3 +66,31 @@ def test_connections_from_before_a_node_joined_need_the_password(cluster):
 def test_the_first_requests_to_a_new_node_wait_until_it_has_joined(cluster):
     cluster.share("CONFIG", "SET", "requirepass", "pw")
     assert cluster.add_host().call("ACL", "SETUSER", "intruder", "on").startswith(b"NOAUTH")
+
+
+@pytest.mark.parametrize("is_new", [False, True])
+def test_a_node_that_cannot_fetch_the_password_keeps_refusing_clients(cluster, is_new):
+    cluster.share("CONFIG", "SET", "requirepass", "pw")
+    if is_new:
+        host = cluster.add_host()
+        host.node.core.shared.transfer.receive_chunk = lambda _chunk: None
+    else:
+        host = cluster.replica
+        cluster.isolate(host)
+        host.disk.contents["nodes.conf.shared"] = b"damaged"
+        cluster.restart(host)
+    cluster.run(7000)
+    for request in ("KEYS *", "SYNC", "PSYNC ? -1", "MONITOR", "ACL SETUSER a", "CONFIG GET masterauth"):
+        assert host.call(*request.split()).startswith(b"CLUSTERDOWN")
+    assert host.call("CLUSTER", "SAVECONFIG") == b"OK"
+
+
+def test_nodes_that_have_lost_the_shared_state_still_load_their_aof(cluster):
+    cluster.share("CONFIG", "SET", "appendonly", "yes", "appendfsync", "always")
+    cluster.run(1000)
+    cluster.write()
+    for host in cluster.hosts:
+        host.crash()
+        del host.disk.contents["nodes.conf.shared"]
+    cluster.restart(*cluster.hosts)
+    cluster.assert_nothing_lost()
