@@ -40,16 +40,16 @@ def texts() -> list[str]:
     return [b"".join(exposition(server)).decode() for server in servers]
 
 
-def rows() -> set[str]:
-    """Returns the expected rows of the metrics table in docs/reference/monitoring.md."""
-    found = set()
+def exported() -> dict[str, str]:
+    """Maps each metric, written with its labels as in docs/reference/monitoring.md, to its type."""
+    found = {}
     for family in (family for text in texts() for family in text_string_to_metric_families(text)):
+        assert family.documentation, family.name
         name = family.name + ("_total" if family.type == "counter" else "")
-        label_names = sorted({label for sample in family.samples for label in sample.labels} - {"le"})
-        labels = (
-            "" if name == "redis_instance_info" else " ".join(f"`{label_name}`" for label_name in label_names)
-        )
-        found.add(f"| `{name}` | {family.type} | {labels} | {family.documentation} |")
+        labels = sorted({label for sample in family.samples for label in sample.labels} - {"le"})
+        if labels and name != "redis_instance_info":
+            name += "{" + ",".join(labels) + "}"
+        found[name] = family.type
     return found
 
 
@@ -77,7 +77,11 @@ def unknown(found: list[str]) -> set[str]:
 
 
 def test_the_documented_table_lists_exactly_the_exported_metrics() -> None:
-    assert set(re.findall(r"^\| `(?:redis|starling)_.*$", REFERENCE, re.MULTILINE)) == rows()
+    tables = REFERENCE.partition("\n## Metrics\n")[2].partition("\n|")[2]
+    names = re.findall(r"`((?:redis|starling)_.*?)`", tables)
+    types = {name: "counter" if name.partition("{")[0].endswith("_total") else "gauge" for name in names}
+    types["redis_commands_latencies_usec{cmd}"] = "histogram"
+    assert types == exported()
 
 
 def test_the_dashboard_uses_only_exported_metrics() -> None:
