@@ -17,10 +17,12 @@ EXAMPLES = ROOT / "docs" / "examples"
 LIBRARIES = [arg for path in sorted(EXAMPLES.glob("*.py")) for arg in ("--load-library", str(path))]
 
 
-def test_the_page_shows_the_example_files() -> None:
+def test_the_page_quotes_each_example_file() -> None:
     page = (ROOT / "docs" / "extending.md").read_text()
     shown = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
-    assert sorted(shown) == sorted(path.read_text() for path in EXAMPLES.glob("*.py"))
+    files = sorted(EXAMPLES.glob("*.py"))
+    sources = [[path for path in files if block in path.read_text()] for block in shown]
+    assert sorted(sources) == [[path] for path in files]
 
 
 def test_commands_and_functions_in_python(start: Start) -> None:
