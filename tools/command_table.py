@@ -16,13 +16,12 @@ END = "<!-- end of commands -->"
 
 
 def table() -> str:
-    """Returns a Markdown table with one row per command group: its command count and its command names."""
+    """Returns a Markdown table with the names of the commands, one row per group."""
     groups: dict[str, list[CommandSpec]] = {}
     for spec in COMMANDS.values():
         groups.setdefault(spec.group, []).append(spec)
-    lines = ["| group | commands | names |", "| --- | ---: | --- |"]
-    lines += [f"| {group} | {_count(specs)} | {_names(specs)} |" for group, specs in sorted(groups.items())]
-    lines.append(f"| all | {_count(list(COMMANDS.values()))} | |")
+    lines = [f"| group | {_count(list(COMMANDS.values()))} commands (+subcommands) |", "|---|---|"]
+    lines += [f"| {group} | {_names(specs)} |" for group, specs in sorted(groups.items())]
     return "\n".join(lines)
 
 
