@@ -7,7 +7,8 @@ import ssl
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from typing import Any, NamedTuple, TypeAlias
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias
 
 import hiredis
 
@@ -75,7 +76,8 @@ def numeric(address: Address) -> list[Address]:
     return sorted(((str(sockaddr[0]), address[1]) for *_, sockaddr in found), key=lambda one: ":" in one[0])
 
 
-class Access(NamedTuple):
+@dataclass(frozen=True)
+class Access:
     """Credentials and TLS settings for connecting to a node.
 
     `login` holds the arguments of AUTH: nothing, a password, or a user and a password. `other_passwords()`
@@ -84,7 +86,7 @@ class Access(NamedTuple):
 
     login: tuple[str, ...] = ()
     tls: ssl.SSLContext | None = None
-    other_passwords: Callable[[], Sequence[str]] = tuple
+    other_passwords: Callable[[], Sequence[str]] = field(default=tuple, compare=False)
 
 
 NO_AUTH = Access()

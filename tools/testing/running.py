@@ -86,7 +86,7 @@ class RunningCluster:
     def access(self) -> Access:
         """The credentials and TLS settings for connecting to the nodes, with any shared `requirepass`."""
         shared = next(iter(self._access.other_passwords()), "")
-        return self._access._replace(login=(shared,)) if shared else self._access
+        return replace(self._access, login=(shared,)) if shared else self._access
 
     @property
     def journal(self) -> EventLog:
