@@ -22,6 +22,7 @@ OPERATIONS = {
     "directives": "one node after the other gets another cluster-shards or, if unsharded, cluster-replicas",
     "rolling-restart": "nodes restart one after the other, with no fault meanwhile",
     "memory": "unevenly spread data, with maxmemory and cluster-balance memory",
+    "shared": "shared users, directives and libraries change, and faults hit the coordinator meanwhile",
     **VARIATIONS,
 }
 FAULTS = {

@@ -19,6 +19,8 @@ from starling.tools.sim.autopilot.invariants import Invariants
 from starling.tools.sim.autopilot.kinds import DEFAULT, OUTAGES, SHARDED_ONLY
 from starling.tools.sim.autopilot.machines import Fleet
 from starling.tools.sim.autopilot.operations import Administrator
+from starling.tools.sim.autopilot.shared_changes import SharedChanges
+from starling.tools.sim.autopilot.shared_checks import SharedChecks
 from starling.tools.sim.autopilot.state import REPLACE_AFTER_MS, SETTLE_MS, ManagedState, Setup
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
 from starling.tools.sim.history.copies import differing_copy
@@ -120,6 +122,8 @@ class _Run:
         self._convergence = Convergence(state, self._invariants)
         self._administrator = Administrator(state)
         self._ballast = Ballast(state)
+        self._shared = SharedChanges(state)
+        self._shared_checks = SharedChecks(state, self._faults, self._shared)
         self._has_other_cluster = self._draws("other-cluster", 0.1)
 
     def _draws(self, kind: str, probability: float) -> bool:
@@ -200,6 +204,9 @@ class _Run:
 
     def _disturb(self) -> None:
         state, rng, faults = self._state, self._random, self._faults
+        if is_drawn(state.fleet.simulation.seed, state.kinds, "shared", 0.3):
+            self._shared_checks.start()
+            self._shared.start()
         self._administrator.start()
         self._aiming.start()
         for _ in range(0 if state.is_aimed else rng.choice((0, 1, 2, 2, 3))):
@@ -237,18 +244,25 @@ class _Run:
 
     def _recover(self) -> None:
         state, convergence, administrator = self._state, self._convergence, self._administrator
+        shared = self._shared
         state.is_over = True
         state.note("CHECK", "faults end")
         self._aiming.stop()
         self._faults.stop()
         steps_before = len(self._invariants.steps)
         convergence.wait(
-            lambda: convergence.unsettled() or "an operation does not end" * administrator.is_busy
+            lambda: (
+                convergence.unsettled()
+                or "an operation does not end" * (administrator.is_busy or shared.is_busy)
+            )
         )
         reader = SimProcess(state.fleet, CLIENT_HOST, self._use_keys)
         convergence.check_outcome(administrator.wanted, steps_before)
         convergence.wait(lambda: "keys cannot be read or written" * reader.alive)
         convergence.wait(partial(differing_copy, state))
+        convergence.wait(self._shared_checks.unsettled)
+        shared.start_check()
+        convergence.wait(lambda: "the shared state cannot be read" * shared.is_busy)
         self._ballast.check()
         for machine in self._faults.exited():
             state.failures.append(f"node exited: {machine.name}: {machine.world.lines[-1]}")

@@ -12,6 +12,9 @@ from starling.cluster.core.autopilot.steps import OpenStep
 from starling.cluster.core.autopilot.voters import Voters
 from starling.cluster.core.discovery.seeds import Seeds
 from starling.cluster.core.failover.voter_changes import VoterChanges
+from starling.cluster.core.shared.catch_up import CatchUp
+from starling.cluster.core.shared.content import Content
+from starling.cluster.core.shared.editor import Editor
 from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.protocol.gossip.autopilot_state import StepKind
 from starling.tools.sim.autopilot.kinds import DEFAULT, select
@@ -43,7 +46,7 @@ def test_the_invariants_hold_in_an_unsharded_cluster(seed):
 @pytest.mark.slow
 def test_votes_of_a_lost_election_do_not_block_a_change_of_voters():
     """Two of five voters vote in later epochs than the winner's, and then the cluster shrinks."""
-    kinds = select(without=["aimed", "outages", *VARIATIONS])
+    kinds = select(without=["aimed", "outages", "shared", *VARIATIONS])
     assert try_autopilot(1712, kinds, unsharded=True, duration_ms=3000).reason == ""
 
 
@@ -92,6 +95,32 @@ def test_a_record_that_only_the_coordinator_has_stored_is_found(monkeypatch):
 def test_a_released_node_that_keeps_its_keys_is_found(monkeypatch):
     monkeypatch.setattr(AutopilotHost, "delete_obsolete_data", lambda _self: None)
     assert is_violated(8, "drain")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("unsharded", [False, True])
+def test_shared_changes_survive_faults(unsharded):
+    outcome = try_autopilot(1, select(["shared", "crash", "wipe", "partition"]), unsharded=unsharded)
+    assert outcome.reason == ""
+    assert outcome.hits["shared change"]
+
+
+@pytest.mark.slow
+def test_a_lost_change_is_found_when_conflicts_are_ignored(monkeypatch):
+    monkeypatch.setattr(Content, "admits", lambda _self, _edits: True)
+    assert is_violated(15, "shared", unsharded=True)
+
+
+@pytest.mark.slow
+def test_a_deleted_user_is_found_when_a_restarted_node_trusts_its_file(monkeypatch):
+    monkeypatch.setattr(CatchUp, "_ask", CatchUp._finish)
+    assert is_violated(16, "shared", "crash", duration_ms=4000, unsharded=True)
+
+
+@pytest.mark.slow
+def test_a_record_whose_shared_state_only_the_coordinator_has_is_found(monkeypatch):
+    monkeypatch.setattr(Editor, "_check_staged", lambda _self, _statuses: True)
+    assert is_violated(17, "shared", unsharded=True)
 
 
 @pytest.mark.slow
