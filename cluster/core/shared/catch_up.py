@@ -75,18 +75,17 @@ class CatchUp:
             self._notice_changes()
         if not self._is_needed:
             return
-        is_in_cluster = bool(state.primary_ids and (state.members or not state.uncovered))
         if state.is_founding and self._is_new:
             self._finish()
         elif not state.cluster_id:
             # Nothing is shared without a cluster id, but a lone node may yet join a cluster that has one.
-            self._is_needed = not (is_in_cluster and state.members)
+            self._is_needed = not (state.primary_ids and state.members)
             self._set(is_current=not (state.settings.seeds and state.is_blank))
         elif self.needed is not None and self.needed <= self._store.stamp:
             self._finish()
         else:
             self._set(is_current=False)
-            if is_in_cluster if self.due_ms is None else state.now_ms >= self.due_ms:
+            if state.primary_ids if self.due_ms is None else state.now_ms >= self.due_ms:
                 self._ask()
 
     def _notice_changes(self) -> None:
