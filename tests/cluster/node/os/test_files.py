@@ -163,3 +163,10 @@ def test_a_large_file_is_freed_on_a_thread(tmp_path: Path, monkeypatch, is_repla
     (close,) = jobs
     assert os.fstat(*close.args).st_size == 2 << 20
     close()
+
+
+def test_only_the_owner_can_read_a_private_file(tmp_path: Path) -> None:
+    (tmp_path / "old").touch(mode=0o644)
+    for path in (tmp_path / "old", tmp_path / "new"):
+        OsFiles().write_atomically(str(path), b"secret", private=True)
+        assert stat.S_IMODE(path.stat().st_mode) == 0o600
