@@ -88,6 +88,8 @@ class Reporter:
             self._report(self.poll)
 
     def _report(self, poll: Poll) -> None:
+        if self._shared.store.is_saving:
+            return  # Another report follows at once, and would be overwritten if this one arrived later.
         condition, usage = self._condition(), self._participant.status.usage
         if poll is self.poll:
             self._reported = condition

@@ -43,6 +43,10 @@ class Store:
         error = self._save_error or self.applied.error
         return SharedStatus(self.stamp, self._staged_on_disk, is_applied, error)
 
+    @property
+    def is_saving(self) -> bool:
+        return bool(self._saving)
+
     def find(self, stamp: Stamp) -> Content | None:
         return next((each for each in (self.content, self.staged) if each.stamp == stamp), None)
 

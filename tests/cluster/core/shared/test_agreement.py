@@ -242,3 +242,10 @@ def test_changes_work_while_paused_and_stay_when_the_autopilot_is_off():
     del host.disk.contents[FILE]
     cluster.start(host)
     cluster.until_all_have(b"a", b"1")
+
+
+def test_consecutive_changes_wait_for_no_repeated_poll(cluster):
+    started_ms = cluster.simulation.now_ms
+    for number in range(10):
+        cluster.put(b"a", b"%d" % number)
+    assert cluster.simulation.now_ms - started_ms < 200
