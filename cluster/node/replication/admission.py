@@ -45,6 +45,8 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
     if host.server.import_stage.name and not replica.node_id:
         # The source of the import must keep its data until the import has ended.
         return b"NOMASTERLINK Can't SYNC until `starling import` has finished"
+    # A node whose users may be outdated admits the request only for the comparison.
+    is_report_only = core.is_comparing_data and not core.shared.is_current
     loaded = core.loaded_data
     # A replica that has our current id got its data from us after the restart.
     if loaded is not None and replica.node_id and psync_id != host.replication.id:
@@ -53,7 +55,7 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
         if core.is_comparing_data or (is_suspect and host.is_unchanged_since_start()):
             report = ReplicaReported(replica.node_id, data, is_estimate=replica.data is None)
             core.execute(host.world.now_ms(), report)
-    return COMPARING_DATA if core.is_comparing_data else b""
+    return COMPARING_DATA if core.is_comparing_data or is_report_only else b""
 
 
 def _estimate(psync_id: str, psync_offset: int) -> DataReport:

@@ -123,6 +123,9 @@ class CatchUp:
             return argv[2].upper() in (b"STATUS", b"LIST")
         if session.origin.is_standalone:
             return False
+        if spec.name == "psync":
+            # It reveals no data then. The comparison must end before this node can become the coordinator.
+            return self._core.is_comparing_data
         if session.origin.is_sentinel or spec.name.startswith(_FOR_REPAIRS):
             return True
         return spec.name.startswith(_FOR_KNOWN_ADMINS) and bool(self._core.shared.content.version)

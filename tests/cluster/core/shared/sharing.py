@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import count
 
-from starling.cluster.core.shared.io import EditShared, SharedAnswered, SharedApplied
+from starling.cluster.core.shared.io import EditShared, SharedAnswered
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.core.discovery.seeded import Seeded, core
 
@@ -32,13 +32,13 @@ class Sharing(Seeded):
         self.until(lambda: all(core(host).autopilot.state == "stable" for host in self.hosts), 20_000)
 
     def _connect(self, host):
-        receive = core(host).receive
+        receive, apply = core(host).receive, host.node.core_host.on_shared_effect
 
         def on_effect(effect):
             if isinstance(effect, SharedAnswered):
                 self.answers[effect.request_id] = effect
             else:
-                core(host).execute(host.world.now_ms(), SharedApplied(core(host).shared.content.version))
+                apply(effect)
 
         host.node.core_host.on_shared_effect = on_effect
         core(host).receive = lambda *args: self.drops(host, args[-1]) or receive(*args)

@@ -169,7 +169,10 @@ def test_one_intact_file_restores_a_damaged_and_a_missing_one(cluster):
     cluster.until_all_have(b"a", b"1")
 
 
-def test_deleting_the_file_on_all_nodes_empties_the_state(cluster):
+def test_deleting_the_file_on_all_nodes_empties_the_state(any_cluster):
+    cluster = any_cluster
+    cluster.put(b"a", b"1")
+    cluster.set("key", "value")
     crash(cluster.hosts)
     for host in cluster.hosts:
         del host.disk.contents[FILE]
