@@ -56,7 +56,7 @@ class FieldExpiry:
         if not next_ms:
             return
         if keys.count > SLACK and keys.find(key) < 0:
-            self._sweep(find)
+            self.sweep(find, SWEPT_PER_KEY)
         keys.set_expiry(keys.add(key), next_ms)
 
     def has_expiring_fields(self, find: Find) -> bool:
@@ -103,9 +103,13 @@ class FieldExpiry:
     def clear(self) -> None:
         self._keys = FieldTable()
 
-    def _sweep(self, find: Find) -> None:
+    def size_bytes(self) -> int:
+        return sum(self._keys.allocations()[1:])
+
+    def sweep(self, find: Find, count: int) -> None:
+        """Checks the next `count` items, and drops those that are stale."""
         keys = self._keys
-        for _ in range(SWEPT_PER_KEY):
+        for _ in range(min(count, keys.count)):
             self._swept = (self._swept - 1) % keys.count
             if type(find(keys.member_at(self._swept))) is not ExpiringHash:
                 keys.remove_at(self._swept)

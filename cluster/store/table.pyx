@@ -16,13 +16,14 @@ from cpython.mem cimport PyMem_Free, PyMem_Malloc
 from cpython.object cimport PyObject, PyObject_Hash, PyTypeObject
 from cpython.tuple cimport PyTuple_GET_ITEM
 from libc.limits cimport LLONG_MAX
-from libc.string cimport memcmp, memset
+from libc.string cimport memcmp, memcpy, memset
 
 from starling.cluster.store.key_entry cimport (
     ADDRESS_BITS, CACHE_LINE_BYTES, FAR_EXPIRY, allocate, capacity_for, collection_in, copy_of, decref,
     destroy, entry_of, fetch, incref, keep, key_of, key_size, name_of, new_entry, put_in, store_expiry,
-    stored_expiry
+    stored_expiry, value_of
 )
+from starling.cluster.store.relocator cimport Relocator
 
 cdef enum:
     DRAWN_MAX = 4096
@@ -446,6 +447,26 @@ cdef class Slot:
         if self._parts is None and self._capacity > 2 * self.count + CAPACITY_MIN:
             self._resize(self.count + 1)
 
+    def relocate_key(self, Relocator relocator, bytes key):
+        """Defragments a key, but not its value, and the table that it is in. Returns its entry, or None."""
+        cdef size_t hash = PyObject_Hash(key)
+        cdef Slot leaf = <Slot>leaf_for(<PyObject*>self, hash)
+        cdef Cell* found
+        cdef KeyData* data
+        if leaf._capacity > leaf.count + leaf.count // 2 + CAPACITY_MIN:
+            leaf._resize(leaf.count + leaf.count // 8 + 1)
+        elif leaf._cells != NULL and relocator.is_misplaced(leaf._cells):
+            leaf._cells = <Cell*>relocator.move(leaf._cells, table_bytes(leaf._capacity, leaf._mask))
+        found = leaf._find(key, hash)
+        if found == NULL:
+            return None
+        data = data_in(found[0])
+        if relocator.should_move(data) and data.references == 1:
+            found[0] = cell_for(successor(data), hash)
+            relocator.count_move(value_of(data) - <char*>data + <Py_ssize_t>data.capacity)
+            destroy(data)
+        return entry_of(data_in(found[0]))
+
     def __sizeof__(self):
         if self._parts is not None:
             return (<PyTypeObject*>Slot).tp_basicsize + sum([part.__sizeof__() for part in self._parts])
@@ -489,6 +510,20 @@ cdef class Slot:
                 if self._changes != changes:
                     raise RuntimeError("slot changed during iteration")
             at += 1
+
+
+cdef KeyData* successor(KeyData* old) except NULL:
+    """Returns a copy of a key that has taken over its value."""
+    cdef KeyData* moved = allocate(key_of(old), key_size(old), old.capacity)
+    try:
+        store_expiry(moved, stored_expiry(old))  # A far expiry is kept by address.
+    except MemoryError:
+        destroy(moved)
+        raise
+    moved[0] = old[0]
+    memcpy(value_of(moved), value_of(old), old.capacity)
+    old._text_bytes = 0
+    return moved
 
 
 cdef Py_ssize_t take_due(

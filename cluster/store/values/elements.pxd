@@ -18,6 +18,7 @@ cdef struct Block:
 cdef class Elements(LargeStorage):
     cdef Block* _first
     cdef Block* _last
+    cdef Block* _bookmark  # the block at which relocate() continues
     cdef Py_ssize_t _count, _changes, _small_blocks, _small_bytes, _large_bytes
 
     cpdef Elements copy(self)

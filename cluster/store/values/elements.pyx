@@ -9,8 +9,10 @@ cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.mem cimport PyMem_Free, PyMem_Malloc
 from cpython.object cimport Py_TYPE
+from cpython.pyport cimport PY_SSIZE_T_MAX
 from libc.string cimport memcpy, memmove
 
+from starling.cluster.store.relocator cimport Relocator
 from starling.cluster.store.values.packed cimport (
     DIGITS_MAX, HEADER_BYTES, Encoded, encode_text, encoded_bytes, entry_before, entry_bytes, entry_equals,
     entry_object, entry_text, write_entry
@@ -25,7 +27,8 @@ cdef extern from *:
 PACKED_ELEMENTS_MAX = 128
 
 cdef enum:
-    BLOCK_BYTES = 8192
+    NODE_BYTES = 8192  # of a quicklist node
+    BLOCK_BYTES = NODE_BYTES - 32  # with its header, a full block fills a size class exactly
     SPARE_BYTES_MIN = 128
     SPARE_DIVISOR = 16  # a new block's free space is at most this fraction of the list
     ELEMENT_BYTES_MAX = 0x7FFF0000
@@ -144,6 +147,8 @@ cdef Block* add_block(Elements self, Block* previous, Py_ssize_t capacity) excep
 cdef void drop_block(Elements self, Block* block) noexcept:
     (&self._first if block.previous == NULL else &block.previous.next)[0] = block.next
     (&self._last if block.next == NULL else &block.next.previous)[0] = block.previous
+    if self._bookmark == block:
+        self._bookmark = block.next
     account(self, block, -1)
     PyMem_Free(block)
 
@@ -238,6 +243,11 @@ cdef int split(Elements self, Block* block) except -1:
     return 0
 
 
+cdef inline bint has_gap(Block* block) noexcept:
+    """Returns whether a block has enough free space to be worth shrinking."""
+    return block.capacity <= BLOCK_BYTES and used_by(block) * 5 // 4 + SPARE_BYTES_MIN < block.capacity
+
+
 cdef int compact(Elements self, Block* block, bint with_next) except -1:
     """Frees the space in a block that has lost entries. It may merge it with one of its neighbours."""
     cdef Block* first = block if with_next else block.previous
@@ -265,9 +275,9 @@ cdef Py_ssize_t next_node(
     cdef Cursor here = cursor[0]
     while count < left:
         entry = entry_bytes(here.at)
-        if entry + DIGITS_MAX >= min(plain_bytes, BLOCK_BYTES - NODE_ITEM_OVERHEAD - total):
+        if entry + DIGITS_MAX >= min(plain_bytes, NODE_BYTES - NODE_ITEM_OVERHEAD - total):
             length = entry_text(here.at, buffer, &text)
-            if length >= plain_bytes or (count and total + length + NODE_ITEM_OVERHEAD > BLOCK_BYTES):
+            if length >= plain_bytes or (count and total + length + NODE_ITEM_OVERHEAD > NODE_BYTES):
                 break
             if length in AMBIGUOUS_SIZES:
                 break
@@ -522,6 +532,22 @@ cdef class Elements(LargeStorage):
 
     def free_some(self, Py_ssize_t count):
         self.drop_end(count, left=False)
+
+    def relocate(self, Relocator relocator, Py_ssize_t left):
+        """Defragments the next few blocks, and returns how many of `left` elements remain to be visited."""
+        cdef Block* block
+        if left == PY_SSIZE_T_MAX:
+            self._bookmark, left = self._first, self._count
+        while self._bookmark != NULL and left > 0:
+            block = self._bookmark
+            self._bookmark = block.next
+            left -= block.count
+            if relocator.should_move(block) or has_gap(block):
+                relocator.count_move(used_by(block))
+                resized(self, block, used_by(block), left=False)
+            if relocator.budget <= 0:
+                return max(0, left)
+        return 0
 
     def allocations(self):
         cdef Py_ssize_t own = Py_TYPE(self).tp_basicsize + 15 & ~15

@@ -10,6 +10,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.mem cimport PyMem_Free
 from libc.string cimport memcmp, memcpy
 
+from starling.cluster.store.relocator cimport Relocator
 from starling.cluster.store.values.member_table cimport member_of, payload_of
 
 cdef extern from *:
@@ -219,3 +220,21 @@ cdef class FieldTable(MemberTable):
     def free_some(self, Py_ssize_t count):
         self._heap_count = 0
         MemberTable.free_some(self, count)
+
+    def relocate(self, Relocator relocator, Py_ssize_t left):
+        cdef Record* record
+        if not self.relocate_arrays(relocator):
+            return left
+        self._heap = <Deadline*>relocator.relocated(self._heap, self._heap_capacity * sizeof(Deadline))
+        left = min(left, self.count)
+        while left:
+            left -= 1
+            record = self.records[left]
+            if relocator.should_move(record):
+                record = <Record*>relocator.move(record, self.record_bytes(record))
+                self.records[left] = record
+                if expires(record):
+                    self._heap[heap_position(record)].record = record
+            if relocator.budget <= 0:
+                break
+        return left

@@ -2,7 +2,7 @@
 """Cython version of member_table.py, without a Python object per member.
 
 Each member is one allocation (a Record), and `records` is the dense array of these. A record with a payload
-has a stable address. One without, if it is no larger than a pointer, is stored in place of its pointer. The
+moves only in relocate(). One without, if it is no larger than a pointer, is stored in place of its pointer. The
 two cases differ in the lowest bit, which is set in a record's first byte.
 
 The hash index uses linear probing. Its four-byte buckets hold a member's index and, in the spare bits, part
@@ -19,6 +19,8 @@ from cpython.mem cimport PyMem_Calloc, PyMem_Free, PyMem_Realloc
 from cpython.object cimport Py_TYPE
 from cpython.ref cimport Py_INCREF
 from libc.string cimport memcmp, memcpy
+
+from starling.cluster.store.relocator cimport Relocator
 
 cdef extern from "Python.h":
     ctypedef struct PyHash_FuncDef:
@@ -407,6 +409,37 @@ cdef class MemberTable(LargeStorage):
             self.count -= 1
             free_record(self, self.records[self.count])
             count -= 1
+
+    def relocate(self, Relocator relocator, Py_ssize_t left):
+        """Defragments the last few of the first `left` members. Returns how many are left then."""
+        if not self.relocate_arrays(relocator):
+            return left
+        left = min(left, self.count)
+        while left:
+            left -= 1
+            if is_inline(self.records[left]):
+                relocator.budget -= 1
+            elif relocator.should_move(self.records[left]):
+                self.records[left] = <Record*>relocator.move(self.records[left], self.record_bytes(self.records[left]))
+            if relocator.budget <= 0:
+                break
+        return left
+
+    def relocate_arrays(self, Relocator relocator):
+        """Shrinks and moves the index and `records`. Returns False if the index needs another step."""
+        if self._unmoved:
+            move_some(self, MOVED_PER_WRITE)
+            relocator.budget -= MOVED_PER_WRITE
+        elif self._index.size > 3 * self.count + BUCKETS_MIN:
+            start_rebuild(self, 2 * self.count)
+            relocator.budget -= min(self.count, <Py_ssize_t>MOVED_PER_WRITE)
+        if self._capacity > self.count + self.count // 4 + 16:
+            resize_records(self, self.count + 1)
+        self.records = <Record**>relocator.relocated(self.records, self._capacity * sizeof(Record*))
+        self._index.buckets = <unsigned int*>relocator.relocated(
+            self._index.buckets, self._index.size * sizeof(unsigned int)
+        )
+        return not self._unmoved
 
     def allocations(self):
         cdef Py_ssize_t own = Py_TYPE(self).tp_basicsize + 15 & ~15

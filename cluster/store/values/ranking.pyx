@@ -11,6 +11,7 @@ from cpython.mem cimport PyMem_Free
 from libc.math cimport NAN
 from libc.string cimport memcpy, memmove
 
+from starling.cluster.store.relocator cimport Relocator
 from starling.cluster.store.values.member_table cimport Record, member_of, payload_of
 from starling.cluster.store.values.scored_list cimport Scored, compare_members
 
@@ -288,6 +289,31 @@ cdef Item* run_at(Ranking tree, Py_ssize_t rank, Py_ssize_t step, Py_ssize_t* co
     return item
 
 
+cdef Py_ssize_t relocate_leaf(Ranking tree, Relocator relocator, Py_ssize_t rank) noexcept:
+    """Defragments the nodes that lead to a rank, and the leaf's records from there down. Returns how many."""
+    cdef Path path
+    cdef Node** link = <Node**>&tree._root
+    cdef Item* item
+    cdef Py_ssize_t count = 0, index
+    cdef int level
+    seek_rank(tree, &path, rank)
+    for level in range(tree._height, -1, -1):
+        link[0] = <Node*>relocator.relocated(link[0], node_bytes(level))
+        path.nodes[level] = link[0]
+        if level:
+            link = &link[0].links[path.at[level]].node
+    while count <= path.at[0] and (relocator.budget > 0 or not count):
+        item = &path.nodes[0].items[path.at[0] - count]
+        count += 1
+        if relocator.should_move(item.record):
+            index = tree.index_of(item.record)
+            tree.records[index] = <Record*>relocator.move(tree.records[index], tree.record_bytes(item.record))
+            item.record = tree.records[index]
+    for level in range(1, tree._height + 1):
+        path.nodes[level].items[path.at[level]] = path.nodes[level - 1].items[0]
+    return count
+
+
 @cython.final
 @cython.no_gc
 cdef class Ranking(MemberTable):
@@ -441,3 +467,13 @@ cdef class Ranking(MemberTable):
             path.at[0] -= taken
             erase(self, &path, taken)
         MemberTable.free_some(self, count)
+
+    def relocate(self, Relocator relocator, Py_ssize_t left):
+        if not self.relocate_arrays(relocator):
+            return left
+        left = min(left, self._ordered)
+        while left:
+            left -= relocate_leaf(self, relocator, left - 1)
+            if relocator.budget <= 0:
+                break
+        return left

@@ -11,6 +11,8 @@ from cpython.object cimport PyObject, PyTypeObject
 from cpython.ref cimport Py_XDECREF, Py_XINCREF
 from libc.string cimport memcpy, memmove, memset
 
+from starling.cluster.store.relocator cimport Relocator
+
 cdef enum:
     CHUNK_RECORDS_MAX = 128
 
@@ -179,6 +181,19 @@ cdef class IdSet:
 
     def clear(self):
         free_chunks(self)
+
+    def relocate(self, Relocator relocator, Py_ssize_t left):
+        """Defragments the last few of the first `left` chunks. Returns how many are left then."""
+        cdef Chunk* chunk
+        self._chunks = <Chunk*>relocator.relocated(self._chunks, self._chunk_capacity * sizeof(Chunk))
+        left = min(left, self._chunk_count)
+        while left:
+            left -= 1
+            chunk = self._chunks + left
+            chunk.records = <char*>relocator.relocated(chunk.records, chunk.capacity * self._record_bytes)
+            if relocator.budget <= 0:
+                break
+        return left
 
     def __sizeof__(self):
         return (<PyTypeObject*>IdSet).tp_basicsize + self._allocated_bytes
