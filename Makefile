@@ -63,6 +63,7 @@ test-containers: $(STAMP)
 # Python is not instrumented, so the runtime is preloaded, with libstdc++ for greenlet's C++ exceptions. Every
 # allocation goes through malloc(), so two tests that measure memory are left out.
 SANITIZED_TESTS := tests/protocol tests/cluster/store tests/cluster/commands tests/cluster/scripting \
+    tests/propagation/test_defrag.py tests/cluster/node/os/test_slabs.py \
     $(addprefix tests/parity/test_,payloads.py scripting.py generated_scripts.py lua_libraries.py) \
     --deselect tests/cluster/store/test_footprint.py::test_the_estimate_matches_what_python_allocates \
     --deselect tests/parity/test_scripting.py::test_scripts_refused_by_server_state

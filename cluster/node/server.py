@@ -48,6 +48,7 @@ from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.cron import TICKS_PER_SECOND, Cron, Step
+from starling.cluster.node.runtime.defrag import ActiveDefrag
 from starling.cluster.node.runtime.errors import ErrorLog
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.runtime.service import Service
@@ -132,6 +133,7 @@ class ServerNode:
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
         self.config_changes = ConfigChanges(self)
         self.cron = Cron(world, self.server, self._cron_steps)
+        self.defrag = ActiveDefrag(world, self.log, self.server)
         self.stuck_scripts = StuckScripts(self.log, self.server, self.engine)
         self.health = HealthCheck(self)
         self._build_cluster_parts()
@@ -248,6 +250,7 @@ class ServerNode:
             service=self.service,
             errors=self.errors,
             cron=self.cron,
+            defrag=self.defrag,
             clients=self.clients,
             replicas=self.replicas,
             transfers=self.transfers,
@@ -510,6 +513,7 @@ class ServerNode:
             # If both are scheduled, the AOF rewrite goes first, as in Redis.
             yield "AOF rewrite", self.aof_rewriter.tick
             yield "RDB save", self.rdb.tick
+        yield "active defrag", self.defrag.tick
         yield "AOF fsync", self.aof.tick
         yield "stuck scripts", self.stuck_scripts.tick
         yield "health", self.health.tick
@@ -603,6 +607,7 @@ class ServerNode:
             self.driver.stop()
         self.loading.stop()
         self.background.stop()
+        self.defrag.stop()
         self._remove_files()
         self._close_ports()
         self.replicas.close()

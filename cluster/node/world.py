@@ -15,6 +15,7 @@ from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState, Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.spec.options import ServerOptions
+from starling.cluster.store.relocator import Relocator
 
 BY_SIGNAL: Final = "terminated by signal "
 STOPPED: Final = f"{BY_SIGNAL}10"
@@ -371,6 +372,13 @@ class World(Protocol):
 
     def allocated(self, *, force: bool = False) -> Allocated:
         """Returns the allocator's statistics for used_memory, possibly cached unless `force` is set."""
+
+    @property
+    def relocator(self) -> Relocator | None:
+        """What moves allocations for active defragmentation, or None if the allocator does not support it."""
+
+    def has_child(self) -> bool:
+        """Returns whether a forked child shares this process's memory."""
 
     def release_memory(self) -> None:
         """Returns freed memory to the operating system."""

@@ -7,12 +7,9 @@ cdef Py_ssize_t ESTIMATED_SHARE
 
 @cython.final
 cdef class MemoryAccounting:
-    cdef object _host, _databases, _waiting_bytes, _lua_bytes, _buffer_bytes, _random, _start, _counted
+    cdef object _host, _databases, _waiting_bytes, _lua_bytes, _buffer_bytes, _start, _counted
     cdef Py_ssize_t _excluded_bytes, _estimated_bytes, _estimated_bytes_max, _counted_bytes
-    cdef Py_ssize_t _sampled_at_blocks
-    cdef double _sampled_blocks, _sampled_bytes, _sampled_keys
     cdef Clock _clock
-    cdef long _counts
     cdef long long _recounts_paid_ns
     cdef readonly long long cached_until_ns
     cdef public Py_ssize_t peak_bytes, written_bytes
@@ -20,7 +17,6 @@ cdef class MemoryAccounting:
     @cython.locals(used=Py_ssize_t)
     cpdef Py_ssize_t used_bytes(self) except -1
     cpdef Py_ssize_t limited_bytes(self) except? -1
-    cdef Py_ssize_t _small_bytes(self, Py_ssize_t blocks) except? -1
     @cython.locals(size=Py_ssize_t)
     cpdef wrote(self, argv)
     cpdef freed(self, Py_ssize_t count)

@@ -1,17 +1,13 @@
 """Memory accounting: computes `used_memory`, the figure that `maxmemory` limits.
 
 The figure must grow with the process, or `maxmemory` would not protect the machine. It must also shrink when
-keys are deleted, or eviction would never stop. RSS does not shrink, because Python and the C library keep
-freed memory for reuse. So `used_memory` is the live allocations of those two allocators, minus their value at
+keys are deleted, or eviction would never stop. RSS does not shrink, because allocators keep freed memory
+for reuse. So `used_memory` is the live bytes of Python's object allocator and of malloc, minus their value at
 startup. The interpreter and Starling's code are thus excluded, like the code of redis-server;
 `used_memory_rss` includes them.
 
 The Lua heap is excluded, as in Redis, because eviction cannot shrink it. So are each database's fixed
 per-slot tables (a quarter of a megabyte), which would cause all keys to be evicted under a small `maxmemory`.
-
-The C library reports bytes. Python reports the number of its small objects (up to 512 bytes) but not their
-sizes. A sample of keys gives the number and size of objects per key. The remaining objects belong to clients
-and to code imported after startup, and are assumed to have an average size.
 
 The C libraries of macOS and Alpine report nothing to the pure-Python build. Their part is then added up from
 the buffers and from each database's ledger of key sizes (store/ledger.py).
@@ -20,46 +16,19 @@ Buffers for replicas and the AOF are part of `used_memory` but do not count towa
 slow replica would cause evictions, and each eviction would add another write to its buffer. Pending TLS
 handshakes do not count either, so that unauthenticated clients cannot cause eviction.
 
-A measurement takes milliseconds with a million keys, so the process caches it to bound the CPU time spent.
-Between measurements, estimates for writes and evictions are added. Deletions show up only in the next
-measurement, so one is forced before a write is rejected, and after a flush.
+In the pure-Python build a measurement takes milliseconds with a million keys, and even the compiled build's
+costs more than a write. The process therefore caches it, and estimates for writes and evictions are added in
+between. Deletions show up only in the next measurement, so one is forced before a write is rejected, and
+after a flush.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from random import Random
 from typing import NamedTuple, Protocol
 
 from starling.cluster.store.clock import Clock
-from starling.cluster.store.footprint import footprint_in
 from starling.cluster.store.keyspace import Keyspace
-from starling.protocol.keyslot import key_slot
-
-SMALL_OBJECT_BYTES = 56
-"""The assumed average size of a small Python object (up to 512 bytes) that is not part of a key or value.
-Python reports only the number of such objects.
-"""
-
-SAMPLED_KEYS = 32
-SLOT_TRIES = 4
-"""When keys are sampled to estimate memory use, this many random hash slots are tried per wanted key. If too
-many are empty, the rest come from Keyspace.sample(), which draws from only a few slots.
-"""
-
-SAMPLED_MEMBERS = 5
-SAMPLE_DECAY = 0.75
-"""Average object sizes are estimated from repeated samples of keys. This is the weight that earlier samples
-keep when a new one is taken. It is reduced further if the number of objects has grown, since earlier samples
-did not cover the new ones.
-"""
-
-SAMPLE_AFTER_BLOCKS = 1024
-SAMPLE_AFTER_COUNTS = 1000
-"""The keys are sampled again, to estimate object sizes, when the number of small Python objects has changed
-by more than SAMPLE_AFTER_BLOCKS plus 1/64 of the total. They are also sampled every SAMPLE_AFTER_COUNTS
-memory measurements, because eviction can replace all keys without changing that number.
-"""
 
 ESTIMATED_BYTES_MIN = 64 << 10
 ESTIMATED_SHARE = 16
@@ -108,13 +77,13 @@ space and Python object headers.
 
 
 class Allocated(NamedTuple):
-    """A measurement of allocated memory: `small_blocks` is the number of live objects in Python's
-    small-object allocator, and `large_bytes` the bytes allocated through malloc.
+    """A measurement of allocated memory: `small_bytes` is in use in Python's object allocator, and
+    `large_bytes` in malloc.
 
     While a measurement is cached, Host.allocated() returns the same instance.
     """
 
-    small_blocks: int
+    small_bytes: int
     large_bytes: int
     handshake_bytes_max: int = 0
     """An upper bound on the bytes that belong to pending TLS handshakes."""
@@ -126,6 +95,14 @@ class Allocated(NamedTuple):
     """Whether the measured malloc total, `large_bytes`, includes the allocations of Lua and OpenSSL."""
     has_large_bytes: bool = True
     """False if malloc cannot be measured on this system, so that `large_bytes` is always 0."""
+    small_blocks: int = 0
+    """The number of allocations that make up `small_bytes`."""
+    is_running_total: bool = False
+    """Whether measuring takes constant time, as with the slab allocator. Only that reports the next two."""
+    fragmented_bytes: int = 0
+    """The memory that defragmentation would free if it could move every allocation."""
+    dirty_bytes: int = 0
+    """The free pages that have not been returned to the operating system yet."""
 
 
 class CountsMemory(Protocol):
@@ -156,9 +133,6 @@ class MemoryAccounting:
         self._lua_bytes = lua_bytes
         self._buffer_bytes = buffer_bytes
         self._excluded_bytes = self._recounts_paid_ns = 0
-        # A separate generator with a fixed seed, so that sampling does not disturb the node's other random
-        # choices.
-        self._random = Random(0)
         self._start = self._counted = host.allocated()
         if not self._start.has_large_bytes:
             for each in databases:
@@ -169,15 +143,7 @@ class MemoryAccounting:
         used_bytes() changes only by the estimates for writes and evictions, unless those grow large.
         """
         self._estimated_bytes, self._estimated_bytes_max = 0, ESTIMATED_BYTES_MIN
-        self._sampled_blocks = 1.0
-        self._sampled_bytes = float(SMALL_OBJECT_BYTES)
-        self._sampled_keys = 0.0
-        """`_sampled_blocks`, `_sampled_bytes` and `_sampled_keys` are decaying sums over the random samples
-        of keys. Their ratios give the average size of a Python object and the number of objects per key.
-        """
         self._counted_bytes = 0
-        self._sampled_at_blocks = 0
-        self._counts = 0
         self.peak_bytes = 0
         self.written_bytes = 0
         """The estimated bytes written since the eviction code last reset this counter."""
@@ -191,6 +157,17 @@ class MemoryAccounting:
         self.peak_bytes = max(self.peak_bytes, used)
         self._estimated_bytes_max = ESTIMATED_BYTES_MIN + used // ESTIMATED_SHARE
         return used
+
+    def reported_bytes(self) -> int:
+        """Like used_bytes(), for INFO. It contains no estimate if measuring is cheap."""
+        if self._counted.is_running_total:
+            self._use_measurement(self._host.allocated(force=True))
+        return self.used_bytes()
+
+    def active_bytes(self, used_bytes: int, resident_bytes: int) -> int:
+        """Returns `allocator_active`: used plus fragmented memory, or RSS if the allocator cannot say."""
+        counted = self._counted
+        return used_bytes + counted.fragmented_bytes if counted.is_running_total else resident_bytes
 
     def recount(self) -> None:
         """Measures the memory now, unless forced measurements have recently used too much CPU time."""
@@ -209,19 +186,13 @@ class MemoryAccounting:
         self._estimated_bytes = 0
         self._excluded_bytes = self._waiting_bytes() + counted.handshake_bytes_max
         tables = sum([each.fixed_bytes() for each in self._databases])
-        self._counts += 1
-        moved = abs(counted.small_blocks - self._sampled_at_blocks)
-        if moved > SAMPLE_AFTER_BLOCKS + counted.small_blocks // 64 or self._counts >= SAMPLE_AFTER_COUNTS:
-            self._counts = 0
-            self._sample(SAMPLE_DECAY * min(1.0, self._sampled_at_blocks / max(1, counted.small_blocks)))
-            self._sampled_at_blocks = counted.small_blocks
         if counted.has_large_bytes:
             lua = self._lua_bytes() if counted.includes_native_libraries else 0
             large = counted.large_bytes - self._start.large_bytes - lua
         else:
             large = self._add_up_large_bytes() + tables
         large -= min(tables, UNCOUNTED_TABLES_BYTES_MAX)
-        self._counted_bytes = self._small_bytes(counted.small_blocks - self._start.small_blocks) + large
+        self._counted_bytes = counted.small_bytes - self._start.small_bytes + large
 
     def _add_up_large_bytes(self) -> int:
         """Returns the malloc'd bytes of the keys and buffers, and extends the cache time for the work."""
@@ -248,19 +219,6 @@ class MemoryAccounting:
         """
         return self.used_bytes() - self._excluded_bytes
 
-    def _small_bytes(self, blocks: int) -> int:
-        """Estimates the bytes of `blocks` small objects from sampled keys, as Python only counts them."""
-        if not self._sampled_keys:
-            return blocks * SMALL_OBJECT_BYTES
-        keys = sum([database.stored_count() for database in self._databases])
-        key_blocks = min(blocks, keys * self._sampled_blocks / self._sampled_keys)
-        return int(key_blocks * self.small_object_bytes + (blocks - key_blocks) * SMALL_OBJECT_BYTES)
-
-    @property
-    def small_object_bytes(self) -> float:
-        """The average size of the small objects (up to 512 bytes) in a sample of keys and values."""
-        return self._sampled_bytes / self._sampled_blocks
-
     def wrote(self, argv: Sequence[bytes]) -> None:
         """Adds a write's size, before it runs, to the estimated growth since the last measurement."""
         size = WRITE_BYTES
@@ -275,32 +233,3 @@ class MemoryAccounting:
         if self._counted.cached_until_ns:
             extra_ns = min(self._counted_bytes // EVICTING_BYTES_PER_NS, EVICTING_CACHE_NS_MAX)
             self.cached_until_ns = max(self.cached_until_ns, self._counted.cached_until_ns + extra_ns)
-
-    def _sample(self, kept: float) -> None:
-        blocks = size = 0.0
-        keys = 0
-        for database in self._databases:
-            for key in self._random_keys(database) if database.may_have_keys() else ():
-                keys += 1
-                found = footprint_in(database.slots[key_slot(key)], key, SAMPLED_MEMBERS)
-                blocks += found.small_blocks
-                size += found.small_bytes
-        if blocks:
-            # Each round has the same weight, however many objects its keys have.
-            self._sampled_blocks = kept * self._sampled_blocks + 1.0
-            self._sampled_bytes = kept * self._sampled_bytes + size / blocks
-            self._sampled_keys = kept * self._sampled_keys + keys / blocks
-
-    def _random_keys(self, database: Keyspace) -> list[bytes]:
-        """Returns a random sample of keys. A key's slot depends only on its name, so one key each from
-        several slots is representative.
-        """
-        random, slots = self._random, database.slots
-        found: list[bytes] = []
-        for _ in range(SLOT_TRIES * SAMPLED_KEYS):
-            slot = slots[random.randrange(len(slots))]
-            if slot:
-                found += slot.draw(random, 1)
-                if len(found) == SAMPLED_KEYS:
-                    return found
-        return found + [key for key, _ in database.sample(random, SAMPLED_KEYS - len(found))]

@@ -525,12 +525,21 @@ class Directives:
     lfu_decay_time = Integer(1)
     """Idle minutes after which a key's LFU counter is decremented."""
     activedefrag = Boolean(default=False)
+    """Move data out of sparsely used pages, so that they can be released. Needs the compiled build."""
     active_defrag_ignore_bytes = Memory(100 << 20, 1)
+    """Fragmented bytes below which defragmentation does not start."""
     active_defrag_threshold_lower = Integer(10, 0, 1000)
+    """Fragmentation, in percent of `used_memory`, below which defragmentation does not start."""
     active_defrag_threshold_upper = Integer(100, 0, 1000)
+    """Fragmentation, in percent of `used_memory`, at which defragmentation uses the most CPU time."""
     active_defrag_cycle_min = Integer(1, 1, 99)
+    """Percentage of the time that defragmentation uses at the lower threshold."""
     active_defrag_cycle_max = Integer(25, 1, 99)
+    """Percentage of the time that defragmentation uses at the upper threshold."""
+    active_defrag_cycle_us = Integer(500, 0, 100000)
+    """Microseconds for which defragmentation runs at a time."""
     active_defrag_max_scan_fields = Integer(1000, 1, LONG_MAX)
+    """Keys or elements that defragmentation examines between two looks at the clock, up to 10,000."""
 
     # Cluster
     cluster_enabled = Boolean(default=False, immutable=True)

@@ -48,7 +48,6 @@ class NewerDirectives:
     vset_force_single_threaded_execution = Boolean(default=False)
 
     # Valkey
-    active_defrag_cycle_us = Integer(500, 0, 100000)
     cluster_blacklist_ttl = Integer(60, 0, LONG_MAX)
     cluster_config_save_behavior = Choice("sync", "sync best-effort")
     cluster_databases = Integer(1, 1, immutable=True)

@@ -11,10 +11,7 @@ from typing import Final
 _REASONS: Final = {
     "Clients hold their TLS sessions as tickets, with OpenSSL's default lifetime.": ""
     "tls-session-cache-size tls-session-cache-timeout",
-    "Python manages the memory and cannot defragment it.": "activedefrag "
-    "active-defrag-ignore-bytes active-defrag-threshold-lower active-defrag-threshold-upper "
-    "active-defrag-cycle-min active-defrag-cycle-max active-defrag-max-scan-fields "
-    "active-defrag-cycle-us jemalloc-bg-thread",
+    "Starling does not use jemalloc.": "jemalloc-bg-thread",
     "Hash tables resize in one step when they need to.": "activerehashing",
     "Large values are always freed lazily.": "lazyfree-lazy-server-del "
     "lazyfree-lazy-user-del replica-lazy-flush",

@@ -20,12 +20,10 @@ cdef class Footprint:
 
 
 cdef Py_ssize_t _rounded(Py_ssize_t size) except -1
+@cython.locals(found=Footprint)
 cpdef Footprint footprint(bytes key, KeyEntry entry, Py_ssize_t samples)
 @cython.locals(size=Py_ssize_t)
 cpdef Py_ssize_t usage_bytes(bytes key, KeyEntry entry, Py_ssize_t samples) except -1
 cpdef Py_ssize_t estimated_bytes(bytes key, KeyEntry entry, Py_ssize_t samples) except -1
 @cython.locals(total=Py_ssize_t, measured=Py_ssize_t)
 cpdef object slot_bytes(Slot slot, Py_ssize_t keys_max)
-cpdef Footprint footprint_in(Slot slot, bytes key, Py_ssize_t samples)
-@cython.locals(found=Footprint)
-cdef Footprint _without_table_share(bytes key, KeyEntry entry, Py_ssize_t samples)

@@ -1,8 +1,7 @@
 """Estimates the memory that keys and values occupy, for MEMORY USAGE and for eviction.
 
 Python's allocator serves objects of up to 512 bytes from pools, rounded up to 16 bytes. Larger objects come
-from malloc. The two are counted separately here because the node's used_memory accounting also measures them
-separately.
+from malloc. The two are counted separately here because the ledger (ledger.py) needs only the larger ones.
 """
 
 from __future__ import annotations
@@ -181,7 +180,23 @@ def _rounded(size: int) -> int:
 
 def footprint(key: bytes, entry: KeyEntry, samples: int) -> Footprint:
     """Returns the memory of a key and its value, with its share of the key table and the expiry index."""
-    found = _without_table_share(key, entry, samples)
+    found = Footprint()
+    found.count(getsizeof(entry))
+    value = value_in(entry)
+    if not IS_PACKED:
+        found.add(key, samples)
+        found.add(entry.access_ms, samples, 1 / reference_count(entry.access_ms))
+        found.add(entry.expire_ms, samples)
+    if isinstance(value, Packed):
+        found.add(value.storage(), samples)
+        if value.held_bytes():
+            found.count(value.held_bytes())
+    # An inline value is a new object on each read, except for the bytes objects of length 0 or 1, which
+    # Python caches.
+    elif not IS_PACKED or (value is value_in(entry) and (type(value) is not bytes or len(value) > 1)):
+        found.add(value, samples)
+    if not IS_PACKED and entry.expire_ms:
+        found.count(EXPIRY_TUPLE_BYTES)
     found.large_bytes += TABLE_SHARE_BYTES
     return found
 
@@ -213,38 +228,6 @@ def slot_bytes(slot: Slot, keys_max: int) -> int:
             total += estimated_bytes(key, entry, SAMPLED_MEMBERS)
             measured += 1
     return round(total * (slot.count / max(1, measured)))
-
-
-def footprint_in(slot: Slot, key: bytes, samples: int) -> Footprint:
-    """Returns the memory used by a key and its value, including an equal share of its slot's actual hash
-    table.
-
-    footprint() assumes a table with a typical load factor instead.
-    """
-    found = _without_table_share(key, slot[key], samples)
-    found.add_shallow(slot, 1 / len(slot))
-    return found
-
-
-def _without_table_share(key: bytes, entry: KeyEntry, samples: int) -> Footprint:
-    found = Footprint()
-    found.count(getsizeof(entry))
-    value = value_in(entry)
-    if not IS_PACKED:
-        found.add(key, samples)
-        found.add(entry.access_ms, samples, 1 / reference_count(entry.access_ms))
-        found.add(entry.expire_ms, samples)
-    if isinstance(value, Packed):
-        found.add(value.storage(), samples)
-        if value.held_bytes():
-            found.count(value.held_bytes())
-    # An inline value is a new object on each read, except for the bytes objects of length 0 or 1, which
-    # Python caches.
-    elif not IS_PACKED or (value is value_in(entry) and (type(value) is not bytes or len(value) > 1)):
-        found.add(value, samples)
-    if not IS_PACKED and entry.expire_ms:
-        found.count(EXPIRY_TUPLE_BYTES)
-    return found
 
 
 def reference_count(obj: object) -> int:

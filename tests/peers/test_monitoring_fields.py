@@ -18,11 +18,13 @@ REDIS = "redis-7.4"
 
 FACTS = """
     arch_bits config_file executable master_host master_port monotonic_clock multiplexing_api os
-    process_supervised redis_version slave.ip total_system_memory total_system_memory_human
+    mem_allocator process_supervised redis_version slave.ip total_system_memory total_system_memory_human
 """
 """These describe the program, its host or how it was started."""
 
 NOT_DRIVEN = """
+    active_defrag_running active_defrag_hits active_defrag_misses active_defrag_key_hits
+    active_defrag_key_misses total_active_defrag_time current_active_defrag_time
     aof_delayed_fsync aof_last_write_status aof_pending_bio_fsync async_loading cluster_slots_fail
     current_cow_size_age master_failover_state master_link_down_since_seconds master_sync_last_io_seconds_ago
     master_sync_left_bytes slave.lag slave.state total_cluster_links_buffer_limit_exceeded uptime_in_days

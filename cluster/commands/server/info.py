@@ -1,6 +1,6 @@
 """The INFO command, with the same sections and field names as Redis.
 
-Fields for mechanisms that Starling lacks, such as modules, defragmentation and I/O threads, are constant.
+Fields for mechanisms that Starling lacks, such as modules and I/O threads, are constant.
 docs/reference/monitoring.md lists them.
 """
 
@@ -144,7 +144,8 @@ def _memory(ctx: Context, usage: Usage | None = None) -> Fields:
     interpreter, Starling's code, and free memory that the allocators retain.
     """
     usage, options = usage or ctx.server.host.usage(), ctx.server.options
-    used, peak = ctx.server.memory.used_bytes(), ctx.server.memory.peak_bytes
+    used, peak = ctx.server.memory.reported_bytes(), ctx.server.memory.peak_bytes
+    active = ctx.server.memory.active_bytes(used, usage.rss_bytes)
     overheads = overhead(ctx.server)
     dataset = max(0, used - overheads.total)
     spare = max(0, usage.rss_bytes - used)
@@ -162,7 +163,7 @@ def _memory(ctx: Context, usage: Usage | None = None) -> Fields:
         "used_memory_dataset": dataset,
         "used_memory_dataset_perc": f"{100 * dataset / max(1, used):.2f}%",
         "allocator_allocated": used,
-        "allocator_active": usage.rss_bytes,
+        "allocator_active": active,
         "allocator_resident": usage.rss_bytes,
         "allocator_muzzy": 0,
         "total_system_memory": usage.system_memory_bytes,
@@ -171,8 +172,8 @@ def _memory(ctx: Context, usage: Usage | None = None) -> Fields:
         "maxmemory": options.maxmemory,
         "maxmemory_human": human(options.maxmemory),
         "maxmemory_policy": options.maxmemory_policy,
-        "allocator_frag_ratio": ratio,
-        "allocator_frag_bytes": spare,
+        "allocator_frag_ratio": f"{active / max(1, used):.2f}",
+        "allocator_frag_bytes": max(0, active - used),
         "allocator_rss_ratio": "1.00",
         "allocator_rss_bytes": 0,
         "rss_overhead_ratio": "1.00",

@@ -60,7 +60,8 @@ def memory_stats(ctx: Context) -> Reply:
     """Returns a breakdown of memory usage."""
     server = ctx.server
     accounting, usage = server.memory, server.host.usage()
-    used = accounting.used_bytes()
+    used = accounting.reported_bytes()
+    active = accounting.active_bytes(used, usage.rss_bytes)
     overheads = overhead(server)
     tables: dict[bytes, Reply] = {
         b"db.%d" % database.index: {
@@ -97,11 +98,11 @@ def memory_stats(ctx: Context) -> Reply:
         b"dataset.percentage": 100 * dataset / max(1, used),
         b"peak.percentage": 100 * used / max(1, accounting.peak_bytes),
         b"allocator.allocated": used,
-        b"allocator.active": usage.rss_bytes,
+        b"allocator.active": active,
         b"allocator.resident": usage.rss_bytes,
         b"allocator.muzzy": 0,
-        b"allocator-fragmentation.ratio": ratio,
-        b"allocator-fragmentation.bytes": spare,
+        b"allocator-fragmentation.ratio": active / max(1, used),
+        b"allocator-fragmentation.bytes": max(0, active - used),
         b"allocator-rss.ratio": 1.0,
         b"allocator-rss.bytes": 0,
         b"rss-overhead.ratio": 1.0,
@@ -127,7 +128,7 @@ def memory_doctor(ctx: Context) -> Reply:
     if resident - used > RESIDENT_BYTES_MIN and resident > RESIDENT_RATIO_MAX * used:
         found.append(
             f"Resident memory: RSS is {human(resident)} with {human(used)} in use. MEMORY PURGE releases "
-            "memory cached by malloc. Gaps between live keys are released only when those keys are deleted."
+            "free pages. In the compiled build, `activedefrag yes` also closes the gaps between live keys."
         )
     if options.maxmemory and used > options.maxmemory:
         found.append(f"Limit: {human(used)} in use exceeds maxmemory ({human(options.maxmemory)}).")
@@ -141,7 +142,9 @@ def memory_malloc_stats(ctx: Context) -> Reply:
     allocated, usage = ctx.server.host.allocated(), ctx.server.host.usage()
     return Verbatim(
         f"python_small_objects:{allocated.small_blocks}\n"
-        f"python_small_object_bytes_average:{ctx.server.memory.small_object_bytes:.1f}\n"
+        f"python_small_object_bytes_average:{allocated.small_bytes / max(1, allocated.small_blocks):.1f}\n"
+        f"slab_fragmented_bytes:{allocated.fragmented_bytes}\n"
+        f"slab_dirty_bytes:{allocated.dirty_bytes}\n"
         f"c_library_bytes:{allocated.large_bytes}\n"
         f"resident_bytes:{usage.rss_bytes}\n".encode()
     )

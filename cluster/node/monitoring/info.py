@@ -17,6 +17,7 @@ from starling.cluster.node.persistence.loading import Loading
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.cron import Cron
+from starling.cluster.node.runtime.defrag import ActiveDefrag
 from starling.cluster.node.runtime.errors import ErrorLog
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.standalone.port import StandalonePort
@@ -34,6 +35,7 @@ class NodeInfo:
     service: Service
     errors: ErrorLog
     cron: Cron
+    defrag: ActiveDefrag
     clients: Clients
     replicas: ReplicaLinks
     transfers: Transfers
@@ -50,6 +52,7 @@ class NodeInfo:
 
     def reset_statistics(self) -> None:
         self.world.reset_fork_stats()
+        self.defrag.reset_statistics()
         self.clients.reset_statistics()
         if self.migrations is not None:
             self.migrations.reset_statistics()
@@ -74,7 +77,7 @@ class NodeInfo:
 
     def _node_fields(self, section: str) -> dict[str, str | int]:
         if section == "memory":
-            return {}
+            return self.defrag.memory_fields()
         if section == "persistence":
             files = self.rdb.info_fields() | self.aof_rewriter.info_fields()
             return files | self.loading.info_fields()
@@ -104,6 +107,7 @@ class NodeInfo:
             return (self.bus.stats.info_fields() if self.bus is not None else {}) | lags
         return {
             **self.clients.traffic.info_fields(),
+            **self.defrag.stats_fields(),
             "rejected_connections": self.clients.refused,
             "background_errors": self.errors.count,
             "migrate_cached_sockets": self.transfers.cached_count,

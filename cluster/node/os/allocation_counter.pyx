@@ -4,7 +4,7 @@ total.
 Source: https://docs.python.org/3/c-api/memory.html#customize-memory-allocators
 """
 
-from cpython.mem cimport PyMem_Free, PyMem_Malloc
+from cpython.mem cimport PyMem_Calloc, PyMem_Free
 
 cdef extern from * nogil:
     """
@@ -20,21 +20,12 @@ cdef extern from * nogil:
     Py_ssize_t malloc_usable_size(void* memory)
 
 cdef extern from "Python.h" nogil:
-    ctypedef struct PyMemAllocatorEx:
-        void* ctx
-        void* (*malloc)(void*, size_t) noexcept nogil
-        void* (*calloc)(void*, size_t, size_t) noexcept nogil
-        void* (*realloc)(void*, void*, size_t) noexcept nogil
-        void (*free)(void*, void*) noexcept nogil
-
     enum: PYMEM_DOMAIN_RAW
-    void PyMem_GetAllocator(int domain, PyMemAllocatorEx* allocator)
-    void PyMem_SetAllocator(int domain, PyMemAllocatorEx* allocator)
     void add "__sync_fetch_and_add" (Py_ssize_t* total, Py_ssize_t more)  # Threads allocate without the GIL.
 
 cdef enum:
     HEADER_BYTES = 8
-    PROBE_BYTES = 1 << 16
+    PROBE_BYTES = 2 << 20  # the slab allocator leaves this many zeros to calloc()
 
 cdef PyMemAllocatorEx inner
 cdef Py_ssize_t total = 0
@@ -80,7 +71,7 @@ def start_counting():
         is_begun = True
     # Check that allocations are counted: PYTHONMALLOC can route them around this hook.
     before = total
-    cdef void* probe = PyMem_Malloc(PROBE_BYTES)
+    cdef void* probe = PyMem_Calloc(PROBE_BYTES, 1)
     is_seen = total - before > PROBE_BYTES // 2
     PyMem_Free(probe)
     return is_seen

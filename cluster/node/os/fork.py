@@ -94,6 +94,10 @@ class ForkedChild:
         loop.add_reader(self._data, self._readable)
         loop.add_reader(self._reports, self._take_reports)
 
+    @property
+    def is_running(self) -> bool:
+        return self._status is None
+
     def pause_reading(self) -> None:
         if not self._paused and self._data >= 0:
             self._paused = True

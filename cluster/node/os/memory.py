@@ -1,24 +1,25 @@
-"""Measures allocated memory: the number of Python's small objects, and the bytes allocated with malloc().
+"""Measures the bytes in use in Python's object allocator and in malloc(), and releases free memory.
 
-Counting small objects walks all of Python's pools, which takes 2 ms at a million keys. The compiled build
-keeps a running total of malloc() bytes. The pure-Python build asks glibc, which walks all free chunks and
-takes 25 ms per 100,000. Other C libraries cannot be asked. Results are cached so that measuring uses at most
-5% of the time.
+The compiled build keeps running totals of both. The pure-Python build asks Python, which walks all its pools
+and takes 2 ms at a million keys, and glibc, which walks all free chunks and takes 25 ms per 100,000. Other C
+libraries cannot be asked. Results are cached so that measuring uses at most 5% of the time.
 """
 
 from __future__ import annotations
 
 import ctypes
 import os
-import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from mmap import PAGESIZE
 
+from starling.cluster.node.os import slabs
 from starling.cluster.node.os.allocation_counter import counted_bytes, start_counting
 from starling.cluster.node.os.descriptors import open_file
 from starling.cluster.node.os.heap import Heap
+from starling.cluster.node.os.python_pools import PythonPools
 from starling.cluster.node.os.system import c_function, peak_resident_bytes
 from starling.cluster.server.memory_accounting import CACHE_TIME_FACTOR, Allocated
 
@@ -30,6 +31,7 @@ HANDSHAKE_OWN_BYTES_MAX = 8 << 10
 """The most memory that Python allocates for one pending TLS handshake, not counting what OpenSSL
 allocates.
 """
+_RUNNING_TOTAL_CACHE_NS = 1_000_000
 _STATM_BYTES_MAX = 256
 
 
@@ -61,50 +63,62 @@ class OsMemory:
     def __init__(self, handshakes: Callable[[], int] = lambda: 0) -> None:
         self._handshakes = handshakes
         self.heap = Heap()
-        self._count = _counter()
+        self.relocator = slabs.SlabRelocator() if start_counting() and slabs.install() else None
+        self._measure = self._read_totals if self.relocator else partial(self._walk, _counter())
         self._cached: Allocated | None = None
 
     def allocated(self, *, force: bool = False) -> Allocated:
         """Returns the cached measurement, or a new one if the cache has expired or `force` is set."""
-        start_ns = time.perf_counter_ns()
-        if force or self._cached is None or start_ns >= self._cached.cached_until_ns:
-            # CPU time, since waiting for a CPU on a busy machine must not keep a stale figure for seconds.
-            cpu_start_ns = time.thread_time_ns()
-            counted = self._count()
-            cost_ns = time.thread_time_ns() - cpu_start_ns
-            each_bytes = HANDSHAKE_BYTES_MAX if counted.includes_native_libraries else HANDSHAKE_OWN_BYTES_MAX
-            self._cached = Allocated(
-                counted.small_blocks,
-                counted.large_bytes,
-                self._handshakes() * each_bytes,
-                time.perf_counter_ns() + CACHE_TIME_FACTOR * cost_ns,
-                counted.includes_native_libraries,
-                counted.has_large_bytes,
-            )
+        if force or self._cached is None or time.perf_counter_ns() >= self._cached.cached_until_ns:
+            self._cached = self._measure()
         return self._cached
 
+    def _read_totals(self) -> Allocated:
+        size, blocks, fragmented_bytes, dirty_bytes = slabs.statistics()
+        return Allocated(
+            size,
+            counted_bytes(),
+            self._handshakes() * HANDSHAKE_OWN_BYTES_MAX,
+            time.perf_counter_ns() + _RUNNING_TOTAL_CACHE_NS,
+            includes_native_libraries=False,
+            small_blocks=blocks,
+            is_running_total=True,
+            fragmented_bytes=fragmented_bytes,
+            dirty_bytes=dirty_bytes,
+        )
+
+    def _walk(self, count: Callable[[], Allocated]) -> Allocated:
+        # CPU time, since waiting for a CPU on a busy machine must not keep a stale figure for seconds.
+        cpu_start_ns = time.thread_time_ns()
+        counted = count()
+        cost_ns = time.thread_time_ns() - cpu_start_ns
+        each_bytes = HANDSHAKE_BYTES_MAX if counted.includes_native_libraries else HANDSHAKE_OWN_BYTES_MAX
+        return counted._replace(
+            handshake_bytes_max=self._handshakes() * each_bytes,
+            cached_until_ns=time.perf_counter_ns() + CACHE_TIME_FACTOR * cost_ns,
+        )
+
     def release(self) -> None:
-        """Makes glibc release all free memory. Python releases its own pools as soon as they are empty."""
+        """Releases all free memory. Python releases its own pools as soon as they are empty."""
+        slabs.release_all()
         self.heap.release_all()
         self._cached = None
 
 
 def _counter() -> Callable[[], Allocated]:
-    """Returns the best available function for measuring allocated memory: the compiled build's malloc()
-    counter, else glibc's mallinfo2(), else one that counts only Python's objects.
-    """
-    if start_counting():
-        return lambda: Allocated(sys.getallocatedblocks(), counted_bytes(), includes_native_libraries=False)
-    mallinfo = c_function("mallinfo2")
-    if mallinfo is None:
-        return lambda: Allocated(
-            sys.getallocatedblocks(), 0, includes_native_libraries=False, has_large_bytes=False
-        )
-    mallinfo.restype = _MallInfo
+    """Returns a function that measures Python's pools and, with glibc, malloc()."""
+    pools, mallinfo = PythonPools(), c_function("mallinfo2")
+    if mallinfo is not None:
+        mallinfo.restype = _MallInfo
 
     def count() -> Allocated:
+        size, blocks = pools.measure()
+        if mallinfo is None:
+            return Allocated(
+                size, 0, includes_native_libraries=False, has_large_bytes=False, small_blocks=blocks
+            )
         info = mallinfo()
-        return Allocated(sys.getallocatedblocks(), int(info.uordblks) + int(info.hblkhd))
+        return Allocated(size, int(info.uordblks) + int(info.hblkhd), small_blocks=blocks)
 
     return count
 

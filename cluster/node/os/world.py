@@ -24,6 +24,7 @@ from weakref import WeakSet
 
 import uvloop
 
+from starling.cluster.node.os import slabs
 from starling.cluster.node.os.acceptor import Acceptor
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.descriptors import RESERVE
@@ -56,11 +57,13 @@ from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.spec.options import ServerOptions
+from starling.cluster.store.relocator import Relocator
 
 _RUSAGE_THREAD = getattr(resource, "RUSAGE_THREAD", resource.RUSAGE_SELF)
 """Only some systems report the CPU time of one thread."""
 _UNIX_BACKLOG = 511
 _ACCEPTED_AT_ONCE = 100
+_PAGE_IDLE_MS, _RELEASE_EVERY_MS = 500, 4
 _MAINTAIN_EVERY_MS = 100
 _EXTRA_DESCRIPTORS = 4096
 """How many file descriptors are requested beyond the clients', if the hard limit allows. They are for
@@ -128,6 +131,9 @@ class OsWorld:
         self.log_file: TextIO = sys.stdout
         self._resident = ResidentMemory()
         self._memory = OsMemory(self._count_handshakes)
+        self.relocator: Relocator | None = self._memory.relocator
+        self._is_releasing = False
+        self._children: WeakSet[ForkedChild] = WeakSet()
         self._oom_score = OomScore()
         self._forks = self._last_fork_us = 0
         self._system_memory_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
@@ -181,6 +187,7 @@ class OsWorld:
     def run(self) -> int:
         """Runs the event loop until stop() is called, and returns the exit code."""
         self._maintain()
+        self._release_pages()
         try:
             self.loop.run_forever()
         finally:
@@ -200,6 +207,14 @@ class OsWorld:
         self.call_at(self.now_ms() + _MAINTAIN_EVERY_MS, self._maintain)
         RESERVE.refill()
         self._memory.heap.release_some()
+
+    def _release_pages(self) -> None:
+        """Releases, in steps, the free pages that were not needed during the last interval."""
+        if not self._is_releasing:
+            slabs.mark_idle_pages()
+        self._is_releasing = slabs.release_some()
+        rest_ms = _RELEASE_EVERY_MS if self._is_releasing else _PAGE_IDLE_MS
+        self.call_at(self.now_ms() + rest_ms, self._release_pages)
 
     def close(self) -> None:
         """Closes all sockets and the event loop. This object cannot be used afterwards."""
@@ -452,7 +467,11 @@ class OsWorld:
 
         return begin
 
+    def has_child(self) -> bool:
+        return any(child.is_running for child in self._children)
+
     def _counted(self, child: ForkedChild) -> ForkedChild:
+        self._children.add(child)
         self._forks += 1
         self._last_fork_us = child.fork_us
         self._record_latency("fork", child.fork_us * 1000)

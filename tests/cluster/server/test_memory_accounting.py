@@ -1,4 +1,4 @@
-"""Tests how `used_memory` is computed from allocator measurements, key samples and estimates."""
+"""Tests how `used_memory` is computed from allocator measurements and estimates."""
 
 from __future__ import annotations
 
@@ -6,14 +6,12 @@ import itertools
 
 from starling.cluster.server.memory_accounting import (
     RECOUNTS_AHEAD_NS,
-    SMALL_OBJECT_BYTES,
     UNCOUNTED_TABLES_BYTES_MAX,
     WRITE_BYTES,
     Allocated,
     MemoryAccounting,
 )
 from starling.cluster.store.clock import Clock
-from starling.cluster.store.key_entry import IS_PACKED
 from starling.cluster.store.keyspace import Keyspace
 
 START = Allocated(1000, 50_000)
@@ -42,10 +40,10 @@ def test_memory_allocated_before_startup_does_not_count() -> None:
 def test_used_memory_follows_the_allocators() -> None:
     measured, process = accounting()
     process.measurement = Allocated(1100, 60_000)
-    assert measured.used_bytes() == 100 * SMALL_OBJECT_BYTES + 10_000
+    assert measured.used_bytes() == 100 + 10_000
     process.measurement = Allocated(1050, 55_000)
-    assert measured.used_bytes() == 50 * SMALL_OBJECT_BYTES + 5_000
-    assert measured.peak_bytes == 100 * SMALL_OBJECT_BYTES + 10_000
+    assert measured.used_bytes() == 50 + 5_000
+    assert measured.peak_bytes == 100 + 10_000
     process.measurement = Allocated(0, 0)
     assert measured.used_bytes() == 0
 
@@ -88,62 +86,13 @@ def test_the_lua_heap_does_not_count() -> None:
     assert measured.used_bytes() == 10_000
 
 
-def test_the_average_small_object_comes_from_the_keys() -> None:
-    database = Keyspace(Clock(1))
-    for number in range(1000):
-        database.put(b"key%d" % number, b"v" * 400)
-    measured, process = accounting(database)
-    for count in range(20):
-        process.measurement = Allocated(3000 * (count + 1), 50_000)
-        measured.used_bytes()
-    # Each key has a 48-byte name, a 448-byte value and an entry. When packed, they are one object, plus the
-    # slot's table.
-    assert 150 < measured.small_object_bytes < (350 if IS_PACKED else 250)
-
-
-def test_objects_that_belong_to_no_key_count_as_average_sized() -> None:
-    """Python objects that are not part of any key, such as code imported after startup, must be counted at an
-    average size. Counting them at the size of the large stored values would inflate `used_memory` and cause
-    evictions.
-    """
-    database = Keyspace(Clock(1))
-    for number in range(1000):
-        database.put(b"key%d" % number, b"v" * 400)
-    measured, process = accounting(database)
-    used = []
-    for others in (0, 10_000):
-        process.measurement = Allocated(START.small_blocks + 4000 + others, 50_000 + database.fixed_bytes())
-        used.append(measured.used_bytes())
-    assert 400_000 < used[0] < 700_000
-    assert 550_000 < used[1] - used[0] < 800_000
-
-
-def test_a_burst_of_new_keys_outweighs_earlier_samples() -> None:
-    """`used_memory` is estimated from the sizes of sampled keys. When many keys of a different size arrive at
-    once, the estimate must follow them rather than the earlier samples.
-    """
-    database = Keyspace(Clock(1))
-    for number in range(1000):
-        database.put(b"old%d" % number, b"v")
-    measured, process = accounting(database)
-    process.measurement = Allocated(4000, 50_000)
-    measured.used_bytes()
-    assert 30 < measured.small_object_bytes < 100
-    for number in range(100_000):
-        database.put(b"new%d" % number, b"%0400d" % number)
-    process.measurement = Allocated(400_000, 50_000)
-    measured.used_bytes()
-    assert 150 < measured.small_object_bytes < (450 if IS_PACKED else 200)
-
-
-def test_sampling_works_with_all_keys_in_one_slot() -> None:
-    database = Keyspace(Clock(1))
-    for number in range(1000):
-        database.put(b"{tag}%d" % number, b"%0400d" % number)
-    measured, process = accounting(database)
-    process.measurement = Allocated(400_000, 50_000)
-    measured.used_bytes()
-    assert measured.small_object_bytes > 150
+def test_info_reads_a_running_total_instead_of_estimating() -> None:
+    measured, process = accounting()
+    process.measurement = Allocated(1100, 50_000, cached_until_ns=1 << 62, is_running_total=True)
+    assert measured.used_bytes() == 100
+    measured.wrote([b"SET", b"k", b"v"])
+    process.measurement = process.measurement._replace(small_bytes=1132)
+    assert measured.reported_bytes() == 132
 
 
 def test_a_cached_measurement_is_reused_unless_much_is_written() -> None:
@@ -176,7 +125,7 @@ def test_the_tables_of_very_many_databases_count() -> None:
     measured, process = accounting(*databases)
     for each in databases:
         each.put(b"key", b"value")
-    process.measurement = Allocated(START.small_blocks, START.large_bytes + 15_000_000)
+    process.measurement = Allocated(START.small_bytes, START.large_bytes + 15_000_000)
     assert measured.used_bytes() == 15_000_000 - UNCOUNTED_TABLES_BYTES_MAX
 
 

@@ -9,11 +9,11 @@ import tracemalloc
 import pytest
 
 import starling
+from starling.cluster.node.os import slabs
 from starling.cluster.store.footprint import (
     Footprint,
     estimated_bytes,
     footprint,
-    footprint_in,
     reference_count,
     slot_bytes,
     usage_bytes,
@@ -110,14 +110,14 @@ def test_the_estimate_matches_what_python_allocates(template: str) -> None:
     requests = [template.format(key=f"{{t}}key:{at}", at=at + 1000).split() for at in range(count)]
     gc.collect()
     tracemalloc.start()
-    blocks = sys.getallocatedblocks()
+    blocks = allocated_blocks()
     for at, request in enumerate(requests):
         local.now_ms += at
         local.call(*request)
         local.events.clear()
         local.written.clear()
     gc.collect()
-    blocks = sys.getallocatedblocks() - blocks
+    blocks = allocated_blocks() - blocks
     size, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     database = local.server.databases[0]
@@ -136,18 +136,13 @@ def test_a_shared_access_time_is_divided_among_its_keys() -> None:
     assert total_of(entries[0]) < total_of(Slot().add(b"key", b"value", 0, int("1700000000001")))
 
 
+def allocated_blocks() -> int:
+    """An earlier test may have installed the slab allocator in this process."""
+    return sys.getallocatedblocks() + slabs.statistics()[1]
+
+
 def total_of(entry: KeyEntry) -> int:
     return footprint(b"key", entry, 0).total_bytes
-
-
-def test_a_key_is_charged_its_share_of_the_slot_table() -> None:
-    slot = Slot()
-    slot.add(b"key", b"value", 0, 1)
-    only_key = footprint_in(slot, b"key", 0)
-    for at in range(9):
-        slot.add(b"k%d" % at, b"value", 0, 1)
-    crowded = footprint_in(slot, b"key", 0)
-    assert only_key.total_bytes > crowded.total_bytes + 20
 
 
 @pytest.mark.parametrize("size", [0, 100, 5000])

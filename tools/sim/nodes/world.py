@@ -519,6 +519,13 @@ class SimWorld:
         self.errors.check("allocated")
         return NO_ALLOCATIONS
 
+    @property
+    def relocator(self) -> None:
+        return None
+
+    def has_child(self) -> bool:
+        return False  # A simulated child has its whole output at once.
+
     def release_memory(self) -> None:
         pass
 

@@ -39,6 +39,7 @@ def test_every_latency_event_is_recorded_or_listed() -> None:
     single.node.server.loading = True
     single.simulation.run_for(200)
     in_real_processes = {"fork", "rdb-unlink-temp-file"}  # see os/test_timings.py
+    in_real_processes.add("active-defrag-cycle")  # see runtime/test_defrag.py
     assert set(single.node.server.statistics.latency) == LATENCY_EVENTS - not_applicable() - in_real_processes
 
 

@@ -6,6 +6,7 @@ import gc
 import mmap
 from contextlib import closing
 from resource import RUSAGE_SELF, getrusage
+from sys import getsizeof
 
 import pytest
 
@@ -20,7 +21,7 @@ def counted(memory: OsMemory) -> tuple[int, int]:
     gc.collect()  # Garbage from other tests must not be freed during this one.
     memory.release()  # This clears the cached measurement.
     usage = memory.allocated()
-    return usage.small_blocks, usage.large_bytes
+    return usage.small_bytes, usage.large_bytes
 
 
 @needs_glibc
@@ -33,13 +34,14 @@ def test_large_objects_are_counted_in_bytes_until_they_are_freed() -> None:
     assert counted(memory)[1] - before < 2 * MEGABYTE
 
 
-def test_small_objects_are_counted() -> None:
-    memory = OsMemory()
+@pytest.mark.parametrize("size", [48, 448])
+def test_small_objects_are_counted_by_their_size(size: int) -> None:
+    memory, small = OsMemory(), [b""] * 20_000
     before, _ = counted(memory)
-    small = [b"%d" % number for number in range(10_000, 30_000)]
-    assert 19_000 < counted(memory)[0] - before < 21_000  # Other threads allocate objects too.
-    small.clear()
-    assert counted(memory)[0] - before < 1_000
+    small[:] = [bytes(size - getsizeof(b"")) for _ in small]
+    assert counted(memory)[0] - before == pytest.approx(20_000 * size, abs=50_000)  # Threads allocate too.
+    small[:] = [b""] * 20_000
+    assert counted(memory)[0] - before < 50_000
 
 
 @needs_glibc
@@ -58,6 +60,7 @@ def test_freed_memory_is_reused_without_page_faults() -> None:
 
 def test_a_measurement_is_cached(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("starling.cluster.node.os.memory.CACHE_TIME_FACTOR", 10**9)
+    monkeypatch.setattr("starling.cluster.node.os.memory._RUNNING_TOTAL_CACHE_NS", 10**12)
     memory = OsMemory()
     first = memory.allocated()
     kept = [bytes(MEGABYTE)]

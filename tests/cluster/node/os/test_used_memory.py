@@ -77,6 +77,15 @@ def test_eviction_keeps_as_many_keys_as_fit(
     assert client.info("stats")["evicted_keys"] == writes - client.dbsize() > 0
 
 
+def test_values_that_grow_are_counted(client: redis.Redis) -> None:
+    """The number of objects hardly changes here, so only their sizes show the growth."""
+    client.execute_command("DEBUG", "POPULATE", 6000, "key", 50)
+    settles(client, 0.7, 4)
+    before = client.info("memory")["used_memory"] / MB
+    client.eval("for n = 0, 5999 do redis.call('SET', 'key:' .. n, string.rep('x', 402)) end", 0)
+    settles(client, before + 1.9, before + 2.6)
+
+
 def test_noeviction_rejects_writes_until_keys_are_deleted(client: redis.Redis) -> None:
     client.config_set("maxmemory", "8mb")
     with pytest.raises(redis.OutOfMemoryError):
