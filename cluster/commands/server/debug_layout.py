@@ -13,6 +13,7 @@ from starling.cluster.commands.helptext import wrong_subcommand
 from starling.cluster.commands.keys.objects import encoding
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import NO_SUCH_KEY, CommandError
+from starling.cluster.store.footprint import TABLE_SHARE_BYTES, Footprint
 from starling.cluster.store.key_entry import KeyEntry
 from starling.cluster.store.table import Slot
 from starling.protocol.glob import matcher
@@ -51,9 +52,14 @@ def tables(ctx: Context, args: Sequence[bytes]) -> Reply:
         raise CommandError("ERR Out of range database")
     database = ctx.server.databases[index]
     sizes = [len(slot) for slot in database.slots if slot]
+    found = Footprint()
+    for slot in filter(None, database.slots):
+        found.add_shallow(slot, 1)
+    other_bytes = found.total_bytes + database.field_expiry.size_bytes() - TABLE_SHARE_BYTES * sum(sizes)
     return Verbatim(
         f"[Dictionary HT]\n number of elements: {sum(sizes)}\n different slots: {len(sizes)}\n"
         f" max elements of a slot: {max(sizes, default=0)}\n"
+        f" bytes beyond MEMORY USAGE: {other_bytes}\n"
         f"[Expires HT]\n number of elements: {len(database.expiry)}\n".encode()
     )
 

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import math
+import re
 import time
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 
-from starling.protocol.keyslot import SLOTS
 from starling.tools.admin.client import Client, ServerError, info
 from starling.tools.bench.results import Plan, Reading, Row, Rows
 from starling.tools.bench.workloads.aging import Aging, agings
@@ -20,8 +19,8 @@ _UNITS = {RESIDENT: " MB", ERROR: " %"}
 _FLOOR_BYTES = 1_000_000
 """Smaller amounts count as this much, because a ratio between them would be noise."""
 _COUNTED_KEYS = 20_000
-_SLOT_BYTES = 100
-"""The fixed size of the table of a slot that has keys, which MEMORY USAGE leaves out."""
+_TABLE_BYTES = re.compile(rb"bytes beyond MEMORY USAGE: (-?\d+)")
+"""The slots' tables and the field expiry index, in the reply to DEBUG HTSTATS."""
 _SETTLE_S_MAX, _POLL_S = 25, 0.1
 _STEADY_S = 1.5
 """Longer than the second that a server may take to notice fragmentation."""
@@ -141,5 +140,5 @@ def _live_bytes(client: Client) -> int:
         cursor, keys = client.call("SCAN", cursor or 0, "COUNT", 200)
         sizes += client.call_all([("MEMORY", "USAGE", key, "SAMPLES", 0) for key in keys])
     count: int = client.call("DBSIZE")
-    slots = round(SLOTS * (1 - math.exp(-count / SLOTS)))
-    return sum(filter(None, sizes)) * count // max(len(sizes), 1) + slots * _SLOT_BYTES
+    tables = sum(map(int, _TABLE_BYTES.findall(client.call("DEBUG", "HTSTATS", 0))))
+    return sum(filter(None, sizes)) * count // max(len(sizes), 1) + tables
