@@ -44,7 +44,7 @@ x-node: &node
         --cluster-enabled yes --cluster-node-timeout 5000 --cluster-announce-hostname $$name --port $$port \
         --cluster-seeds "node1:7000 node2:7001 node3:7002" --cluster-shards 3 --cluster-replicas 1 \
         --cluster-settle-ms 2000 --cluster-external-port 6379 --cluster-announce-client-port $$published_port \
-        --cluster-announce-client-ipv4 ${STARLING_PUBLISH_IP:-127.0.0.1} "$$@"
+        --cluster-announce-client-ipv4 ${STARLING_PUBLISH_IP:-127.0.0.1} --activedefrag yes "$$@"
   # A node is "starting" until it has loaded its data and the cluster is up. From then on it only has to answer,
   # so that other nodes' failures do not make it unhealthy. Bash costs a fraction of starting Python.
   healthcheck:

@@ -276,7 +276,8 @@ def test_an_upgrade_from_the_first_chart_changes_nothing_in_the_statefulset(rend
     releases.unpack(releases.FIRST_SELF_MANAGING, tmp_path, "deploy")
     values = {"resources": {"limits": {"memory": "1Gi"}}}
     old = render(chart=tmp_path / "deploy/helm/starling", **values)
-    values |= {"auth": {"mountPassword": None}}  # --reuse-values leaves out the later defaults.
+    # --reuse-values leaves out the later defaults.
+    values |= {"auth": {"mountPassword": None}, "config": {"activedefrag": None}}
     new = render("cache", "shop", "--is-upgrade", **values)["StatefulSet"]["spec"]
     default = {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}}
     assert new == old["StatefulSet"]["spec"] | default

@@ -47,7 +47,7 @@ from starling.tools.up.unsharded import REPLICAS_MIN, first_options, is_unsharde
 app = typer.Typer()
 
 _PORT, _PRIMARIES, _REPLICAS = 7000, 3, 1
-_NEW_CLUSTER_OPTIONS = {"cluster-fast-failover": "yes"}
+_NEW_CLUSTER_OPTIONS = {"cluster-fast-failover": "yes", "activedefrag": "yes"}
 """They are saved in cluster.json like the user's, so a cluster from an earlier release does not get them."""
 _WATCH_S = 0.5
 _FOLDER = Path("starling-cluster")

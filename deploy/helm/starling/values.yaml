@@ -21,6 +21,7 @@ imagePullSecrets: []
 
 # Directives for all nodes, as in redis.conf. A list repeats its directive. A change restarts the pods one by one.
 config:
+  activedefrag: "yes"
   appendonly: "yes"
   cluster-node-timeout: 5000
 

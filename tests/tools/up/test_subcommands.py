@@ -23,7 +23,7 @@ from tests.support.waiting import until
 # Without a fork server, detached nodes are subprocesses that outlive their Popen object.
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
 
-FAST = {"cluster-fast-failover": "yes"}
+NEW_OPTIONS = {"cluster-fast-failover": "yes", "activedefrag": "yes"}
 
 
 @pytest.fixture
@@ -49,18 +49,18 @@ def save_layout(folder: Path, **fields: object) -> None:
 def test_default_layout(tmp_path: Path, layouts: list[Layout], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ports, "require_free", lambda _: None)
     main(["up", "--detach", "--dir", str(tmp_path)])
-    assert layouts == [Layout(7000, 3, 1, FAST)]
+    assert layouts == [Layout(7000, 3, 1, NEW_OPTIONS)]
 
 
 def test_options_set_the_layout(tmp_path: Path, layouts: list[Layout]) -> None:
     args = ["--primaries", "4", "--replicas", "0", "--port", "7100", "--option", "cluster-node-timeout=1000"]
     main(["up", "--detach", "--dir", str(tmp_path), *args])
-    assert layouts == [Layout(7100, 4, 0, FAST | {"cluster-node-timeout": "1000"})]
+    assert layouts == [Layout(7100, 4, 0, NEW_OPTIONS | {"cluster-node-timeout": "1000"})]
 
 
 def test_a_new_cluster_can_decline_fast_failover(tmp_path: Path, layouts: list[Layout]) -> None:
     main(["up", "--dir", str(tmp_path), "--port", "7100", "--option", "cluster-fast-failover=no"])
-    assert layouts == [Layout(7100, 3, 1, {"cluster-fast-failover": "no"})]
+    assert layouts == [Layout(7100, 3, 1, NEW_OPTIONS | {"cluster-fast-failover": "no"})]
 
 
 def test_a_folder_keeps_its_layout(tmp_path: Path, layouts: list[Layout]) -> None:
@@ -96,7 +96,7 @@ def test_cluster_shards_sets_the_size_of_a_new_cluster(
     main([*up, "cluster-shards=4", "--replicas", "2"])
     for args in (["cluster-shards=4", "--primaries", "5"], ["cluster-shards=x"], ["cluster-shards=2"]):
         main([*up, *args])
-    assert layouts == [Layout(7100, 4, 2, FAST | {"cluster-shards": "4", "cluster-replicas": "2"})]
+    assert layouts == [Layout(7100, 4, 2, NEW_OPTIONS | {"cluster-shards": "4", "cluster-replicas": "2"})]
     assert "--primaries 5 contradicts cluster-shards=4" in capsys.readouterr().err
 
 
@@ -277,7 +277,7 @@ def test_rewritten_config_persists_until_an_option_overrides_it(tmp_path: Path) 
 
 def test_a_new_cluster_gets_the_password_that_is_given(tmp_path: Path, layouts: list[Layout]) -> None:
     main(["up", "--detach", "--dir", str(tmp_path), "--port", "7100", "--password", "p"])
-    assert layouts[0].options == FAST | {"requirepass": "p", "masterauth": "p"}
+    assert layouts[0].options == NEW_OPTIONS | {"requirepass": "p", "masterauth": "p"}
 
 
 def test_replaced_certificates_and_passwords_survive_a_restart(
