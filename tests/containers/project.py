@@ -46,6 +46,9 @@ class Project:
         if port_prefix:
             self._env["STARLING_PORT_PREFIX"] = port_prefix
 
+    def use_password(self, password: str) -> None:
+        self.password = self._env["STARLING_PASSWORD"] = self._env["REDISCLI_AUTH"] = password
+
     def run(self, command: Sequence[str], **options: Any) -> str:
         """Runs a command with the project's variables."""
         return run(command, env=self._env, **options)

@@ -46,3 +46,13 @@ def test_plain_clients_on_the_host_and_in_a_container_outlive_the_primary(projec
     wait_for("the failover", lambda: project.compose(*application, check=False).count("[b'1', b'2']") == 2)
     for node in project.ports.keys() - {victim}:
         wait_for(f"a write through {node}", lambda: write(node))  # noqa: B023
+
+    # The victim misses a rotation, and returns with the old password in its environment.
+    rotate = ("exec", "--no-TTY", "admin", "starling", "rotate-password", "redis:7000")
+    for step in (rotate, (*rotate, "--retire")):
+        project.compose(*step, stdin="rotated")
+    project.use_password("rotated")
+    project.compose("start", victim)
+    health = ("ps", "--format={{.Health}}", *project.ports)
+    wait_for("the health checks", lambda: project.compose(*health).split() == ["healthy"] * 3)
+    wait_for(f"a write through {victim}", lambda: write(victim))
