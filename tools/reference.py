@@ -215,7 +215,7 @@ def _table(header: tuple[str, ...], rows: list[str]) -> str:
 def _with_version(path: Path) -> str:
     """Returns the text of a file that cannot import the version, with the current one filled in."""
     return re.sub(
-        r'(?m)(^(?:appV|v)ersion(?::| =) "?|starling-kv:)\d[\w.]*',
+        r'(?m)(^(?:appV|v)ersion(?::| =) "?|starling-kv:)\d[\w.-]*',
         rf"\g<1>{STARLING_VERSION}",
         path.read_text(),
     )
