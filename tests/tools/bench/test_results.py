@@ -35,7 +35,8 @@ def test_servers_alternate_and_the_round_with_the_median_ratio_is_shown(unit: st
 
 def test_each_reading_becomes_a_row() -> None:
     rows = run_rounds(Plan(BOTH, 2, 0, 0), BOTH, lambda _: [Reading("a", 1.0), Reading("b", 0.0, " MB")])
-    assert [(row.title, row.unit, cells(row)[columns([REFERENCE], has_pure_python=True).index("ratio")]) for row in rows] == [
+    ratio = columns([REFERENCE], has_pure_python=True).index("ratio")
+    assert [(row.title, row.unit, cells(row)[ratio]) for row in rows] == [
         ("a", "/s", "1.00"), ("b", " MB", "")
     ]  # fmt: skip
 
