@@ -53,23 +53,25 @@ def test_generated_pages_are_up_to_date():
 
 
 def test_every_directive_is_documented_once_and_starlings_own_come_first():
-    first_cells = re.findall(r"^\| (`.*?) \|", reference.configuration_page(), re.MULTILINE)
-    names = re.findall(r"`(.*?)`", " ".join(first_cells))
+    terms = re.findall(r"^- (`.*?`)(?::| \()", reference.configuration_page(), re.MULTILINE)
+    names = re.findall(r"`([\w-]+).*?`", " ".join(terms))
     assert sorted(names) == sorted(DIRECTIVES)
     assert set(names[: len(STARLING_ONLY)]) == STARLING_ONLY
 
 
 def test_every_argument_and_option_has_a_help_text():
-    assert [row for row in reference.cli_page().splitlines() if row.endswith("|  |")] == []
+    assert re.findall(r"^- .*:$", reference.cli_page(), re.MULTILINE) == []
 
 
-def test_the_connection_flags_are_stated_once_and_linked_from_their_subcommands():
+def test_options_are_described_once_and_named_by_each_subcommand_that_takes_them():
     page = reference.cli_page()
-    assert [page.count(f"| `{flag}") for flag in ("--user", "--password", "--cacert")] == [1, 1, 1]
+    once = "`--user=", "`--cacert=", "Show the plan", "also as a"
+    assert [page.count(text) for text in once] == [1] * len(once)
     sections = dict(section.split("\n", 1) for section in page.split("\n## "))
-    assert "(#connection-flags)." in sections["starling reshard"]
-    assert "(#connection-flags) `--user` and `--password`." in sections["starling up"]
-    assert "(#connection-flags)" not in sections["starling down"]
+    assert "[CONNECTION-FLAGS]" in sections["starling reshard"]
+    assert "`--dry-run`: See [reshard]" in sections["starling rebalance"]
+    assert "`--user`, `--password`: See [connection flags]" in sections["starling up"]
+    assert "connection" not in sections["starling down"].lower()
 
 
 @each_page

@@ -210,13 +210,13 @@ class Directives:
     bind = TextList(("*", "-::*"), check=_addresses, shared=False)
     """Addresses to listen on. A leading `-` makes an address optional."""
     bind_source_addr = Text(shared=False)
-    """Source address of outgoing connections, such as those to a primary or on the cluster bus."""
+    """Source address of all outgoing connections."""
     port = Integer(6379, 0, 65535, shared=False)
     """TCP port for plaintext clients. 0 disables it."""
     metrics_port = Integer(0, 0, 65535, shared=False)
     """HTTP port for Prometheus metrics and health probes. 0 disables it. See docs/monitoring.md."""
     tcp_backlog = Integer(511, immutable=True)
-    """Length of the queue of connections that wait to be accepted on a client TCP port."""
+    """Length of a client TCP port's accept queue."""
     unixsocket = Text(immutable=True)
     """Path of a Unix socket to listen on."""
     unixsocketperm = Octal(0, 0, 0o777, immutable=True)
@@ -236,7 +236,7 @@ class Directives:
     enable_protected_configs = Choice("no", "no yes local", immutable=True)
     """Allow CONFIG SET to change `dir` and `dbfilename`."""
     enable_debug_command = Choice("no", "no yes local", immutable=True)
-    """Allow the DEBUG command. `local` allows it for local clients only."""
+    """Allow the DEBUG command. `local` means only for local clients."""
     enable_module_command = Choice("no", "no yes local", immutable=True)
     """Allow the MODULE command. Starling cannot load modules."""
 
@@ -260,7 +260,7 @@ class Directives:
     tls_ca_cert_file = File(shared=False)
     """The CA certificates that verify clients and peers."""
     tls_ca_cert_dir = File(shared=False)
-    """A directory of CA certificates that verify clients and peers."""
+    """Like `tls-ca-cert-file`, for a directory."""
     tls_auth_clients = Choice("yes", "no yes optional", shared=False)
     """Whether TLS clients must present a certificate."""
     tls_replication = Boolean(default=False, shared=False)
@@ -274,7 +274,7 @@ class Directives:
     tls_ciphersuites = Text(shared=False)
     """Allowed cipher suites for TLS 1.3."""
     tls_prefer_server_ciphers = Boolean(default=False, shared=False)
-    """Choose the cipher by the node's order of preference instead of the client's."""
+    """Prefer the node's cipher order to the client's."""
     tls_session_caching = Boolean(default=True, shared=False)
     """Let clients resume TLS sessions."""
     tls_auto_reload_interval = Integer(0, shared=False)
@@ -291,13 +291,13 @@ class Directives:
     pidfile = Text(immutable=True)
     """File to write the process id to."""
     loglevel = Choice("notice", "debug verbose notice warning", newer="nothing")
-    """The least severe kind of message that is logged."""
+    """The lowest severity that is logged."""
     logfile = Text(immutable=True)
-    """File to log to. An empty value logs to standard output."""
+    """File to log to. Empty means standard output."""
     log_format = Choice("legacy", "legacy logfmt json")
     """The format of log lines, as in Valkey."""
     log_timestamp_format = Choice("legacy", "legacy iso8601 milliseconds")
-    """The format of the time in log lines, as in Valkey."""
+    """The time format of log lines, as in Valkey."""
     hide_user_data_from_log = Boolean(default=False)
     """Redact the keys and values that tracebacks and load or replication errors quote. What a script logs
     with `redis.log` is kept."""
@@ -404,7 +404,7 @@ class Directives:
     appendfilename = Text("appendonly.aof", check=_file_name("appendfilename", "filename"), immutable=True)
     """Base name of the AOF's files."""
     appenddirname = Text("appendonlydir", check=_file_name("appenddirname", "dirname"), immutable=True)
-    """Name of the directory that holds the AOF's files."""
+    """Name of the AOF's directory."""
     appendfsync = Choice("everysec", "everysec always no")
     """When the AOF is fsynced. See docs/durability.md."""
     no_appendfsync_on_rewrite = Boolean(default=False)
@@ -442,7 +442,7 @@ class Directives:
     """Seconds to wait for more replicas before a diskless full sync. Redis defaults to 5, but most replicas
     arrive alone, so waiting would only delay them."""
     repl_diskless_sync_max_replicas = Integer(0)
-    """Skip the rest of `repl-diskless-sync-delay` once this many replicas are waiting. 0 means no limit."""
+    """Skip the rest of `repl-diskless-sync-delay` once this many replicas are waiting. 0 means unlimited."""
     repl_diskless_load = Choice(
         "disabled", "disabled on-empty-db swapdb", newer="flushdb flush-before-load", while_loading=False
     )
@@ -490,7 +490,7 @@ class Directives:
     aclfile = Text(immutable=True)
     """File that holds the ACL users."""
     acllog_max_len = Integer(128, 0, LONG_MAX)
-    """Maximum number of entries in ACL LOG."""
+    """Maximum entries in ACL LOG."""
     acl_pubsub_default = Choice("resetchannels", "allchannels resetchannels")
     """The channel permissions of a new user."""
     user = Lines(1)
@@ -498,7 +498,7 @@ class Directives:
 
     # Memory
     maxmemory = Memory(0, 0, 2**64 - 1)
-    """Memory limit, above which keys are evicted or writes refused. 0 means no limit."""
+    """Memory limit, above which keys are evicted or writes refused. 0 means unlimited."""
     maxmemory_policy = Choice(
         "noeviction",
         "volatile-lru volatile-lfu volatile-random volatile-ttl "
@@ -508,7 +508,7 @@ class Directives:
     maxmemory_samples = Integer(5, 1)
     """Keys sampled for each eviction. More samples are more accurate and cost more CPU."""
     maxmemory_eviction_tenacity = Integer(10, 0, 100)
-    """How much eviction one request may wait for. 100 means no limit."""
+    """How much eviction one request may wait for. 100 means unlimited."""
     maxmemory_clients = MemoryOrPercent(0)
     """Memory limit for all client buffers, above which the largest clients are disconnected."""
     active_expire_effort = Integer(1, 1, 10)
@@ -594,7 +594,7 @@ class Directives:
     redis-py and node-redis send that by default, and a push can cost them Pub/Sub messages or blocked
     commands. See docs/compatibility.md."""
     cluster_slot_migration_max_bandwidth = Memory(0)
-    """Bytes per second that this node sends for all of its atomic slot migrations together. 0 means no limit.
+    """Bytes per second that this node sends for all its atomic slot migrations together. 0 means unlimited.
     A migration cannot finish while clients write to its slots faster than this."""
     cluster_slot_migration_handoff_max_lag_bytes = Memory(1 << 20)
     """A slot migration starts its hand-over only when the target and its replicas lag by at most this much.
@@ -606,7 +606,7 @@ class Directives:
     unless it has already committed it."""
     cluster_slot_migration_sync_buffer_drain_timeout = Integer(60000, 0, LONG_MAX, hidden=True)
     """A slot migration fails if, after the snapshot, the target's lag does not shrink for this many
-    milliseconds. 0 means no limit."""
+    milliseconds. 0 means unlimited."""
     cluster_slot_migration_max_archived_tasks = Integer(32, 1, hidden=True)
     """The number of ended migrations that CLUSTER MIGRATION STATUS ALL lists."""
     cluster_slot_migration_log_max_len = Integer(1000, 0, LONG_MAX)
@@ -614,25 +614,25 @@ class Directives:
     cluster_allow_pubsubshard_when_down = Boolean(default=True)
     """Serve sharded Pub/Sub while the cluster is down."""
     cluster_link_sendbuf_limit = Memory(0, 0, 2**64 - 1, shared=False)
-    """Maximum bytes queued for one peer on the cluster bus. 0 means no limit."""
+    """Maximum bytes queued for one peer on the cluster bus. 0 means unlimited."""
     cluster_announce_hostname = Text(check=_hostname, shared=False)
     """The hostname that the node announces. Peers also resolve it to find a node whose IP address has
     changed."""
     cluster_preferred_endpoint_type = Choice("ip", "ip hostname unknown-endpoint")
     """The kind of address in MOVED, ASK, CLUSTER SLOTS and CLUSTER SHARDS."""
     cluster_announce_ip = Text(check=_announced_ip, shared=False)
-    """The IP address that the node announces, for use behind NAT."""
+    """The IP address that the node announces behind NAT."""
     cluster_announce_port = Integer(0, 0, 65535, shared=False)
     """The client port that the node announces. 0 means the real one."""
     cluster_announce_tls_port = Integer(0, 0, 65535, shared=False)
-    """The TLS port that the node announces. 0 means the real one."""
+    """Like `cluster-announce-port`, for TLS."""
     cluster_announce_bus_port = Integer(0, 0, 65535, shared=False)
-    """The cluster bus port that the node announces. 0 means the real one."""
+    """Like `cluster-announce-port`, for the cluster bus."""
     cluster_announce_client_ipv4 = Text(check=_ip_address(4), shared=False)
     """The address that IPv4 clients are given for this node, if it differs from the one that other nodes use.
     As in Valkey."""
     cluster_announce_client_ipv6 = Text(check=_ip_address(6), shared=False)
-    """The address that IPv6 clients are given for this node. As in Valkey."""
+    """Like `cluster-announce-client-ipv4`, for IPv6."""
     cluster_announce_client_port = Integer(0, 0, 65535, shared=False)
     """The port that clients are given for this node, as in Valkey. 0 means `cluster-external-port` if that is
     set, and otherwise the port that other nodes use."""
@@ -661,7 +661,7 @@ class Directives:
     standalone_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-port`, for TLS clients. It needs `tls-cluster yes`."""
     standalone_announce_port = Integer(0, 0, 65535, shared=False)
-    """The port that clients are given for `standalone-port`, for use behind NAT. 0 means the real one."""
+    """The port that clients are given for `standalone-port` behind NAT. 0 means the real one."""
     standalone_announce_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-announce-port`, for `standalone-tls-port`."""
     standalone_wait_ms = Integer(30000, 100, INT_MAX)
@@ -710,9 +710,9 @@ class Directives:
     slowlog_log_slower_than = Integer(10000, -1, LONG_MAX, alias="commandlog-execution-slower-than")
     """Microseconds above which a command enters SLOWLOG. -1 disables the log."""
     slowlog_max_len = Integer(128, 0, LONG_MAX, alias="commandlog-slow-execution-max-len")
-    """Maximum number of entries in SLOWLOG."""
+    """Maximum entries in SLOWLOG."""
     slowlog_entry_max_argc = Integer(32, 2)
-    """Maximum number of arguments in a SLOWLOG entry."""
+    """Maximum arguments in a SLOWLOG entry."""
     slowlog_entry_max_string_len = Integer(128, 1, LONG_MAX)
     """Maximum bytes of one argument in a SLOWLOG entry."""
     availability_zone = Text(check=_one_line, shared=False)
@@ -731,17 +731,17 @@ class Directives:
 
     # Encodings and clients
     hash_max_listpack_entries = Integer(512, 0, LONG_MAX, alias="hash-max-ziplist-entries")
-    """Maximum fields of a hash whose encoding is reported as listpack."""
+    """Maximum fields of a hash reported as listpack."""
     hash_max_listpack_value = Memory(64, alias="hash-max-ziplist-value")
-    """Maximum field or value size in a hash whose encoding is reported as listpack."""
+    """Maximum field or value size in a hash reported as listpack."""
     list_max_listpack_size = Integer(-2, -INT_MAX - 1, alias="list-max-ziplist-size")
     list_compress_depth = Integer(0)
     set_max_intset_entries = Integer(512, 0, LONG_MAX)
-    """Maximum members of an integer set whose encoding is reported as intset."""
+    """Maximum members of an integer set reported as intset."""
     zset_max_listpack_entries = Integer(128, 0, LONG_MAX, alias="zset-max-ziplist-entries")
-    """Maximum members of a sorted set whose encoding is reported as listpack."""
+    """Maximum members of a sorted set reported as listpack."""
     zset_max_listpack_value = Memory(64, alias="zset-max-ziplist-value")
-    """Maximum member size in a sorted set whose encoding is reported as listpack."""
+    """Maximum member size in a sorted set reported as listpack."""
     hll_sparse_max_bytes = Memory(3000)
     """Size above which a HyperLogLog switches to the dense encoding."""
     stream_node_max_bytes = Memory(4096)
@@ -766,4 +766,4 @@ class Directives:
     proto_max_bulk_len = Memory(512 << 20, 1 << 20)
     """Maximum size of one request argument or string value."""
     tracking_table_max_keys = Integer(1000000, 0, LONG_MAX)
-    """Maximum number of keys tracked for client-side caching. 0 means no limit."""
+    """Maximum number of keys tracked for client-side caching. 0 means unlimited."""
