@@ -74,7 +74,8 @@ def test_eviction_keeps_as_many_keys_as_fit(
     send(client, writes, lambda number: ("SET", f"key:{number}", b"x" * value_bytes))
     settles(client, 7, 8.2)
     assert kept_min < client.dbsize() < 8 * MB / value_bytes
-    assert client.info("stats")["evicted_keys"] == writes - client.dbsize() > 0
+    info = client.info()  # One reply, because the next measurement may evict a few more keys.
+    assert info["evicted_keys"] == writes - info["db0"]["keys"] > 0
 
 
 def test_values_that_grow_are_counted(client: redis.Redis) -> None:
