@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from starling.protocol.resp.types import Verbatim
 from starling.tools.admin.client import Arg, Client
 from starling.tools.bench import acl, commands, conditions, load, scripts
 from starling.tools.bench.results import Plan
@@ -40,4 +41,5 @@ class LocalClient(Client):
         self.local.options.enable_debug_command = "yes"
 
     def pipeline(self, requests: Sequence[Sequence[Arg]], *, timeout_s: float | None = None) -> list[Any]:
-        return [self.local.call(*args) for args in requests]
+        replies = (self.local.call(*args) for args in requests)
+        return [each.text if isinstance(each, Verbatim) else each for each in replies]
