@@ -89,9 +89,7 @@ class ServerNode:
         service: Service | None = None,
         process: ProcessInfo | None = None,
     ) -> None:
-        """Creates the node's databases, persistence and replication state, and loads nodes.conf in cluster
-        mode. No port is opened yet. Raises StartError.
-        """
+        """Creates the components and loads any nodes.conf, but opens no port yet. Raises StartError."""
         self.world = world
         self.options = options
         process = process or ProcessInfo()
