@@ -55,7 +55,7 @@ cdef enum:
     SEGMENTS_MAX = 1 << 23  # in 48 bits of address space
     SPAN_PAGES_MAX = SEGMENT_PAGES >> 1  # a larger allocation goes to malloc
     ZEROED_BYTES_MAX = 1 << 20  # above this, calloc() saves time by mapping new pages
-    GROWN_BYTES_MAX = 4 << 20  # above this, realloc() saves time by remapping pages
+    GROWN_BYTES_MAX = 2 << 20  # a block that grows beyond this goes to malloc, which remaps instead of copying
     LISTED_PAGES_MAX = 256  # longer free spans share a list per multiple of this
     FREE_LISTS = LISTED_PAGES_MAX + 32
     FIT_TRIES = 8
@@ -379,10 +379,10 @@ cdef bint resize_in_place(Span* span, size_t size) noexcept nogil:
     if size <= BLOCK_BYTES_MAX:
         # One class of slack keeps a value at a boundary from being copied back and forth.
         return span.kind != LARGE and 0 <= <int>span.kind - <int>class_of(size) <= 1
-    if span.kind != LARGE or pages > SPAN_PAGES_MAX:
+    if span.kind != LARGE:
         return False
     if more > 0:
-        if after.kind < DIRTY or after.pages < more:
+        if size > GROWN_BYTES_MAX or after.kind < DIRTY or after.pages < more:
             return False
         take_pages(after, more)
     define(span, pages, LARGE)
