@@ -290,7 +290,9 @@ class SocketLink:
             while queue and left > 0:
                 if len(queue) > 1 and not self._taken_bytes:
                     self._join_first()
-                if len(queue[0]) > _LARGE_SENT_BYTES_MAX:
+                # A pipeline's buffer goes out whole, or every client would hold one at the same time.
+                is_buffer = type(queue[0]) is bytearray
+                if len(queue[0]) > (_SENT_BYTES_MAX if is_buffer else _LARGE_SENT_BYTES_MAX):
                     left = min(left, _LARGE_SENT_BYTES_MAX)
                 sent = self._send(queue[0], self._taken_bytes)
                 left -= sent
