@@ -73,13 +73,22 @@ LIGHT_GCC_FLAGS = [
     "-fno-tree-reassoc", "-fno-tree-sink", "-fno-if-conversion2", "-fno-forward-propagate",
     "-fno-ipa-reference", "-fno-tree-copy-prop", "-fno-tree-ch", "-fira-region=one",
     # Less code to optimize. The only arrays on the stack are Cython's own argument lists.
-    "--param=max-inline-insns-single=20", "-DCYTHON_UNPACK_METHODS=0", "-fno-stack-protector",
+    "-DCYTHON_UNPACK_METHODS=0", "-fno-stack-protector",
+    # GCC collects its own garbage less often.
     "--param=ggc-min-heapsize=262144",
 ]  # fmt: skip
 """For the code that Cython generates from Python, which is large and mostly calls other functions."""
 
-FULLY_OPTIMIZED = [*CYTHON, "starling.cluster.store.values.geohash"]
-"""The modules that spend their time in their own loops and arithmetic."""
+FULLY_OPTIMIZED = [
+    *CYTHON,
+    "starling.cluster.engine.engine",
+    "starling.cluster.engine.executor",
+    "starling.cluster.store.keyspace",
+    "starling.cluster.store.random_keys",
+    "starling.cluster.store.scan",
+    "starling.cluster.store.values.geohash",
+]
+"""The modules that run every request, or spend their time in their own loops and arithmetic."""
 
 LINK_FLAGS = ["-Wl,--sort-section=name"] if sys.platform == "linux" else []
 """Cython names C functions by kind. Sorting them keeps startup code, typed code and Python wrappers on
