@@ -204,16 +204,14 @@ class SharedManager:
 
     def _update_sessions(self) -> None:
         """As in Redis, a client that deletes its own user gets its reply before it is disconnected."""
-        queue = self._submitter.queue
-        author = queue[0].session if queue else None
-        if author is None or author.waiting is None:
-            self._server.acl_changed()
-            return
-        close, author.close = author.close, partial(_close_after_reply, author)
+        authors = [(author, author.close) for author in self._submitter.authors()]
+        for author, _ in authors:
+            author.close = partial(_close_after_reply, author)
         try:
             self._server.acl_changed()
         finally:
-            author.close = close
+            for author, close in authors:
+                author.close = close
 
     def _current(self, key: Key) -> bytes | None:
         if key[0] == Kind.DIRECTIVE:

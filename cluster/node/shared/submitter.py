@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import islice
 from typing import Final, NamedTuple
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
-from starling.cluster.core.shared.content import Key
+from starling.cluster.core.shared.content import SIZE_MAX, Key, Kind, encode_edits
 from starling.cluster.core.shared.io import EditShared, SharedAnswered
 from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.shared.precedence import Precedence, replaced_key
@@ -29,6 +30,7 @@ from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply, Reply
 
 _QUEUED_MS_MAX: Final = 10_000
+_BATCH_MAX: Final = 64
 _SECRET_BYTES: Final = 32
 _SEPARATOR: Final = ", and "
 _PROTECTED: Final = (
@@ -61,8 +63,17 @@ def _is_protected(draft: Draft) -> bool:
     return draft.directive("protected-mode") == b"yes" and b"nopass" in credentials(draft.default_user())
 
 
+def _size_bytes(draft: Draft) -> int:
+    return len(encode_edits((*key, value, 0) for key, value in draft.written.items()))
+
+
+def _is_independent(draft: Draft) -> bool:
+    """Whether a change writes only entries that changes of other entries do not read."""
+    return bool(draft.written) and all(key[0] == Kind.USER and key != DEFAULT_USER for key in draft.written)
+
+
 class Submitter:
-    """Submits one change at a time, so that this node's own changes never conflict and keep their order."""
+    """Submits one batch at a time, so that this node's own changes never conflict and keep their order."""
 
     def __init__(self, world: World, server: Server, core: Core, precedence: Precedence) -> None:
         self._world = world
@@ -70,28 +81,35 @@ class Submitter:
         self._core = core
         self._precedence = precedence
         self.queue: deque[_Change] = deque()
-        self._sent: tuple[list[Key], Reply] | None = None
-        """The keys and the reply of the first change in the queue, while the coordinator has it."""
+        self._sent: list[tuple[list[Key], Reply]] = []
+        """The keys and the replies of the first changes in the queue, while the coordinator has them."""
         self._request_id = 0
+
+    def authors(self) -> list[Session]:
+        """Returns the clients that wait for the changes that have been sent."""
+        sessions = (change.session for change in islice(self.queue, len(self._sent)))
+        return [each for each in sessions if each is not None and each.waiting is not None]
 
     def submit(self, session: Session | None, plan: Plan, done: Callable[[Reply], None]) -> None:
         self.queue.append(_Change(session, plan, done, self._world.now_ms() + _QUEUED_MS_MAX))
         self._send_next()
 
     def answered(self, answer: SharedAnswered) -> None:
-        if self._sent is None or answer.request_id != self._request_id:
+        if not self._sent or answer.request_id != self._request_id:
             return
-        (keys, reply), self._sent = self._sent, None
-        if not answer.is_conflict:
+        sent, self._sent = self._sent, []
+        # All leave the queue first, because a client that gets its reply may submit its next change at once.
+        finished = [] if answer.is_conflict else [(self.queue.popleft(), *each) for each in sent]
+        for change, keys, reply in finished:
             failed = [f"{who} ({why})" for who, report in answer.failures if (why := _relevant(report, keys))]
             error = answer.error
             if failed and not error:
                 error = f"PARTIAL The change is stored, but not applied by {'; '.join(failed)}"
-            self.queue.popleft().done(CommandError(error).reply if error else reply)
+            change.done(CommandError(error).reply if error else reply)
         self._send_next()
 
     def _send_next(self) -> None:
-        while self.queue and self._sent is None:
+        while self.queue and not self._sent:
             try:
                 reply = self._send(self.queue[0])
             except CommandError as error:
@@ -100,14 +118,14 @@ class Submitter:
                 reply = CommandError(str(refusal)).reply
             except Exception:
                 reply = self._server.internal_error(b"a shared change")
-            if self._sent is None:
+            if not self._sent:
                 self.queue.popleft().done(reply)
 
     def _send(self, change: _Change) -> Reply:
-        core, server, content = self._core, self._server, self._core.shared.content
+        core, content = self._core, self._core.shared.content
         if self._world.now_ms() > change.deadline_ms:
             return ErrorReply(b"TRYAGAIN Other shared changes took too long. Nothing was changed.")
-        draft = Draft(content, server.options, server.users, self._precedence.own)
+        draft = self._new_draft()
         was_protected = _is_protected(draft)
         reply = change.plan(draft)
         if not draft.written:
@@ -117,12 +135,36 @@ class Submitter:
         becomes_protected = _is_protected(draft) and not was_protected
         if becomes_protected and not all(is_local((peer.host, peer.bus_port)) for peer in core.members):
             raise CommandError(_PROTECTED)
+        can_batch = _is_independent(draft)
         self._add_internal_entries(draft)
+        sent = [(list(draft.written), reply), *(self._add_waiting(draft) if can_batch else ())]
         self._request_id += 1
         edits = tuple(content.edit(*key, value) for key, value in draft.written.items())
         core.execute(self._world.now_ms(), EditShared(self._request_id, edits))
-        self._sent = list(draft.written), reply
+        self._sent = sent
         return reply
+
+    def _new_draft(self) -> Draft:
+        server = self._server
+        return Draft(self._core.shared.content, server.options, server.users, self._precedence.own)
+
+    def _add_waiting(self, batch: Draft) -> Iterator[tuple[list[Key], Reply]]:
+        """Adds the next changes of other users, since a round of agreement takes several disk writes."""
+        free_bytes = SIZE_MAX - batch.content.size_bytes - _size_bytes(batch)
+        for change in islice(self.queue, 1, _BATCH_MAX):
+            draft = self._new_draft()
+            try:
+                reply = change.plan(draft)
+            except Exception:
+                return  # It may depend on this batch. If not, it fails again when it is first in the queue.
+            if not _is_independent(draft) or not batch.written.keys().isdisjoint(draft.written):
+                return
+            self._add_internal_entries(draft)
+            free_bytes -= _size_bytes(draft)
+            if free_bytes < 0:
+                return
+            batch.written |= draft.written
+            yield list(draft.written), reply
 
     def _add_internal_entries(self, draft: Draft) -> None:
         written, content = draft.written, draft.content

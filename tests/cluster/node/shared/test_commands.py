@@ -1,7 +1,11 @@
 """Tests for CLUSTER SHARED, and for the commands that standalone-port shares."""
 
+from functools import partial
+
 import pytest
 
+from starling.cluster.core.shared.content import SIZE_MAX
+from starling.cluster.server.shared.draft import Draft
 from starling.cluster.spec.options import DIRECTIVES
 from tests.cluster.node.replication.shard import Shard
 from tests.cluster.node.shared.cluster import Sharing, differences, pairs, user
@@ -171,3 +175,33 @@ def test_acl_load_on_the_standalone_port_restores_what_was_saved(cluster):
     cluster.fail_over()
     assert cluster.standalone().call("ACL", "LOAD") == b"OK"
     assert [host.call("ACL", "USERS") for host in cluster.hosts] == [[b"default", b"saved"]] * 3
+
+
+def test_waiting_changes_of_different_users_share_one_round_of_agreement(cluster):
+    cluster.share("ACL", "SETUSER", "me", "on", ">pw", "+acl")
+    cluster.share("ACL", "SETUSER", "old")
+    requests = [f"SETUSER u{number} on" for number in range(20)]
+    requests += ["DELUSER me", "SETUSER bad +typo", "SETUSER u19 >pw", "DELUSER old", "DELUSER old"]
+    clients = [Client(cluster, cluster.owner()) for _ in requests]
+    clients[20].call("AUTH", "me", "pw")
+    before = cluster.owner().node.core.shared.content.version
+    for client, request in zip(clients, requests, strict=True):
+        client.send("ACL", *request.split())
+    replies = [client.reply() for client in clients]
+    assert replies.pop(21).startswith(b"ERR Error in ACL SETUSER")
+    assert replies[:22] == [*[b"OK"] * 20, 1, b"OK"] and sorted(replies[22:]) == [0, 1]
+    assert cluster.owner().node.core.shared.content.version <= before + 5
+    for host in cluster.hosts:
+        assert all(user(host, f"u{number}") for number in range(20))
+        assert user(host, "u19").accepts_password(b"pw")
+        assert not any(user(host, name) for name in ("me", "bad", "old"))
+
+
+def test_an_oversized_change_fails_no_other_that_waits_with_it(cluster):
+    rules = ["on", "on", "~" + "x" * SIZE_MAX, "on"]
+    node, replies = cluster.owner().node, []
+    for number, rule in enumerate(rules):
+        plan = partial(Draft.set_user, name=b"u%d" % number, rules=[rule.encode()], local=None)
+        node.shared.submit(None, plan, replies.append)
+    cluster.until(lambda: len(replies) == 4, 5000)
+    assert [bool(user(cluster.replica, f"u{number}")) for number in range(4)] == [True, True, False, True]
