@@ -1,10 +1,15 @@
 """Tests for `starling config`, `acl` and `function` on real servers, and for settings in backups."""
 
+from contextlib import closing
+
 import pytest
 
 from starling.testing import Cluster
 from starling.tools.admin.checks.settings import differences
-from starling.tools.admin.client import config
+from starling.tools.admin.client import NO_AUTH, AdminError, config
+from starling.tools.admin.settings.change import Changes
+from starling.tools.admin.settings.copying import copy_entries
+from starling.tools.admin.settings.state import USER, read_shared_status
 from starling.tools.backup.subcommands import BACKUP_RULES
 from tests.support.waiting import until
 from tests.tools.backup.helpers import LIBRARY, at, field
@@ -90,3 +95,14 @@ def test_the_shared_state_is_backed_up_and_restored_on_request(server, starling,
     file.write_text(file.read_text().replace("500", "600"))
     args = "restore", at(plain.port), folder, "-y", "--with-settings", "-a", "hunter2"
     assert "shared.json is damaged" in starling(*args, code=1)
+
+
+def test_many_users_are_copied_in_batches_and_a_refused_one_is_named(tmp_path):
+    entries = {(USER, f"u{number}"): "on +get" for number in range(100)} | {(USER, "u50"): "+typo"}
+    with Cluster(tmp_path, unsharded=True, replicas=2, cluster_settle_ms=200) as cluster:
+        admin = cluster.primary().admin
+        changes = Changes(admin.address, NO_AUTH, print)
+        with closing(changes), pytest.raises(AdminError, match="could not copy user u50"):
+            copy_entries(changes, entries, NO_AUTH, print)
+        assert len(admin.call("ACL", "USERS")) == 100
+        assert read_shared_status(admin).version < 99

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
 from functools import cached_property, partial
 from typing import Any
 
@@ -34,6 +35,7 @@ from starling.tools.admin.settings.state import (
 from starling.tools.admin.settings.values import OTHER_DEFAULTS, accepts, default_of
 
 _REPLY_TIMEOUT_S = 30.0
+_CONNECTIONS = 32
 _NO_SHARED_STATE = (Refusal.UNKNOWN_SUBCOMMAND, Refusal.UNKNOWN_COMMAND, Refusal.NO_CLUSTER_MODE)
 _VARYING_DEFAULTS = {*OTHER_DEFAULTS, "cluster-fast-failover", "cluster-sick-failover"}
 
@@ -93,6 +95,29 @@ class Changes:
                 raise ServerError(self._entry, _without_secrets(error.reply)) from None
             self.unshared = error.reply.partition(" ")[2]
         return self._apply_to_each(self._local_form(command))
+
+    def share_together(self, commands: Sequence[tuple[str, ...]]) -> set[tuple[str, ...]]:
+        """Sends many repeatable commands concurrently, so that the node agrees on them in batches.
+
+        Returns those that have succeeded. The caller passes the others to apply(), which reports errors.
+        """
+        done: set[tuple[str, ...]] = set()
+        if len(commands) < _CONNECTIONS or self.unshared:
+            return done
+        pending, address = [*commands], self.client.address
+
+        def send(_number: int) -> None:
+            with suppress(AdminError, IndexError), closing(Client(address, self._access)) as client:
+                while command := pending.pop():
+                    client.call("CLUSTER", "SHARED", *command, timeout_s=_REPLY_TIMEOUT_S)
+                    done.add(command)
+
+        with ThreadPoolExecutor(_CONNECTIONS) as pool:
+            try:
+                list(pool.map(send, range(_CONNECTIONS)))
+            finally:
+                pending.clear()  # Ctrl-C must not wait for the rest.
+        return done
 
     def conclude(self, what: str = "") -> None:
         """Reports how far the changes reach. `what` describes them, if they have succeeded."""

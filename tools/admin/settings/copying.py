@@ -35,6 +35,8 @@ def copy_entries(
     """
     own, copied = own_user(access), []
     failures: list[str] = []
+    users = [key for key in entries if key[0] == USER and key not in (own, (USER, "default"))]
+    shared = None
     # Before the password is set, protected mode would shut out the other members.
     for kind, name in sorted(
         entries, key=lambda key: (key == (DIRECTIVE, "protected-mode"), key == own, key)
@@ -46,7 +48,10 @@ def copy_entries(
             report(f"warning: {title(kind, name)} is not copied: {harm}")
             continue
         try:
-            changes.apply(*_command(kind, name, value))
+            if kind == USER and shared is None:  # Not earlier, since `reset` depends on acl-pubsub-default.
+                shared = changes.share_together([_command(*key, entries[key]) for key in users])
+            if (command := _command(kind, name, value)) not in (shared or ()):
+                changes.apply(*command)
             copied.append((kind, name))
         except AdminError as error:
             failures.append(f"{title(kind, name)} ({error})")
