@@ -17,8 +17,16 @@ from starling.tools.admin.client import Access, AdminError, ServerError, parse_a
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.settings.change import Changes
 from starling.tools.admin.settings.rotation import Rotation
-from starling.tools.admin.settings.state import DIRECTIVE, USER, Entries, parse_values, read_shared
-from starling.tools.admin.settings.values import are_equal, describe, printable, shown, title
+from starling.tools.admin.settings.state import (
+    DIRECTIVE,
+    USER,
+    Entries,
+    NodeSettings,
+    canonical_name,
+    parse_values,
+    read_shared,
+)
+from starling.tools.admin.settings.values import are_equal, describe, is_open, printable, shown, title
 from starling.tools.admin.subcommands import EntryNode
 from starling.tools.admin.verbatim import VerbatimCommand
 from starling.tools.output import print_error, say
@@ -42,9 +50,9 @@ def _session(where: str, access: Access, *, save: bool = False) -> closing[Chang
 
 def _change(where: str, access: Access, save: bool, command: Iterable[str], done: str) -> None:
     with _session(where, access, save=save) as changes:
-        reply = changes.apply(*command)
+        changes.apply(*command)
         changes.check_replica_login()
-        changes.conclude(f"{done} {counted(reply, 'user')}" if isinstance(reply, int) else printable(done))
+        changes.conclude(printable(done))
 
 
 @config.command("set", cls=VerbatimCommand)
@@ -72,7 +80,25 @@ def config_unset(
     access: Access,
 ) -> None:
     """Return each node to its own value or, without shared state, to the default."""
-    _change(where, access, save, ("CONFIG", "UNSET", *names), f"Unset {', '.join(names)}")
+    with _session(where, access, save=save) as changes:
+        servers = changes.servers  # Logs in while the password is still valid.
+        changes.apply("CONFIG", "UNSET", *names)
+        changes.check_replica_login()
+        changes.conclude(printable(f"Unset {', '.join(names)}"))
+        _report_own_values(servers.read(), {*map(canonical_name, names)})
+
+
+def _report_own_values(nodes: list[NodeSettings], names: set[str]) -> None:
+    """The nodes' own values may differ, as CONFIG REWRITE on the standalone port writes only one file."""
+    has_password = "requirepass" in names
+    for kind, unset in ((DIRECTIVE, names), (USER, {"default"} if has_password else set())):
+        for name, by_node in differing(kind, nodes).items():
+            if name in unset:
+                values = describe(kind, name, by_node, in_full=True)
+                say(f"[WARNING] {title(kind, name)} now differs: {values}.")
+    opened = [each.node for each in nodes if is_open(each.values.get(USER, {}).get("default"))]
+    if has_password and opened:
+        say(f"[WARNING] Clients now need no password on {counted(len(opened), 'node')}.")
 
 
 @config.command("get")
@@ -154,7 +180,15 @@ def acl_deluser(
     access: Access,
 ) -> None:
     """Delete users, and close their connections."""
-    _change(where, access, save, ("ACL", "DELUSER", *names), "Deleted")
+    with _session(where, access, save=save) as changes:
+        count = changes.apply("ACL", "DELUSER", *names)
+        changes.check_replica_login()
+        changes.conclude(f"Deleted {counted(count, 'user')}")
+        if (unknown := len({*names}) - count) and not changes.unshared:
+            say(
+                f"[WARNING] {show(changes.client.address)} did not know {counted(unknown, 'name')}. "
+                "Such a user is deleted from any node that has it, but not counted."
+            )
 
 
 @acl.command("list")

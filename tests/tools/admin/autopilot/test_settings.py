@@ -113,3 +113,16 @@ def test_without_a_majority_nothing_goes_node_by_node(starling):
         host.crash()
     assert starling(cluster, f"config set {FIRST} timeout 500").code == 1
     assert values(cluster, "timeout") == {b"0"}
+
+
+def test_unset_and_deluser_warn_of_what_the_nodes_have_on_their_own(starling):
+    cluster = stable_cluster(3)
+    odd = cluster.hosts[1]
+    odd.call("ACL", "SETUSER", "rescue")
+    assert "did not know 1 name" in starling(cluster, f"acl deluser {FIRST} rescue").out
+    assert odd.call("ACL", "USERS") == [b"default"]
+    odd.call("CONFIG", "SET", "timeout", "70")
+    assert "timeout now differs" in starling(cluster, f"config unset {FIRST} TIMEOUT").out
+    starling(cluster, f"config set {FIRST} requirepass pw")
+    out = starling(cluster, f"config unset {FIRST} requirepass -a pw").out
+    assert "need no password on 3 nodes" in out and "timeout" not in out
