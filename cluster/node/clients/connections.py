@@ -633,6 +633,10 @@ class ClientConnection:
         out, references = bytearray(), References()
         if self._acks.is_on or self._held.size_bytes:
             self._reply(reply, self.session.context.argv, out, references)
+            replication = self._clients.host.server.replication
+            if self._held.size_bytes and not replication.offset_frozen:
+                # Only a flush requests acks, and that of this request's writes may be over.
+                replication.on_outgoing()
         else:
             self._encode(reply, out, references)
         self._write_replies(out, references)

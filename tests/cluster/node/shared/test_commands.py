@@ -205,3 +205,13 @@ def test_an_oversized_change_fails_no_other_that_waits_with_it(cluster):
         node.shared.submit(None, plan, replies.append)
     cluster.until(lambda: len(replies) == 4, 5000)
     assert [bool(user(cluster.replica, f"u{number}")) for number in range(4)] == [True, True, False, True]
+
+
+def test_a_write_that_waited_for_agreement_does_not_wait_for_the_periodic_ack(cluster):
+    client, now_ms = cluster.standalone(), cluster.primary.world.now_ms
+    for number in range(3):
+        for request in ("MULTI", "INCR n", f"ACL SETUSER u{number}"):
+            client.call(*request.split())
+        began_ms = now_ms()
+        assert client.call("EXEC") == [number + 1, b"OK"]
+        assert now_ms() - began_ms < 400
