@@ -37,14 +37,14 @@ class TappedReplication(ShadowedReplication):
         super().__init__(options, rng)
         self.backlog = Backlog(0, 1)
         self.fed: list[list[bytes]] = []
+        self._reader = RequestReader()
 
     def feeds_anyone(self) -> bool:
         return True
 
     def send(self, data: bytes, database: int) -> None:
-        reader = RequestReader()
-        reader.feed(bytes(data))
-        while (argv := reader.next()) is not None:
+        self._reader.feed(bytes(data))
+        while (argv := self._reader.next()) is not None:
             self.fed.append(argv)
 
 
