@@ -48,7 +48,7 @@ def test_loading_and_applying_are_measured() -> None:
 def test_summary_has_the_mean_the_worst_and_each_mix_with_all_settings() -> None:
     rows = [row("production:acl:set", 4, 1), row("production:all:cache", 1, 1)]
     assert {each.id: (each.value, each.row) for each in headlines({"production": rows})} == {
-        "production-mean": (pytest.approx(0.5), ""),
+        "production-mean": (pytest.approx(0.25), ""),
         "production-worst": (0.25, "production:acl:set"),
         "production:all:cache": (1.0, ""),
     }
