@@ -274,7 +274,7 @@ def test_maxmemory_is_derived_only_from_a_limit_and_without_an_explicit_value(re
 
 def test_an_upgrade_from_the_first_chart_changes_nothing_in_the_statefulset(render, tmp_path):
     releases.unpack(releases.FIRST_SELF_MANAGING, tmp_path, "deploy")
-    values = {"resources": {"limits": {"memory": "1Gi"}}}
+    values = {"resources": {"limits": {"memory": "1Gi"}}, "image": {"tag": "same"}}
     old = render(chart=tmp_path / "deploy/helm/starling", **values)
     # --reuse-values leaves out the later defaults.
     values |= {"auth": {"mountPassword": None}, "config": {"activedefrag": None}}
