@@ -219,9 +219,10 @@ def test_down_and_up_keep_the_keys_although_the_addresses_change(project):
 
 def test_after_all_nodes_are_killed_up_waits_for_a_slow_load(project, shared):
     slow = project.primary()
-    fill = "for i = 1, 20000 do redis.call('SET', KEYS[1] .. i, i) end"
+    # One long script could outlast the node timeout on a busy machine, and cause a failover.
+    fill = "for i = 1, 1000 do redis.call('SET', KEYS[1] .. i, i) end"
     # The node owns one of these hash tags. key-load-delay can be lifted only while the AOF's base file loads.
-    project.cli(slow, *(f'EVAL "{fill}" 1 {{{tag}}}' for tag in "abc"), "BGREWRITEAOF")
+    project.cli(slow, *(f'EVAL "{fill}" 1 {{{tag}}}{n}:' for tag in "abc" for n in range(20)), "BGREWRITEAOF")
     wait_for("the rewrite", lambda: "aof_rewrite_in_progress:0" in project.cli(slow, "INFO"))
     project.write("all")
     wait_for("the AOFs", lambda: all("aof_buffer_length:0" in project.cli(node, "INFO") for node in NODES))
