@@ -87,7 +87,7 @@ class CatchUp:
         core, login = self._core, _login_name(spec, argv)
         if login == MEMBER or (login is None and self._never_waits(session, spec)):
             return None
-        if not core.members:
+        if not core.members and not core.shared.content.version:
             # Tools that start a cluster log in to each node before they start the next.
             is_early = self._world.now_ms() - self._started_ms < JOIN_WAIT_MS
             return LATER if is_early and login != DEFAULT else None
@@ -95,7 +95,8 @@ class CatchUp:
         is_repair = self._is_repair(session, spec, argv) if login is None else self._is_admin(login)
         is_sharing = self.knows_of_shared_state()
         is_admin = is_repair or (not is_sharing and "admin" in spec.categories)
-        if not is_loading and waited_ms < (CLIENT_WAIT_MS if core.is_ok and not is_admin else ADMIN_WAIT_MS):
+        wait_ms = CLIENT_WAIT_MS if core.is_ok and not is_admin else ADMIN_WAIT_MS
+        if core.members and not is_loading and waited_ms < wait_ms:
             return LATER
         if is_repair or not is_sharing:
             return None

@@ -94,3 +94,14 @@ def test_nodes_that_have_lost_the_shared_state_still_load_their_aof(cluster):
         del host.disk.contents["nodes.conf.shared"]
     cluster.restart(*cluster.hosts)
     cluster.assert_nothing_lost()
+
+
+def test_a_node_that_must_join_again_accepts_no_deleted_user(cluster):
+    cluster.share("ACL", "SETUSER", "app", "on", ">pw", "+@all", "-@dangerous")
+    miss(cluster, "ACL", "DELUSER", "app")
+    cluster.isolate(cluster.replica)
+    cluster.replica.start()
+    client = cluster.direct(cluster.replica)
+    assert client.call("CLUSTER", "RESET", "HARD") == b"OK"
+    assert client.call("AUTH", "app", "pw").startswith(b"CLUSTERDOWN")
+    assert client.call("CONFIG", "SET", "hz", 20) == b"OK"
