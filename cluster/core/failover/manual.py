@@ -58,9 +58,10 @@ class ManualFailover:
         """The primary's config epoch at the last planned failover, and when that failover times out."""
         # The replica's side
         self._primary_offset: int | None = None
+        self._earlier_pause_ends_ms = 0
         # The primary's side
         self._replica_id: str | None = None
-        self._paused_status = 0
+        self._paused_status = self._paused_ms = 0
         self._timed_out = "", 0
 
     def replace_restarted_primary(self) -> None:
@@ -100,6 +101,12 @@ class ManualFailover:
         self._status.ends_ms = self._state.now_ms + TIMEOUT_MS
         self._next_ms = self._state.now_ms
         self._status.can_start = forced
+        state, primary = self._state, self._state.primary()
+        if not forced and primary is not None:
+            if state.now_ms < self._earlier_pause_ends_ms:
+                # An offset that is meant for the last attempt would end the repetition of a lost request.
+                state.send(primary, PauseRequest(state.me.node_id, state.current_epoch), reliable=True)
+            self._earlier_pause_ends_ms = state.now_ms + TIMEOUT_MS * PAUSE_FACTOR
 
     def hand_over(self, command: HandOver) -> None:
         """Asks a replica to take over from this primary, which is shutting down. Raises CommandRefused."""
@@ -247,6 +254,10 @@ class ManualFailover:
         if state.me.is_replica or source.primary_id != state.me.node_id:
             return
         if self._replica_id == source.node_id:
+            # This may be a new attempt, which can win for TIMEOUT_MS more with the offset that it is sent.
+            self._status.ends_ms = state.now_ms + TIMEOUT_MS
+            if state.now_ms >= self._paused_ms + TIMEOUT_MS // 2:
+                self._pause()
             return
         # Writes must not resume in between: a replica that asked earlier may still win, without them.
         self._replica_id = None
@@ -256,7 +267,11 @@ class ManualFailover:
         self._paused_status = state.status_number
         self._next_ms = state.now_ms
         state.trace("warning", f"Manual failover requested by replica {source.node_id}.")
-        state.emit(PauseWrites(state.now_ms + TIMEOUT_MS * PAUSE_FACTOR))
+        self._pause()
+
+    def _pause(self) -> None:
+        self._paused_ms = self._state.now_ms
+        self._state.emit(PauseWrites(self._paused_ms + TIMEOUT_MS * PAUSE_FACTOR))
 
     def receive_offset(self, source: Peer, message: PausedOffset) -> None:
         if (

@@ -153,3 +153,19 @@ def test_the_replicas_offset_may_be_ahead_of_the_paused_offset() -> None:
     cluster.execute("n4", FailoverCommand(""))
     cluster.run(1000)
     assert cluster.servers(0) == ["n4"]
+
+
+@pytest.mark.parametrize("repeats", [1, 3])
+def test_writes_stay_paused_for_as_long_as_a_repeated_failover_can_win(repeats):
+    cluster = Cluster()
+    cluster.form(3, 1)
+    cluster.run(1000)
+    primary = cluster.nodes["n1"]
+    cluster.nodes["n4"].lags, primary.offset = True, 9999
+    for _ in range(1 + repeats):
+        cluster.execute("n4", FailoverCommand(""))
+        cluster.run(4000)
+        assert PauseWrites(0) not in primary.pauses
+        assert primary.pauses[-1].until_ms > primary.core.now_ms + 1000
+    cluster.run(2000)
+    assert primary.pauses[-1] == PauseWrites(0)
