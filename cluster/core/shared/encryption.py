@@ -8,15 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property
-from typing import Final
-
-from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
-from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
-from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+from typing import TYPE_CHECKING, Final
 
 from starling.protocol.gossip.fields import MalformedFrame
+
+# cryptography is imported on first use, because it costs a node megabytes and slows its start.
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+    from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 
 _KEY_BYTES: Final = 32
 _NONCE: Final = bytes(12)
@@ -41,16 +40,25 @@ class Encryption:
         return key.public_key().public_bytes_raw() + _cipher(key, receiver_key).encrypt(_NONCE, data, None)
 
     def decrypt(self, data: bytes) -> bytes:
+        from cryptography.exceptions import InvalidTag
+
         try:
             return _cipher(self._private_key, data[:_KEY_BYTES]).decrypt(_NONCE, data[_KEY_BYTES:], None)
         except InvalidTag:
             raise MalformedFrame("encrypted for another key") from None
 
     def _new_key(self) -> X25519PrivateKey:
+        from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+
         return X25519PrivateKey.from_private_bytes(self.secret(_KEY_BYTES))
 
 
 def _cipher(own: X25519PrivateKey, other: bytes) -> ChaCha20Poly1305:
+    from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PublicKey
+    from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
+    from cryptography.hazmat.primitives.hashes import SHA256
+    from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
     try:
         secret = own.exchange(X25519PublicKey.from_public_bytes(other))
     except ValueError:
