@@ -77,7 +77,7 @@ def _prepare(aging: Aging, client: Client) -> int:
     """Empties and configures a server, and returns its `used_memory`."""
     _live_bytes(client)
     # Python 3.11 keeps the first 2,000 tuples of 20 items that are freed, and never reuses them.
-    client.call_all([("EXISTS", *range(20))] * 2000)
+    client.call_all([("EXISTS", *["key"] * 20)] * 2000)
     start_defragmenting(client)
     client.call_all([("FLUSHALL", "SYNC"), ("MEMORY", "PURGE")])
     used = _used_bytes(client)
