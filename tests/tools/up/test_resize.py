@@ -77,7 +77,9 @@ def test_a_protected_cluster_grows_while_it_runs_and_shrinks_after_a_stop(tmp_pa
     assert run("down", "--dir", folder) == "10 nodes stopped\n"
     printed = run(*up, "--primaries", 3)
     assert "cluster_state:ok, 6 nodes" in printed
-    assert "WARNING" not in printed
+    assert printed.count("WARNING") == 2
+    assert "[WARNING] maxmemory differs" in printed
+    assert "[WARNING] cluster-write-acks needs every replica" in printed
     assert_size(port, 3, 1, access, **options)
     assert ports_in(folder) == list(range(port, port + 6))
 
