@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import socket
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 from itertools import chain
@@ -64,8 +65,8 @@ def replace_reloaded_files(
         client.call("CONFIG", "SET", *chain(*((name, str(path)) for name, path in paths.items())))
         client.call("CONFIG", "SET", "tls-auto-reload-interval", 1)
 
-    def links() -> list[bytes]:
-        return [link[5] for client in clients for link in client.call("CLUSTER", "LINKS")]
+    def newest_link_ms() -> int:
+        return max((link[5] for client in clients for link in client.call("CLUSTER", "LINKS")), default=0)
 
     def datagrams() -> int:
         return int(cluster_info(clients[0])["cluster_stats_datagrams_sent"])
@@ -73,9 +74,7 @@ def replace_reloaded_files(
     # Nothing but the reload may open a link after this, or that handshake would find the new files.
     before = datagrams()
     until("probes over UDP", lambda: datagrams() > before + 10)
-    opened, before = links(), datagrams()
-    until("a reload of the same files", lambda: datagrams() > before + 10)
-    assert set(links()) <= set(opened)
+    until("links that outlive two reloads", lambda: 0 < newest_link_ms() < time.time() * 1000 - 2500)
     for name, path in paths.items():
         shutil.copy(certificates.options()[name], path)
 
