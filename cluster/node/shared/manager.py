@@ -18,8 +18,8 @@ from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.shared.admission import ClientAdmission
 from starling.cluster.node.shared.adoption import plan_adoption
-from starling.cluster.node.shared.catch_up import CatchUp
 from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.libraries import SharedLibraries
 from starling.cluster.node.shared.precedence import Precedence, directive_values
@@ -82,7 +82,7 @@ class SharedManager:
         self._core = core
         self._precedence = precedence
         self._folder = folder
-        self._catch_up = CatchUp(host.world, server, core, precedence)
+        self._admission = ClientAdmission(host.world, server, core, precedence)
         self._libraries = SharedLibraries(server, core, host.engine)
         self._submitter = Submitter(host.world, server, core, precedence)
         self._content = EMPTY
@@ -102,7 +102,7 @@ class SharedManager:
         self._update()
 
     def data_loaded(self) -> None:
-        self._catch_up.restart_wait()
+        self._admission.restart_wait()
         self._apply([key for key in self._entries if key[0] == Kind.DIRECTIVE])
         if not self._server.options.appendonly:
             self._apply([APPENDONLY])
@@ -117,7 +117,7 @@ class SharedManager:
             self._host.engine.when_idle(partial(self._submitter.answered, effect))
             return
         if not self._core.shared.is_current:
-            self._catch_up.begin()
+            self._admission.begin()
         self._host.engine.when_idle(self._update)
 
     def role_changed(self) -> None:
@@ -126,7 +126,7 @@ class SharedManager:
 
     def tick(self) -> None:
         if not self._core.members:
-            self._catch_up.restart_wait()
+            self._admission.restart_wait()
         if not self._content.version or self._server.scripting.is_suspended:
             return
         self.sync_libraries()
@@ -147,9 +147,9 @@ class SharedManager:
     def _update(self) -> None:
         shared = self._core.shared
         is_loaded = self._host.data_set.is_loaded
-        is_current = shared.is_current and (is_loaded or not self._catch_up.knows_of_shared_state())
+        is_current = shared.is_current and (is_loaded or not self._admission.knows_of_shared_state())
         if not is_current:
-            self._catch_up.begin()
+            self._admission.begin()
         elif self._core.members or shared.content.version:
             self._precedence.caught_up(shared.content)
         if shared.content is not self._content:
@@ -161,7 +161,7 @@ class SharedManager:
             self.sync_libraries()
             self._report()
         if is_current:
-            self._catch_up.end()
+            self._admission.end()
 
     def _take_content(self) -> None:
         before, self._content = self._entries, self._core.shared.content
@@ -200,7 +200,7 @@ class SharedManager:
                 self._failures[key] = error
         if any(kind == Kind.USER for kind, _ in keys):
             self._update_sessions()
-            self._catch_up.log_out(revoked)
+            self._admission.log_out(revoked)
 
     def _update_sessions(self) -> None:
         """As in Redis, a client that deletes its own user gets its reply before it is disconnected."""
@@ -276,10 +276,10 @@ class SharedManager:
 
     @property
     def is_stale(self) -> bool:
-        return self._catch_up.is_active
+        return self._admission.is_active
 
     def check_request(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> Reply:
-        return self._catch_up.check(session, spec, argv)
+        return self._admission.check(session, spec, argv)
 
     def submit(self, session: Session, plan: Plan, done: Callable[[Reply], None]) -> None:
         self._submitter.submit(session, plan, done)

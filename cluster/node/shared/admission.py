@@ -45,7 +45,7 @@ def _login_name(spec: CommandSpec, argv: list[bytes]) -> bytes | None:
     return None
 
 
-class CatchUp:
+class ClientAdmission:
     def __init__(self, world: World, server: Server, core: Core, precedence: Precedence) -> None:
         self._precedence = precedence
         self._world = world
