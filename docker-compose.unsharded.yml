@@ -32,6 +32,7 @@ x-node: &node
     REDISCLI_AUTH: *password
     STARLING_REQUIREPASS: *password
     STARLING_MASTERAUTH: *password
+    STARLING_CLUSTER_SECRET: # Passed on if it is set.
   # A node's command gives this script its name, its published port for the tools, and any further directives.
   entrypoint:
     - sh

@@ -28,6 +28,7 @@ x-node: &node
     REDISCLI_AUTH: *password
     STARLING_REQUIREPASS: *password
     STARLING_MASTERAUTH: *password
+    STARLING_CLUSTER_SECRET: # Passed on if it is set.
   # A node's command gives this script its name, its port, its published port, and any further directives.
   # Published ports lead to cluster-external-port, whose clients are redirected to published ports too.
   entrypoint:

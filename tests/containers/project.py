@@ -145,3 +145,4 @@ class UnshardedProject(Project):
         self.admin_port = self.ports["node1"]
         self.ports = {node: self.ports[node] + 3 for node in NODES[:3]}
         self._env |= {f"STARLING_PORT{node[-1]}": str(port) for node, port in self.ports.items()}
+        self._env["STARLING_CLUSTER_SECRET"] = self.cluster_secret = secrets.token_hex(16)

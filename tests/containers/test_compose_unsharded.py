@@ -39,6 +39,7 @@ def test_plain_clients_on_the_host_and_in_a_container_outlive_the_primary(projec
         wait_for(f"a write through {node}", lambda: write(node))  # noqa: B023
     tool = (sys.executable, "-m", "starling.tools.cli", "status", f"127.0.0.1:{project.admin_port}", "--wait")
     assert "1 primary with 2 replicas" in project.run(project.engine.on_host(*tool))
+    assert project.cluster_secret in project.compose("exec", "node1", "printenv", "STARLING_CLUSTER_SECRET")
     victim = re.search(r"node\d", project.cli("node1", "CONFIG GET cluster-announce-hostname"))[0]
     project.compose("kill", victim)
 
