@@ -105,6 +105,12 @@ def test_it_waits_for_the_nodes_and_a_second_run_changes_nothing(formed, capsys)
     assert (formed.roles(), formed.clients[0].call("GET", "b")) == (FORMED, b"kept")
 
 
+def test_a_new_cluster_gets_the_advice_on_fast_failover(started, capsys):
+    started.reset()
+    assert main(started.arguments) == 0
+    assert "cluster-fast-failover yes" in capsys.readouterr().out
+
+
 class Killed(Exception):
     pass
 

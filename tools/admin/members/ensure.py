@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from starling.tools.admin.autopilot.manual_changes import require_no_founders
+from starling.tools.admin.checks.advice import slow_failover
 from starling.tools.admin.client import Access, Address, AdminError, Client, UnreachableError, show
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.members.form import (
@@ -50,6 +51,8 @@ def ensure_cluster(
             wait("all nodes to know each other", nodes.meet)
             wait("the replicas to sync", nodes.attach_replicas)
             members = list(addresses)
+            for line in slow_failover(nodes.clients[addresses[0]]) if replicas else ():
+                report(line)
         else:
             members = nodes.members()
             report("The cluster exists already")
