@@ -234,7 +234,7 @@ def _lines(items: Iterable[str]) -> str:
 def _with_version(path: Path) -> str:
     """Returns the text of a file that cannot import the version, with the current one filled in."""
     return re.sub(
-        r'(?m)(^(?:appV|v)ersion(?::| =) "?|starling-kv:)\d[\w.-]*',
+        r'(?m)(^(?:appV|v)ersion(?::| =) "?|image\.version="|starling-kv:)\d[\w.-]*',
         rf"\g<1>{STARLING_VERSION}",
         path.read_text(),
     )
@@ -242,7 +242,7 @@ def _with_version(path: Path) -> str:
 
 def pages() -> dict[Path, str]:
     """Maps the path of each wholly or partly generated file to its up-to-date content."""
-    versioned = "pyproject.toml", "deploy/helm/starling/Chart.yaml", "docs/kubernetes.md"
+    versioned = "pyproject.toml", "Dockerfile", "deploy/helm/starling/Chart.yaml", "docs/kubernetes.md"
     return {
         **{path: _with_version(path) for path in map(DOCS.parent.joinpath, versioned)},
         DOCS / "configuration.md": configuration_page(),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 STARLING_VERSION = "1.0.0-rc.1"
-"""`make docs` copies it to pyproject.toml and the Helm chart."""
+"""`make docs` copies it to pyproject.toml, the Dockerfile and the Helm chart."""
 REDIS_VERSION = "7.4.7"
 REDIS_VERSION_NUMBER = 0x00070407
 """REDIS_VERSION as scripts see it in redis.REDIS_VERSION_NUM, with one byte for each part."""
