@@ -46,6 +46,7 @@ cdef extern from * nogil:
     void unpoison "ASAN_UNPOISON_MEMORY_REGION" (void* start, size_t size)
     void drop_pages(void* start, size_t size)
     int leading_zeros "__builtin_clz" (unsigned int number)
+    void prefetch "__builtin_prefetch" (const void* address)
     bint unlikely(bint condition)
 
 cdef enum:
@@ -288,10 +289,13 @@ cdef inline void* take_block(SizeClass* sizes) noexcept nogil:
         unpoison(block, sizeof(void*))
         slab.freed = (<void**>block)[0]
         poison(block, sizeof(void*))
+        prefetch(slab.freed)  # It may have been freed long ago.
     slab.used += 1
     sizes.used += 1
     if unlikely(slab.used == sizes.capacity):
         unlink(&sizes.partial, slab)
+        if sizes.partial != NULL:
+            prefetch(sizes.partial.freed)
     return block
 
 
@@ -301,6 +305,15 @@ cdef void drop_spare(SizeClass* sizes) noexcept nogil:
         add_free(sizes.spare, sizes.pages, DIRTY)
         sizes.slabs -= 1
     sizes.spare = NULL
+
+
+cdef void keep_as_spare(SizeClass* sizes, Span* slab) noexcept nogil:
+    slab.freed = NULL  # Taking the blocks in address order is faster than following the list.
+    if slab != sizes.spare:
+        drop_spare(sizes)
+        sizes.spare = slab
+    if sizes.block_bytes > PAGE_BYTES:  # Buffers of varying sizes would leave a spare in every class.
+        drop_spare(sizes)
 
 
 # Python's allocator interface
@@ -365,11 +378,8 @@ cdef void deallocate(void* context, void* block) noexcept nogil:
         push(&sizes.partial, span)
     span.used -= 1
     sizes.used -= 1
-    if unlikely(not span.used and span != sizes.spare):
-        drop_spare(sizes)
-        sizes.spare = span
-        if sizes.block_bytes > PAGE_BYTES:  # Buffers of varying sizes would leave a spare in every class.
-            drop_spare(sizes)
+    if unlikely(not span.used):
+        keep_as_spare(sizes, span)
 
 
 cdef bint resize_in_place(Span* span, size_t size) noexcept nogil:
