@@ -342,12 +342,20 @@ cdef class Elements(LargeStorage):
         return 0
 
     cpdef int append_packed(self, Packed other) except -1:
-        cdef Py_ssize_t size = other.end() - HEADER_BYTES
-        if size > BLOCK_BYTES:
-            for element in other.packed_elements():
-                self.push(element, left=False)
-        elif size:
-            memcpy(extend(self, size, other.count(), left=False), other.buffer() + HEADER_BYTES, size)
+        cdef Entry at = <Entry>other.buffer() + HEADER_BYTES
+        cdef Entry end = <Entry>other.buffer() + other.end()
+        cdef Py_ssize_t size, count, room, entry
+        while at < end:  # A full quicklist node is a little larger than a block.
+            size, count = entry_bytes(at), 1
+            room = 0 if self._last == NULL else BLOCK_BYTES - used_by(self._last)
+            room = min(room if size <= room else BLOCK_BYTES, end - at)
+            while size < room:
+                entry = entry_bytes(at + size)
+                if size + entry > room:
+                    break
+                size, count = size + entry, count + 1
+            memcpy(extend(self, size, count, left=False), at, size)
+            at += size
         return 0
 
     cpdef bytes pop(self, bint left):

@@ -10,6 +10,7 @@ import pytest
 
 import starling
 from starling.cluster.store.values.elements import Elements
+from starling.cluster.store.values.list import List
 from starling.protocol.rdb.encode import quicklist_nodes
 from starling.protocol.rdb.records import PLAIN_BYTES, ListRecord
 
@@ -78,6 +79,18 @@ def test_quicklist_nodes_depend_only_on_the_content(sizes: tuple[int, ...], plai
     elements.write_nodes(SimpleNamespace(length=written.append, string=written.append), plain_bytes)
     nodes = quicklist_nodes(ListRecord([*elements], plain_bytes))
     assert written == [len(nodes), *(part for node in nodes for part in node)]
+
+
+@pytest.mark.parametrize("sizes", [SIZES, (1, 2, 18)])
+def test_packed_nodes_of_any_size_are_appended_whole(sizes: tuple[int, ...]) -> None:
+    random, elements, expected = Random(1), Elements(), list[bytes]()
+    for _ in range(20):
+        count, node = random.randrange(50_000 // max(sizes)), List()
+        node.extend([bytes([random.choice(b"1a")]) * random.choice(sizes) for _ in range(count)])
+        elements.append_packed(node)
+        expected += node.packed_elements()
+        change(random, elements, expected)
+    assert [elements.at(index) for index in range(len(elements))] == expected
 
 
 def test_missing_elements_are_reported() -> None:
