@@ -30,3 +30,6 @@ def test_create_and_check_say_what_would_make_a_failover_slow(start, tmp_path, c
     run("config", "set", addresses[0], "cluster-write-acks", "1")
     until("the check", lambda: main(["check", addresses[0]]) == 0)
     assert "[WARNING] cluster-write-acks needs every replica of 127.0.0.1:" in capsys.readouterr().out
+
+    run("config", "set", addresses[0], "cluster-write-acks", "2")
+    assert "[WARNING] Writes are refused by 127.0.0.1:" in run("check", addresses[0])

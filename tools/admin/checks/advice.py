@@ -12,19 +12,28 @@ _LISTED_MAX = 3
 
 
 def too_few_replicas(clients: Iterable[Client]) -> list[str]:
-    """Returns a warning if primaries among these nodes need all their replicas for cluster-write-acks."""
-    primaries = []
+    """Warns of the primaries among these nodes that lack replicas for cluster-write-acks, or need all."""
+    refusing, at_risk = [], []
     for client in clients:
         with suppress(AdminError):
             fields = info(client, "replication")
+            if fields.get("write_acks_status") == "noreplicas":
+                refusing.append(show(client.address))
             if 0 < int(fields.get("write_acks", 0)) == int(fields.get("connected_slaves", 0)):
-                primaries.append(show(client.address))
-    warning = (
-        f"[WARNING] cluster-write-acks needs every replica of {first_few(sorted(primaries), _LISTED_MAX)}. "
-        "After a failover or the loss of a replica, such a shard refuses writes until another node has "
-        "synced. Give it one more replica."
-    )
-    return [warning] if primaries else []
+                at_risk.append(show(client.address))
+    warnings = []
+    if refusing:
+        warnings.append(
+            f"[WARNING] Writes are refused by {first_few(sorted(refusing), _LISTED_MAX)}: too few replicas "
+            "are in sync for cluster-write-acks. Unless one is syncing, restart or add a replica."
+        )
+    if at_risk:
+        warnings.append(
+            f"[WARNING] cluster-write-acks needs every replica of {first_few(sorted(at_risk), _LISTED_MAX)}. "
+            "After a failover or the loss of a replica, such a shard refuses writes until another node has "
+            "synced. Give it one more replica."
+        )
+    return warnings
 
 
 def slow_failover(client: Client) -> list[str]:
