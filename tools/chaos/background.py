@@ -92,6 +92,7 @@ class Background:
 
     def _spawn(self, command: Sequence[str]) -> _Tool:
         login = {"REDISCLI_AUTH": self._access.login[-1]} if self._access.login else {}
+        login["STARLING_AUTH_FILE"] = ""  # An inherited one would override REDISCLI_AUTH.
         output = tempfile.TemporaryFile()  # noqa: SIM115 - closed by _Tool.end()
         process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=output, stderr=output, env=environment() | login
