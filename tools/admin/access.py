@@ -61,7 +61,11 @@ USER: TypeAlias = Annotated[
 PASSWORD: TypeAlias = Annotated[
     str | None,
     typer.Option(
-        "--password", "-a", help="Password for the nodes. Defaults to $REDISCLI_AUTH.", show_default=False
+        "--password",
+        "-a",
+        help="Password for the nodes. Defaults to the content of the file $STARLING_AUTH_FILE (without "
+        "--user), then to $REDISCLI_AUTH.",
+        show_default=False,
     ),
 ]
 
