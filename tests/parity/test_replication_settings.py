@@ -16,6 +16,7 @@ from starling.protocol.resp.primitives import encode_command
 from starling.tools.up.ports import free_port
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.oracle import SERVER, Connection
+from tests.support.proxy import stop_accepting
 from tests.support.raw_replica import RawReplica
 from tests.support.rdb_files import decode_file, encode_file
 from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
@@ -45,7 +46,8 @@ class Primary:
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port: int = self._listener.getsockname()[1]
         self._open: list[socket.socket] = []
-        threading.Thread(target=self._accept, daemon=True).start()
+        self._acceptor = threading.Thread(target=self._accept, daemon=True)
+        self._acceptor.start()
 
     def _accept(self) -> None:
         with contextlib.suppress(OSError):
@@ -66,7 +68,8 @@ class Primary:
                     link.sendall(b"+FULLRESYNC %b 1\r\n$%d\r\n%b" % (b"a" * 40, len(copy), copy))
 
     def close(self) -> None:
-        for each in (self._listener, *self._open):
+        stop_accepting(self._listener, self._acceptor)
+        for each in self._open:
             with contextlib.suppress(OSError):
                 each.shutdown(socket.SHUT_RDWR)
             each.close()

@@ -10,6 +10,14 @@ _PART_BYTES = 1000
 """The proxy forwards small chunks, so that a cut can fall anywhere in a message."""
 
 
+def stop_accepting(listener: socket.socket, acceptor: threading.Thread) -> None:
+    """Closes a listener and waits for its thread, which may just have accepted one more connection."""
+    with contextlib.suppress(OSError):
+        listener.shutdown(socket.SHUT_RDWR)
+    listener.close()
+    acceptor.join()
+
+
 class Proxy:
     """Listens on `port` and forwards each connection to `target_port` on localhost."""
 
@@ -19,7 +27,8 @@ class Proxy:
         self.port: int = self._listener.getsockname()[1]
         self._open: list[socket.socket] = []
         self._lock = threading.Lock()
-        threading.Thread(target=self._accept, daemon=True).start()
+        self._acceptor = threading.Thread(target=self._accept, daemon=True)
+        self._acceptor.start()
 
     def _accept(self) -> None:
         with contextlib.suppress(OSError):
@@ -55,7 +64,5 @@ class Proxy:
 
     def close(self) -> None:
         """Stops listening and closes all connections."""
-        with contextlib.suppress(OSError):
-            self._listener.shutdown(socket.SHUT_RDWR)
-        self._listener.close()
+        stop_accepting(self._listener, self._acceptor)
         self.cut()
