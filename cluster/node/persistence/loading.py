@@ -93,7 +93,8 @@ class Loading:
         """Cancels the load in progress, if any, without calling its completion callback."""
         if self._work is None:
             return
-        work, self._work = self._work, None
+        work = self._work
+        self._forget()
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -134,9 +135,15 @@ class Loading:
         self._end(None)
 
     def _end(self, error: LoadError | None) -> None:
-        self._work = None
+        done = self._done
+        self._forget()
         self._server.loading = self._server.async_loading = False
-        self._done(error)
+        done(error)
+
+    def _forget(self) -> None:
+        # These refer to the RDB reader, whose buffer is as large as the last value that it read.
+        self._work = None
+        del self._progress, self._done
 
     def _log_progress(self) -> None:
         now_ms = self._world.now_ms()

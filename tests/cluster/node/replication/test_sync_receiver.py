@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import weakref
 from collections.abc import Generator
 from itertools import count
 
@@ -261,3 +262,23 @@ def test_a_replica_keeps_its_data_and_backs_off_if_a_key_is_unsupported(load: st
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     assert keys(single) == {b"new"}
     assert not single.node.replication.link.sync_error
+
+
+@pytest.mark.parametrize("load", ["disabled", "swapdb"])
+@pytest.mark.parametrize("breaks", [True, False])
+def test_the_receiver_and_its_buffers_are_freed_after_a_full_sync(load, breaks, monkeypatch):
+    made, begin = weakref.WeakSet(), sync_receiver.begin
+
+    def recording_begin(*args, **options):
+        made.add(receiver := begin(*args, **options))
+        return receiver
+
+    monkeypatch.setattr(sync_receiver, "begin", recording_begin)
+    _, primary = syncing(load)
+    primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW[:-9])
+    assert len(made) == 1
+    if breaks:
+        primary.hang_up()
+    else:
+        primary.send(NEW[-9:])
+    assert not made
