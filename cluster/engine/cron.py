@@ -56,11 +56,17 @@ class EngineCron:
         # Each step runs even if an earlier one raises. ExitStack calls them from the last to the first.
         with ExitStack() as steps:
             steps.callback(server.statistics.sample, server.clock.now_ms)
+            steps.callback(self._free_unused_memory)
             steps.callback(self._tick_waiters)
             steps.callback(self._start_cycle)
             steps.callback(self._measure_stale_keys)
             steps.callback(server.tracking.shrink, server.options.tracking_table_max_keys)
             self._retry_postponed()
+
+    def _free_unused_memory(self) -> None:
+        server = self._server
+        for table in (server.pubsub, server.tracking, server.waiters, server.watches):
+            table.free_unused_memory()
 
     def _save_failed(self) -> bool:
         options = self._server.options

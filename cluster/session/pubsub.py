@@ -7,6 +7,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from starling.cluster.session.session import Kind, Session
+from starling.cluster.session.sparse_dicts import shrink_sparse
 from starling.protocol.glob import matcher
 from starling.protocol.resp.types import Push
 
@@ -116,6 +117,9 @@ class PubSub:
             for session in list(self._shard_channels[channel]):
                 self.unsubscribe_shard(session, channel)
                 session.deliver(Push([b"sunsubscribe", channel, len(session.shard_channels)]))
+
+    def free_unused_memory(self) -> None:
+        shrink_sparse(self._channels, self._shard_channels, self._patterns)
 
     # Publishing
 

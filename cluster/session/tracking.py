@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from starling.cluster.session.session import Kind, Session, TrackingMode
+from starling.cluster.session.sparse_dicts import shrink_sparse
 from starling.protocol.resp.types import Push, Reply
 
 SHRINK_KEYS = 100
@@ -127,6 +128,9 @@ class TrackingTable:
                 self._effort_keys = 0
                 return
             self.invalidate(next(iter(self._readers)))
+
+    def free_unused_memory(self) -> None:
+        shrink_sparse(self._readers)
 
     def changed(self, key: bytes, by: Session | None) -> None:
         """Sends or queues invalidations for a key that `by` changed. `by` is None for expiry and eviction."""

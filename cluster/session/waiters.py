@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from sortedcontainers import SortedDict
 
 from starling.cluster.session.session import Session
+from starling.cluster.session.sparse_dicts import shrink_sparse
 from starling.cluster.session.watches import DbKey
 from starling.protocol.resp.types import LATER, Reply
 
@@ -117,6 +118,9 @@ class Waiters:
                 if not queue:
                     del self._queues[db_key]
                     self._alarms.pop(db_key, None)
+
+    def free_unused_memory(self) -> None:
+        shrink_sparse(self._queues, self._alarms, self.ready)
 
     def touch(self, db_key: DbKey) -> None:
         """Records that a key changed, so that clients blocked on it are retried after this request."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.session.session import Session
+from starling.cluster.session.sparse_dicts import shrink_sparse
 
 DbKey = tuple[int, bytes]
 """A database index and a key."""
@@ -34,6 +35,9 @@ class Watches:
                 del self.sessions[db_key]
         session.watched.clear()
         session.watch_broken = False
+
+    def free_unused_memory(self) -> None:
+        shrink_sparse(self.sessions)
 
     def touch(self, db_key: DbKey) -> None:
         """Fails the transactions of all clients that watch the modified key."""

@@ -1,6 +1,10 @@
 from __future__ import annotations
 
+import gc
 from itertools import pairwise
+from sys import getsizeof
+
+import pytest
 
 from starling.cluster.engine.cron import STEP_KEYS
 from starling.cluster.server.memory_accounting import Allocated
@@ -35,3 +39,32 @@ def test_a_mass_eviction_runs_in_short_steps() -> None:
     seen = sizes(single, 3000)
     assert seen[-1] == 0
     assert max(before - after for before, after in pairwise(seen)) <= 3 * STEP_KEYS
+
+
+@pytest.mark.parametrize(
+    ("table", "adds", "removes"),
+    [
+        ("pubsub", b"SUBSCRIBE %b", b"UNSUBSCRIBE %b"),
+        ("pubsub", b"SSUBSCRIBE %b", b"SUNSUBSCRIBE %b"),
+        ("watches", b"WATCH %b", b"UNWATCH"),
+        ("waiters", b"BLPOP %b 0.2", b"PING"),
+        ("tracking", b"CLIENT TRACKING ON\r\nMGET %b", b"CONFIG SET tracking-table-max-keys 1"),
+    ],
+)
+def test_tables_of_client_state_shrink_after_a_peak(table, adds, removes):
+    def dicts(owner):
+        return [each for each in gc.get_referents(owner) if isinstance(each, dict)]
+
+    def largest_dict():
+        found = dicts(getattr(single.node.server, table))
+        return max(found + [inner for each in found for inner in dicts(each)], key=getsizeof)
+
+    single, names = SingleNode(), b" ".join(b"name%d" % number for number in range(1000))
+    single.connect().send(adds.replace(b"0.2", b"0") % b"kept" + b"\r\n")
+    raw = single.connect()
+    raw.send(adds % names + b"\r\n")
+    largest = largest_dict()
+    assert len(largest) == 1001
+    raw.send(removes.replace(b"%b", names) + b"\r\n", wait_ms=1000)
+    assert len(largest) == 1
+    assert getsizeof(largest) < 1000
