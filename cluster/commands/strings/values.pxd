@@ -17,6 +17,7 @@ from starling.cluster.store.values.integers cimport integer_text
 
 
 cdef object _get(Context ctx, bytes key)
+cdef object _immutable(Context ctx, bytes key, object value)
 cdef object _mget(Context ctx, tuple keys)
 cdef object _strlen(Context ctx, bytes key)
 @cython.locals(start=cython.longlong, end=cython.longlong, size=cython.longlong)

@@ -22,6 +22,7 @@ from starling.cluster.store.string_edits import write_in_place
 from starling.cluster.store.values.bits import padded
 from starling.cluster.store.values.integers import integer_text
 from starling.cluster.store.values.string import EMBEDDED_BYTES_MAX
+from starling.protocol.resp.large_bulks import LARGE_BYTES
 from starling.protocol.resp.types import OK, Reply
 
 TOO_LONG = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
@@ -50,8 +51,19 @@ def _get(ctx: Context, key: bytes) -> bytes | None:
     if value is None or type(value) is bytes:
         return value
     if isinstance(value, (bytes, bytearray)):
-        return bytes(value)
+        return _immutable(ctx, key, value)
     raise CommandError(WRONG_TYPE)
+
+
+def _immutable(ctx: Context, key: bytes, value: bytes | bytearray) -> bytes:
+    """Copies a string that was changed in place. A large copy replaces it, so that slow readers share one.
+
+    That is not done for a script or a custom command, which may still hold the bytearray.
+    """
+    copy = bytes(value)
+    if len(copy) >= LARGE_BYTES and ctx.session is ctx.client:
+        ctx.db.replace_value(key, copy)
+    return copy
 
 
 @command(
@@ -76,7 +88,7 @@ def _mget(ctx: Context, keys: tuple[bytes, ...]) -> Reply:
         if type(value) is bytes:
             values.append(value)
         else:
-            values.append(bytes(value) if isinstance(value, (bytes, bytearray)) else None)
+            values.append(_immutable(ctx, key, value) if isinstance(value, (bytes, bytearray)) else None)
     return values
 
 

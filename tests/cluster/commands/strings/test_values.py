@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.spec.errors import SYNTAX
+from starling.protocol.resp.large_bulks import LARGE_BYTES
 from starling.protocol.resp.types import OK, ErrorReply, Reply
 from tests.support.local import NOW_MS, Local
 
@@ -182,3 +183,19 @@ def test_msetex_sets_keys_and_expiry_together() -> None:
 )
 def test_msetex_rejects_invalid_arguments(args: str, error: str) -> None:
     assert Local().call("MSETEX", *args.split()) == ErrorReply(error.encode())
+
+
+@pytest.mark.parametrize(
+    "change", [("APPEND", "k", "a"), ("SETRANGE", "k", LARGE_BYTES, "a"), ("SETBIT", "k", 8 * LARGE_BYTES, 1)]
+)
+def test_readers_share_a_large_string_that_was_changed_in_place(change):
+    local = Local()
+    local.call("SET", "k", bytes(LARGE_BYTES), "PX", 5000)
+    local.call(*change)
+    local.written.clear()
+    first = local.call("GET", "k")
+    assert local.call("MGET", "k")[0] is first
+    assert (local.call("PTTL", "k"), local.written) == (5000, [])
+    local.call("SETRANGE", "k", 0, "b")
+    assert first[0] == 0
+    assert local.call("GET", "k") == b"b" + first[1:]
