@@ -22,8 +22,9 @@ FIELDS_PER_VISIT: Final = 500
 """The most fields that active expiry deletes from a large hash in one step."""
 
 COUNTED_ITEMS_MAX: Final = 1024
-"""The most index items that INFO checks for staleness. In a larger index they are a sample."""
+"""The most index items that INFO checks for staleness, in all databases together."""
 
+_COUNTED_ITEMS_MIN: Final = 32
 _FIELDS_PER_BUDGET_UNIT: Final = 5
 _NEVER_MS: Final = 1 << 62
 
@@ -64,10 +65,12 @@ class FieldExpiry:
         values = (find(self._keys.member_at(index)) for index in range(self._keys.count))
         return any(type(value) is ExpiringHash and value.earliest_ms() for value in values)
 
-    def count(self, find: Find) -> int:
-        """Returns the number of indexed hashes that still exist. For a large index it is an estimate."""
+    def count(self, find: Find, all_items: int) -> int:
+        """Returns the number of indexed hashes that still exist. It is estimated from a sample if
+        `all_items`, the size of all databases' indexes, is large.
+        """
         keys = self._keys
-        checked = min(keys.count, COUNTED_ITEMS_MAX)
+        checked = min(keys.count, max(_COUNTED_ITEMS_MIN, COUNTED_ITEMS_MAX * keys.count // all_items))
         values = (find(keys.member_at(index * keys.count // checked)) for index in range(checked))
         return sum(type(value) is ExpiringHash for value in values) * keys.count // max(1, checked)
 

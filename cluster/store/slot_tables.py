@@ -144,9 +144,9 @@ class SlotTables:
         """Returns whether any hash has a field with a TTL."""
         return self.field_expiry.has_expiring_fields(self._stored_value)
 
-    def count_expiring_hashes(self) -> int:
-        """Returns the number of hashes that active expiry watches for expired fields."""
-        return self.field_expiry.count(self._stored_value) if self.field_expiry else 0
+    def count_expiring_hashes(self, all_items: int) -> int:
+        """Returns the number of hashes that active expiry watches. See FieldExpiry.count()."""
+        return self.field_expiry.count(self._stored_value, all_items) if self.field_expiry else 0
 
     def __len__(self) -> int:
         return self._count

@@ -391,13 +391,15 @@ def _cluster(ctx: Context) -> Fields:
 
 
 def _keyspace(ctx: Context) -> Fields:
+    databases = list(filter(len, ctx.server.databases))
+    indexed = sum([len(each.field_expiry) for each in databases])
     return {
         f"db{database.index}": (
             f"keys={len(database)},expires={len(database.expiry)},"
             f"avg_ttl={ctx.server.ttl_samples.average_ttl_ms(database)},"
-            f"subexpiry={database.count_expiring_hashes()}"
+            f"subexpiry={database.count_expiring_hashes(indexed)}"
         )
-        for database in filter(len, ctx.server.databases)
+        for database in databases
     }
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.commands.server.info import ON_REQUEST, SECTIONS
+from starling.cluster.store.field_expiry import COUNTED_ITEMS_MAX
 from starling.protocol.resp.types import Verbatim
 from tests.support.engine_harness import EngineHarness
 from tests.support.oracle import Oracle
@@ -103,3 +104,17 @@ def test_config_resetstat() -> None:
     info = fields(harness.call("INFO", "everything"))
     assert (info["keyspace_misses"], info["total_error_replies"]) == ("0", "0")
     assert "cmdstat_get" not in info
+
+
+def test_subexpiry_samples_fewer_hashes_when_other_databases_have_some():
+    harness, looked_up = EngineHarness(), []
+    for number in range(100):
+        harness.call("HSETEX", f"hash{number}", "EX", "9", "FIELDS", "1", "field", "value")
+    database = harness.server.databases[0]
+
+    def find(key):
+        looked_up.append(key)
+        return database.stored(key).value
+
+    assert database.field_expiry.count(find, 2 * COUNTED_ITEMS_MAX) == 100
+    assert len(looked_up) == 50
