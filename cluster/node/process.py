@@ -176,6 +176,7 @@ def _greet(log: Log, *, has_config: bool, warnings: list[str]) -> None:
         "warning",
         f"Redis version={REDIS_VERSION}, bits=64, commit=00000000, modified=0, pid={log.pid}, just started",
     )
+    log("warning", f"Starling version={STARLING_VERSION}")
     if has_config:
         log("warning", "Configuration loaded")
     else:
