@@ -38,7 +38,7 @@ _READERS: Final = {Kind.DIRECTIVE: "config|get", Kind.USER: "acl|list", Kind.LIB
     "change={command={CONFIG | ACL | FUNCTION} action arg+}}",
     arity=-3,
     group="cluster",
-    since="0.1.0",
+    since="1.0.0",
     flags="ADMIN NOSCRIPT LOADING STALE",
     complexity="O(N) for N shared entries",
     tips=NONDETERMINISTIC,
