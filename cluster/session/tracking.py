@@ -14,6 +14,7 @@ Source: https://redis.io/docs/latest/develop/reference/client-side-caching/
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from itertools import islice
 
 from starling.cluster.session.session import Kind, Session, TrackingMode
 from starling.cluster.session.sparse_dicts import shrink_sparse
@@ -26,6 +27,8 @@ more keys than the previous call.
 
 INVALIDATED_KEYS_MAX = 20_000
 """If more keys would have to be examined when slots move, the clients' whole caches are invalidated."""
+
+_BATCHES = 256
 
 CHANNEL = b"__redis__:invalidate"
 
@@ -47,7 +50,11 @@ class TrackingTable:
         self.deliver: Callable[[Session, Push], None] = lambda session, message: session.deliver(message)
         """Sends an invalidation. The engine makes it wait for a reply that a redirect target is due."""
         self._sessions = sessions
-        self._readers: dict[bytes, set[int]] = {}
+        self.item_count = 0
+        """The number of tracked (key, client) pairs."""
+        self._readers: dict[bytes, tuple[int] | set[int]] = {}
+        """The IDs of each key's readers. Most keys have one, and a tuple is a quarter of a set's size."""
+        self._oldest: list[bytes] = []
         self._prefix_clients: dict[bytes, dict[int, Session]] = {}
         self._changed: dict[bytes, dict[bytes, Session | None]] = {}
         self._deferred: list[tuple[Session, TrackingMode, Reply]] = []
@@ -61,11 +68,6 @@ class TrackingTable:
     def tracked_keys(self) -> list[bytes]:
         """Returns the keys that `key_count` counts."""
         return list(self._readers)
-
-    @property
-    def item_count(self) -> int:
-        """The number of tracked (key, client) pairs."""
-        return sum(map(len, self._readers.values()))
 
     @property
     def prefix_count(self) -> int:
@@ -108,9 +110,14 @@ class TrackingTable:
         for key in keys:
             readers = self._readers.get(key)
             if readers is None:
-                self._readers[key] = {session.id}
-            else:
+                self._readers[key] = (session.id,)
+            elif session.id in readers:
+                continue
+            elif isinstance(readers, set):
                 readers.add(session.id)
+            else:
+                self._readers[key] = {readers[0], session.id}
+            self.item_count += 1
 
     def exceeds(self, keys_max: int) -> bool:
         """Returns whether more than `keys_max` keys are tracked. 0 means no limit."""
@@ -127,7 +134,15 @@ class TrackingTable:
             if not self.exceeds(keys_max):
                 self._effort_keys = 0
                 return
-            self.invalidate(next(iter(self._readers)))
+            self.invalidate(self._take_oldest())
+
+    def _take_oldest(self) -> bytes:
+        # Fetched in batches, because each new iteration of a dict first skips all deleted entries.
+        while True:
+            if not self._oldest:
+                self._oldest = list(islice(self._readers, len(self._readers) // _BATCHES + 1))[::-1]
+            if (key := self._oldest.pop()) in self._readers:
+                return key
 
     def free_unused_memory(self) -> None:
         shrink_sparse(self._readers)
@@ -144,7 +159,9 @@ class TrackingTable:
 
     def invalidate(self, key: bytes) -> None:
         """Invalidates a key for the clients that have read it, but not for those in BCAST mode."""
-        for number in sorted(self._readers.pop(key, ())):
+        readers = self._readers.pop(key, ())
+        self.item_count -= len(readers)
+        for number in sorted(readers):
             session = self.clients.get(number)
             if session is None or session.tracking is None or session.tracking.broadcasts:
                 continue
@@ -161,6 +178,8 @@ class TrackingTable:
     def flushed(self) -> None:
         """Sends every tracking client the null invalidation that follows FLUSHALL or FLUSHDB."""
         self._readers.clear()
+        self._oldest.clear()
+        self.item_count = 0
         for session in list(self.clients.values()):
             if session is self.served() and session.tracking is not None:
                 self._defer(session, session.tracking, None)

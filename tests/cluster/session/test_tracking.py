@@ -180,3 +180,28 @@ def test_deferred_invalidations_go_to_the_latest_redirect_target() -> None:
         own.call(*request)
     assert invalidations(other) == []
     assert invalidations(own) == [None]
+
+
+def test_items_are_counted_once_per_key_and_reader():
+    harness = EngineHarness()
+    table, readers = harness.server.tracking, [tracking(harness) for _ in range(3)]
+    for count, reader in enumerate(readers, 1):
+        reader.call("MGET", "a", "b", "a")
+        assert (table.key_count, table.item_count) == (2, 2 * count)
+    harness.call("SET", "a", "v")
+    assert [invalidations(reader) for reader in readers] == [[[b"a"]]] * 3
+    assert table.item_count == 3
+    harness.call("FLUSHALL")
+    assert table.item_count == 0
+
+
+def test_a_full_table_drops_its_oldest_keys_and_skips_invalidated_ones():
+    harness = EngineHarness()
+    table, reader = harness.server.tracking, tracking(harness)
+    keys = [b"%d" % number for number in range(1000)]
+    reader.call("MGET", *keys)
+    table.shrink(999)
+    harness.call("SET", keys[1], "v")
+    table.shrink(990)
+    assert invalidations(reader) == [[key] for key in keys[:10]]
+    assert table.tracked_keys() == keys[10:]
