@@ -26,6 +26,9 @@ PACKED_ELEMENTS_MAX: Final = 32
 _REMOVED_IN_PLACE_MAX: Final = 64
 """To remove more elements than this, rebuilding the list is faster than deleting them one by one."""
 
+_SHRUNK_ELEMENTS_MAX: Final = 4096
+"""Beside more elements, the up to 8 kB of spare blocks in a deque do not matter."""
+
 _POOLED_BYTES_MAX: Final = 512
 _BYTES_HEADER: Final = getsizeof(b"")
 
@@ -33,11 +36,11 @@ _BYTES_HEADER: Final = getsizeof(b"")
 class Elements(LargeStorage):
     """The elements of a list. Indexes must lie within it, and it must not be modified during iteration."""
 
-    __slots__ = ("_items", "_large_blocks", "_large_bytes", "_small_bytes")
+    __slots__ = ("_items", "_large_blocks", "_large_bytes", "_peak", "_small_bytes")
 
     def __init__(self) -> None:
         self._items: deque[bytes] = deque()
-        self._small_bytes = self._large_blocks = self._large_bytes = 0
+        self._small_bytes = self._large_blocks = self._large_bytes = self._peak = 0
 
     def __len__(self) -> int:
         return len(self._items)
@@ -66,7 +69,16 @@ class Elements(LargeStorage):
     def pop(self, left: bool) -> bytes:
         element = self._items.popleft() if left else self._items.pop()
         self._account(element, -1)
+        self._shrink()
         return element
+
+    def _shrink(self) -> None:
+        """Copies a short deque that has halved, to free spare blocks that getsizeof() does not count."""
+        size = len(self._items)
+        if size > self._peak:
+            self._peak = size
+        elif size < min(self._peak // 2, _SHRUNK_ELEMENTS_MAX):
+            self._items, self._peak = self._items.copy(), size
 
     def drop_end(self, count: int, left: bool) -> None:
         """Removes up to `count` elements from one end."""
@@ -106,6 +118,7 @@ class Elements(LargeStorage):
         else:
             for index in sorted(indexes, reverse=True):
                 del self._items[index]
+                self._shrink()
         self._account(element, -len(indexes))
         return len(indexes)
 

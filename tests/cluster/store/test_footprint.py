@@ -20,6 +20,7 @@ from starling.cluster.store.footprint import (
 )
 from starling.cluster.store.key_entry import KeyEntry
 from starling.cluster.store.table import Slot
+from starling.cluster.store.values.elements import Elements
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
@@ -162,3 +163,15 @@ def test_the_quick_measures_agree_with_the_footprint(size: int) -> None:
     expected = footprint(b"100", slot[b"100"], 0).total_bytes
     assert usage_bytes(b"100", slot[b"100"], 0) == expected
     assert slot_bytes(slot, 5) == slot_bytes(slot, 100) == pytest.approx(50 * expected, rel=0.3)
+
+
+@pytest.mark.skipif(starling.IS_COMPILED, reason="only the pure-Python build uses a deque")
+def test_a_trimmed_list_keeps_no_uncounted_memory():
+    tracemalloc.start()
+    elements = Elements()
+    for number in range(2000):
+        elements.push(b"%50d" % number, False)
+    elements.drop_end(1900, False)
+    size, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert sum(elements.allocations()[1:]) == pytest.approx(size, rel=0.25)
