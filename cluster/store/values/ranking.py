@@ -17,6 +17,8 @@ _SCORE_BYTES: Final = 8
 _FLOAT_BYTES: Final = 32
 _ORDER_BYTES: Final = 18
 """A member's share of the order: a pointer and a double, in arrays with some spare capacity."""
+_EMPTY_ORDER_BLOCKS, _EMPTY_ORDER_BYTES = 8, 432
+"""The ScoreOrder with its lists and its first array."""
 
 
 class Ranking(MemberTable):
@@ -110,4 +112,5 @@ class Ranking(MemberTable):
 
     def allocations(self) -> tuple[int, int, int]:
         blocks, small, large = super().allocations()
+        blocks, small = blocks + _EMPTY_ORDER_BLOCKS, small + _EMPTY_ORDER_BYTES
         return blocks + self.count, small + self.count * _FLOAT_BYTES, large + self.count * _ORDER_BYTES

@@ -14,6 +14,7 @@ from itertools import accumulate
 from math import inf, nextafter
 
 _BLOCK_MAX = 1024
+_SPARE_SCORES = 8
 
 
 class ScoreOrder:
@@ -125,6 +126,10 @@ class ScoreOrder:
         del self._scores[block][at:end], self._members[block][at:end]
         if self._members[block] or not self._bounds:
             self._resized(block, at - end)
+            scores = self._scores[block]
+            # An array keeps its capacity if it loses only a few items at a time.
+            if scores.__sizeof__() > 2 * scores.itemsize * (len(scores) + _SPARE_SCORES):
+                self._scores[block] = scores[:]
         else:
             del self._scores[block], self._members[block], self._bounds[max(0, block - 1)]
             self._sums = None

@@ -23,6 +23,7 @@ from starling.cluster.store.table import Slot
 from starling.cluster.store.values.elements import Elements
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
+from starling.cluster.store.values.ranking import Ranking
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.types import Value
@@ -175,3 +176,16 @@ def test_a_trimmed_list_keeps_no_uncounted_memory():
     size, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert sum(elements.allocations()[1:]) == pytest.approx(size, rel=0.25)
+
+
+@pytest.mark.skipif(starling.IS_COMPILED, reason="only the pure-Python build keeps scores in arrays")
+def test_a_shrunk_sorted_set_keeps_no_uncounted_memory():
+    tracemalloc.start()
+    ranking = Ranking()
+    for number in range(1000):
+        ranking.set_score(b"%50d" % number, 1.5)
+    for number in range(950):
+        ranking.delete(b"%50d" % number)
+    size, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert sum(ranking.allocations()[1:]) == pytest.approx(size, rel=0.25)
