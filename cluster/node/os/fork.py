@@ -38,6 +38,10 @@ _PIPE_BYTES = 1 << 20
 _REPORT = Struct("<QQ")
 _REPORT_EVERY_S = 1.0
 _PARENT_CHECK_EVERY_S = 0.01
+_HEAD_START_S = 0.003
+"""How long a new child sleeps. If it starts on the parent's core, the clients that have waited for the fork
+would otherwise wait for the child's whole time slice too.
+"""
 
 Write = Callable[[Iterable[bytes], int], None]
 
@@ -187,6 +191,7 @@ def _run_child(
         signal.set_wakeup_fd(-1)
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, signal.SIG_DFL)
+        time.sleep(_HEAD_START_S)
         _exit_with_parent(parent)
         gc.disable()  # A collection would write to every object's header, and so copy every page.
         RESERVE.forget()
