@@ -218,6 +218,8 @@ def test_passwords_acls_client_kill_and_maxclients_apply_through_a_relay(start, 
         with dial(port) as sock, pytest.raises(ConnectionError):
             request_without_reading(sock, admin)
         assert admin.info()["client_output_buffer_limit_disconnections"] == count
+    # Until a closed client is freed, a new one may replace it.
+    until("them to be freed", lambda: all(each["cmd"] != "hello" for each in admin.client_list()))
     admin.config_set("maxclients", 1)
     with dial(nodes.relay) as sock:
         assert read_all(sock) == b"-ERR max number of clients reached\r\n"
