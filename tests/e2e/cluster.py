@@ -17,7 +17,7 @@ from redis import Redis
 from redis.cluster import RedisCluster
 
 from starling.tools.admin.checks.check import Health, check
-from starling.tools.admin.client import AdminError, Client
+from starling.tools.admin.client import AdminError, Client, info
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.members.form import cluster_info, link_is_up, view
 from starling.tools.admin.nodes.topology import Cluster, Member
@@ -26,6 +26,7 @@ from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, NodeDir
 from tests.support.connecting import USES_TLS, for_redis_py
+from tests.support.waiting import until
 
 REDIS_CLI = shutil.which("redis-cli")
 NODE_TIMEOUT_MS = 1000
@@ -145,6 +146,12 @@ class RunningCluster:
         """Restarts a stopped node from its files and waits until it serves."""
         self.local.start(self.node_dir(port))
         self.local.wait_until_serving(self.node_dir(port), timeout_s=timeout_s)
+
+    def save(self, port: int) -> None:
+        """Sends SAVE once the node has reaped the child of an earlier full sync."""
+        client = self.client(port)
+        until("the end of BGSAVE", lambda: info(client, "persistence")["rdb_bgsave_in_progress"] == "0")
+        client.call("SAVE")
 
     def primaries(self) -> list[Member]:
         """Returns the primaries that currently own slots."""

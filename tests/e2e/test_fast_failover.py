@@ -176,7 +176,7 @@ def test_a_live_primary_that_has_lost_its_replica_is_not_failed_over(cluster, fa
 def test_a_primary_that_is_loading_its_data_is_not_failed_over(cluster):
     port, replica_port = Shard(cluster, TAGS[1]).ports
     cluster.client(port).call("DEBUG", "POPULATE", 30_000, TAGS[1])
-    cluster.client(port).call("SAVE")
+    cluster.save(port)
 
     def replies():
         with suppress(AdminError):

@@ -29,7 +29,7 @@ def fill_first_shard(cluster):
     primary = next(member for member in cluster.primaries() if member.address[1] == cluster.port)
     with cluster.redis_to(cluster.port, single_connection_client=True) as client:
         client.mset({key: key for key in KEYS[:50]})
-        client.save()
+        cluster.save(cluster.port)
         client.mset({key: key for key in KEYS[50:]})
         assert client.wait(1, 20_000) == 1
     return cluster.port, cluster.replica_of(primary).address[1]

@@ -246,7 +246,7 @@ class Workload:
         self._await(server, "used_cpu_sys_children used_cpu_user_children", lambda: server.do("BGSAVE"))
 
     def _replication(self, primary: Server, replica: Server) -> None:
-        self._reach(primary, "persistence", "rdb_bgsave_in_progress", "0")
+        primary.wait_for_bgsave()
         primary.run(f"MIGRATE 127.0.0.1 {replica.port} a 0 60000")
         primary.run("CONFIG SET repl-diskless-sync no repl-backlog-size 16kb min-replicas-to-write 1")
         self._read(primary)
@@ -292,6 +292,7 @@ class Workload:
 
     def _children(self, server: Server) -> None:
         """Watches a slow BGSAVE and a slow AOF rewrite, and kills their processes."""
+        server.wait_for_bgsave()
         server.run("CONFIG SET stop-writes-on-bgsave-error no")
         for command, delay_us, names, status in (
             (

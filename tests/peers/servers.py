@@ -39,6 +39,7 @@ class Server(ServerProcess):
         """Becomes a replica and waits until the data has arrived."""
         self.run(f"REPLICAOF 127.0.0.1 {primary.port}")
         self.catch_up(primary)
+        primary.wait_for_bgsave()
 
     def catch_up(self, primary: Server) -> None:
         """Waits until this replica has applied all that `primary` has propagated."""

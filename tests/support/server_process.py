@@ -90,6 +90,10 @@ class ServerProcess:
     def wait_for_log(self, text: str) -> None:
         until(f"the log to say {text!r}", lambda: text in self.log)
 
+    def wait_for_bgsave(self) -> None:
+        """Waits until SAVE is accepted. A primary may reap the child of a full sync after the link is up."""
+        until("the end of BGSAVE", lambda: self.info("persistence", "rdb_bgsave_in_progress") == "0")
+
     def shutdown(self) -> None:
         """Stops the server with SHUTDOWN SAVE and asserts a clean exit."""
         self.client._socket.sendall(b"SHUTDOWN SAVE\r\n")
