@@ -29,6 +29,7 @@ INVALIDATED_KEYS_MAX = 20_000
 """If more keys would have to be examined when slots move, the clients' whole caches are invalidated."""
 
 _BATCHES = 256
+"""A full table's oldest keys are fetched for eviction in this many parts."""
 
 CHANNEL = b"__redis__:invalidate"
 
