@@ -140,7 +140,8 @@ class FakeClient(Client):
         node = self._fake.nodes.get(port)
         if node is None or node.is_down:
             raise UnreachableError(f"cannot talk to {show(self.address)}: Connection refused")
-        for (at, start), text in list(self._fake.fail_once.items()):
+        # The dashboard polls from threads, and unlike list(items()), copy() is atomic.
+        for (at, start), text in self._fake.fail_once.copy().items():
             if at == port and line.startswith(start):
                 del self._fake.fail_once[(at, start)]
                 return ServerError(self.address, text)
