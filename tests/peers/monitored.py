@@ -246,7 +246,7 @@ class Workload:
         self._await(server, "used_cpu_sys_children used_cpu_user_children", lambda: server.do("BGSAVE"))
 
     def _replication(self, primary: Server, replica: Server) -> None:
-        primary.wait_for_bgsave()
+        self._reach(primary, "persistence", "rdb_bgsave_in_progress", "0")
         primary.run(f"MIGRATE 127.0.0.1 {replica.port} a 0 60000")
         primary.run("CONFIG SET repl-diskless-sync no repl-backlog-size 16kb min-replicas-to-write 1")
         self._read(primary)

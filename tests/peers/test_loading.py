@@ -76,8 +76,8 @@ def test_a_loading_node_answers_what_either_peer_answers(start, tmp_path):
         if name == "starling":  # The peers take seconds to reach this state.
             until("a healthy cluster", lambda: b"cluster_state:ok" in replica.raw("CLUSTER", "INFO"))
             assert replica.raw("DBSIZE").startswith(b"-LOADING")
-        until("a SAVE after the full sync's", lambda: primary.raw("SAVE") == b"+OK\r\n")
-        assert primary.raw("CLUSTER", "SAVECONFIG") == b"+OK\r\n"
+        until("the end of BGSAVE", lambda: b"rdb_bgsave_in_progress:0" in primary.raw("INFO", "persistence"))
+        assert primary.raw("SAVE") == primary.raw("CLUSTER", "SAVECONFIG") == b"+OK\r\n"
         until(
             "the role to be saved",
             lambda: "myself,slave" in (tmp_path / f"{name}-replica" / "nodes.conf").read_text(),
