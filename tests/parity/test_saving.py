@@ -214,7 +214,7 @@ def test_only_a_failed_background_save_blocks_writes(start: Start) -> None:
     assert server.info("persistence", "rdb_saves") == "1"
     server.do("BGSAVE")
     server.wait_for_log("Background saving error")
-    until("the failure to be reported", lambda: server.info("persistence", "rdb_bgsave_in_progress") == "0")
+    server.wait_for_bgsave()
     assert server.do("SET", "a", "2").startswith(b"-MISCONF")
     assert server.info("persistence", "rdb_last_bgsave_status") == "err"
     assert server.info("persistence", "rdb_saves") == "2"

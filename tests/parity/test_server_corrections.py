@@ -112,7 +112,7 @@ def test_bgsave_cancel(node: ServerProcess) -> None:
     node.ok("CONFIG", "SET", "rdb-key-save-delay", 60_000_000)
     node.do("BGSAVE")
     assert node.do("BGSAVE", "CANCEL") == b"+Background saving cancelled\r\n"
-    until("the child to end", lambda: node.info("persistence", "rdb_bgsave_in_progress") == "0")
+    node.wait_for_bgsave()
     assert node.info("persistence", "rdb_last_bgsave_status") == "ok"
     assert not list(node.folder.glob("*.rdb"))
 

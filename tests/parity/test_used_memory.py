@@ -141,5 +141,5 @@ def test_a_snapshot_shares_the_memory_of_the_keys(
         encoded(*((write[0], b"%0400d" % number, *write[1:]) for number in range(count))), count
     )
     server.do("BGSAVE")
-    until("the snapshot", lambda: not int(server.info("persistence", "rdb_bgsave_in_progress")))
+    server.wait_for_bgsave()
     assert 0 < int(server.info("persistence", "rdb_last_cow_size")) < used(server) * 2 // 3
