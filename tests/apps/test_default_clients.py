@@ -27,8 +27,9 @@ def javascript_clients(node, _pool):
     command = ["node", PROGRAMS / "default_clients.cjs", str(node.port), STABLE]
     with Popen(command, env=javascript_environment(), stdin=PIPE, stdout=PIPE, text=True) as process:
 
-        def use(key):
-            print(key, file=process.stdin, flush=True)
+        def use(key, was_killed=False):
+            # node-redis queues commands for a lost connection, and fails them when it reloads its slot map.
+            print(f"{key} retry" if was_killed else key, file=process.stdin, flush=True)
             assert process.stdout.readline() == "done\n"
 
         try:
@@ -50,7 +51,7 @@ def python_clients(node, pool):
                 messages.append(message["data"])
         return messages[:-1]
 
-    def use(key):
+    def use(key, was_killed=False):
         value = b"%d" % next(values)
         assert client.set(key, value)
         until("the write to be read", lambda: reader.get(key) == value)
@@ -140,7 +141,7 @@ def test_moves_and_failovers_disturb_no_subscriber_or_reader_of_other_slots(clie
         cluster.wait_failover()
         cluster.heal()
         for key in (STABLE, MOVING, FAILING):
-            use(key)
+            use(key, was_killed=key == FAILING)
 
         assert before <= subscribers(home)
         home.admin.call("RPUSH", JOBS, *["job"] * blocked)

@@ -1,6 +1,7 @@
 // Uses node-redis and ioredis with default settings while the test moves slots and fails a primary over.
 // Arguments: a node's port, and a key that stays on that node. Each line of the standard input names a key; the
-// program then writes and reads that key with every client and answers with a line.
+// program then writes and reads that key with every client and answers with a line. If "retry" follows the key,
+// failed commands are repeated.
 const assert = require("node:assert");
 const readline = require("node:readline");
 const { setTimeout: sleep } = require("node:timers/promises");
@@ -50,11 +51,12 @@ async function main(port, stable) {
     return { ...library, name: open.name, received, popped: library.pop(`{${stable}}jobs`) };
   }));
   console.log("ready");
-  for await (const key of readline.createInterface({ input: process.stdin })) {
+  for await (const line of readline.createInterface({ input: process.stdin })) {
+    const [key, retry] = line.split(" ");
     for (const { name, client, reader } of libraries) {
       const value = `${name} ${Math.random()}`;
-      await client.set(key, value);
-      await until(async () => (await reader.get(key).catch(unlessRedirected)) === value);
+      await until(() => client.set(key, value).catch(retry ? console.error : assert.ifError));
+      await until(async () => (await reader.get(key).catch(retry ? console.error : unlessRedirected)) === value);
     }
     console.log("done");
   }
