@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from starling.testing import Cluster
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.common.slots import even_shares
 from starling.tools.admin.members.form import cluster_info
@@ -136,7 +137,7 @@ def test_replication_of_a_standalone_server_and_back(shell):
 
 
 def test_the_procedures_for_a_cluster(shell):
-    start, slots, epoch, meet, stop, replicate, pause, save, restart = lines_of("Replication of a cluster")
+    start, slots, epoch, meet, stop, replicate, fence, save, restart = lines_of("Replication of a cluster")
     shell.old_cluster()
     shell.likewise(start)
     for index, (first, last) in enumerate(even_shares(3)):
@@ -151,7 +152,9 @@ def test_the_procedures_for_a_cluster(shell):
     shell.likewise(replicate)
     for port in NEW:
         shell.wait(port, has("master_link_status", "up"))
-    shell.likewise(pause)
+    shell.run(fence)
+    for key in ("a", "b", "c"):  # One for each shard.
+        assert "NOREPLICAS" in shell.run(f"redis-cli -c -p 6000 SET {key} late")
     for old, new in zip(map(shell.client, OLD), NEW, strict=True):
         shell.wait(new, lambda it, old=old: has("slave_repl_offset", offset_of(old))(it))
     shell.likewise(save)
@@ -163,17 +166,50 @@ def test_the_procedures_for_a_cluster(shell):
     shell.wait(7003, has("master_link_status", "up"))
 
     shell.likewise("redis-cli -p 7000 FLUSHALL")
-    pause, backup, restore = lines_of("Backup and restore")
-    shell.likewise(pause)
+    fence, backup, restore = lines_of("Backup and restore")
+    shell.run(fence)
     shell.run(backup)
     assert "Restored and verified 60 keys" in shell.run(restore)
     assert_equal(shell.contents(*NEW), expected)
 
-    shell.likewise("redis-cli -p 6000 CLIENT UNPAUSE")
+    shell.run("starling config set 127.0.0.1:6000 min-replicas-to-write 0")
     shell.likewise("redis-cli -p 6000 FLUSHALL")
     for line in lines_of("Moving back"):
         shell.run(line)
     assert_equal(shell.contents(*OLD), expected)
+
+
+def test_an_unsharded_cluster_refuses_writes_throughout_its_move(starling, tmp_path, monkeypatch):
+    def run(line):
+        addresses = {"127.0.0.1:6000": old.entry().port, "127.0.0.1:7000": new.entry().port}
+        starling(*(f"127.0.0.1:{addresses[arg]}" if arg in addresses else arg for arg in line.split()[1:]))
+
+    def refuses_writes(node):
+        with pytest.raises(AdminError) as refusal:
+            node.admin.call("SET", "key", "late")
+        return "NOREPLICAS" in str(refusal.value)
+
+    monkeypatch.chdir(tmp_path)
+    fence, backup, restore = lines_of("Backup and restore")
+    # Write acks would answer NOREPLICAS too.
+    options = {"write_acks": 0, "node_timeout_ms": 3000}
+    with (
+        Cluster(unsharded=True, replicas=2, appendonly=True, **options) as old,
+        Cluster(replicas=0, **options) as new,
+    ):
+        primary = old.primary()
+        assert primary.admin.call_all([("SET", "key", "early"), ("WAIT", 2, 0)])[1] == 2
+        run(fence)
+        run(backup)
+        primary.kill()
+        until("a successor", lambda: any(refuses_writes(node) for node in old.nodes if node.is_running))
+        for node in old.nodes:
+            node.end()
+        for node in old.nodes:
+            node.start()
+        until("a primary after the restart", lambda: any(map(refuses_writes, old.nodes)))
+        run(f"{restore} --with-settings")
+        assert new.client().set("key", "new", get=True) == b"early"
 
 
 def offset_of(client):
