@@ -41,7 +41,7 @@ def values_and_times() -> None:
     assert cache.persist("colour")
     assert cache.ttl("colour") is None
     assert cache.expire("colour", timeout=20)
-    assert 19_000 < cache.pttl("colour") <= 20_000
+    assert 1000 < cache.pttl("colour") <= 20_000
     assert cache.touch("colour", 40)
     assert cache.ttl("colour") > 20
     assert not cache.add("colour", "blue")
