@@ -350,6 +350,14 @@ class World(Protocol):
     def open_append(self, name: str) -> AppendFile:
         """Opens a file for appending, and creates it durably if it does not exist. Raises OSError."""
 
+    def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> None:
+        """Runs blocking file work on a thread. Later, the event loop calls `done` with the exception that
+        `work` raised, or None.
+
+        `work` may use `files`, open_append() and its files, but no other state of the node. Jobs run in any
+        order, so nothing else may write or close a job's files until `done`. An exit does not wait for jobs.
+        """
+
     def log(self, line: str) -> None: ...
 
     def usage(self) -> Usage: ...

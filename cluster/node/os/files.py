@@ -76,6 +76,8 @@ class OsFiles:
     def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = False) -> None:
         path = _file(name)
         temporary = temporary_path(path, os.getpid())
+        if threading.current_thread() is not threading.main_thread():
+            temporary = path.with_name(f"temp-{os.getpid()}-{path.name}")
         try:
             if private:
                 # A mode that is set later would not shut out a reader that has opened the file by then.

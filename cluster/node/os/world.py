@@ -28,7 +28,7 @@ from starling.cluster.node.os import slabs
 from starling.cluster.node.os.acceptor import Acceptor
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.descriptors import RESERVE
-from starling.cluster.node.os.files import OsFiles
+from starling.cluster.node.os.files import OsFiles, run_in_thread
 from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, partial_file_remover
 from starling.cluster.node.os.memory import OsMemory, ResidentMemory
 from starling.cluster.node.os.oom_score import OomScore
@@ -479,6 +479,18 @@ class OsWorld:
 
     def open_append(self, name: str) -> OsAppendFile:
         return OsAppendFile(self.loop, name)
+
+    def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> None:
+        def run() -> None:
+            failure = None
+            try:
+                work()
+            except Exception as error:
+                failure = error
+            with contextlib.suppress(RuntimeError):  # The loop may have been closed.
+                self.loop.call_soon_threadsafe(done, failure)
+
+        run_in_thread(run)
 
     def log(self, line: str) -> None:
         # A node must keep running, and be able to shut down, even if the log's disk is full or its pipe is

@@ -69,8 +69,7 @@ class SimDisk:
 
     def check(self, call: str) -> None:
         """Blocks the node for as long as a system call takes, and raises its error if it fails."""
-        if self.delays(call):
-            self.block(call)
+        self.block(call)
         self.errors.check(call)
         if error := self.fault_error(call):
             raise error

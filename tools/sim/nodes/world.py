@@ -29,6 +29,7 @@ _FORK_CHUNK_US = 1000
 _SLOW_CHILD_US = 20_000
 _FAILED_CONNECT_US = 100
 _DISK_US = 20_000
+_THREAD_STEP_US = 50
 _LOOP_READINGS = 1000
 """A script that has read the clock this often at one instant is looping. Its time slices then take time."""
 _SCRIPT_SLICE_MS = 50
@@ -195,6 +196,10 @@ class ProcessEnded(BaseException):
     """Unwinds the stack of a simulated process that has aborted or lost power."""
 
 
+class _Thread(greenlet):
+    """A simulated thread, which waits for the disk without blocking its node."""
+
+
 class SimWorld:
     """The simulated operating system of one node process: its clock, sockets, files and forks.
 
@@ -296,7 +301,10 @@ class SimWorld:
     def _block(self, call: str) -> None:
         """Suspends the running callback in a system call, while the rest of the simulation continues."""
         blocked, callback, simulation = getcurrent(), self._blockable, self.simulation
-        if not callback or callback.parent is None:
+        if isinstance(blocked, _Thread):
+            self._block_thread(blocked, call)
+            return
+        if not callback or callback.parent is None or not self.disk.delays(call):
             return
 
         def wake() -> None:
@@ -311,6 +319,25 @@ class SimWorld:
         self.is_blocked = False
         if not self.alive:
             raise ProcessEnded
+
+    def _block_thread(self, thread: _Thread, call: str) -> None:
+        """Suspends a thread in a system call. Even on a healthy disk, other events can come in between."""
+        began_ms, delay_us = self.now_ms(), _THREAD_STEP_US
+        while self.alive:
+            self._wake_later(thread, delay_us)
+            assert thread.parent is not None
+            thread.parent.switch()
+            if self.alive and not (self._paused or self.disk.delays(call, self.now_ms() - began_ms)):
+                return
+            delay_us = _DISK_US
+        raise ProcessEnded
+
+    def _wake_later(self, thread: _Thread, delay_us: int) -> None:
+        def wake() -> None:
+            thread.parent = getcurrent()
+            thread.switch()
+
+        self.simulation.at(self.simulation.now_us + delay_us, self.host, "thread", wake)
 
     def _in_background(self, call: str, end: Callable[[], None], waited_us: int = 0) -> None:
         """Calls `end` once the disk has completed another thread's system call."""
@@ -362,7 +389,8 @@ class SimWorld:
         return self.simulation.now_us
 
     def stopwatch_ns(self) -> int:
-        if (current := getcurrent()).parent is not None and current is not self._blockable:
+        current = getcurrent()
+        if current.parent is not None and current is not self._blockable and type(current) is not _Thread:
             self._script_readings += 1
             if self._script_readings >= _LOOP_READINGS:
                 return self.simulation.now_us * 1000 + SLICE_NS
@@ -483,6 +511,22 @@ class SimWorld:
 
     def open_append(self, name: str) -> SimAppendFile:
         return SimAppendFile(self._in_background, self.disk, name)
+
+    def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> None:
+        def run() -> None:
+            failure = None
+            try:
+                if self.alive:
+                    work()
+            except ProcessEnded:
+                return
+            except Exception as error:
+                if not isinstance(error, RESOURCE_ERRORS) and not is_injected(error):
+                    raise
+                failure = error
+            self.later(0, "thread done", partial(done, failure))
+
+        self._wake_later(_Thread(run), _THREAD_STEP_US)
 
     def log(self, line: str) -> None:
         self.simulation.note(self.host, line)
