@@ -175,12 +175,8 @@ def check_slot(server: Server, request: Request) -> Reply:
     is_open = slot in core.migrating or slot in core.importing or slot in core.replicated_marks
     if is_open and not (on_channels or migrates):
         # Remove duplicates, so that a repeated key does not make this a multi-key request.
-        peek = server.databases[request.session.database].peek
         keys = list(dict.fromkeys(keys))
-        # A key whose MIGRATE had an unknown outcome (see in_doubt.py) is served here even if it is missing,
-        # because the target's copy may be stale.
-        in_doubt = server.slot_state.in_doubt.by_slot.get(slot, ())
-        missing = len([1 for key in keys if peek(key) is None and key not in in_doubt])
+        missing = count_missing(server, request.session, slot, keys)
     session = request.session
     error = core.route(
         slot,
@@ -199,6 +195,15 @@ def check_slot(server: Server, request: Request) -> Reply:
         # A script cannot wait halfway. It gets here only with a key that it has not declared.
         return HAND_OVER_STUCK if session.address == SCRIPT_ADDRESS else _await_hand_over(server)
     return PASS
+
+
+def count_missing(server: Server, session: Session, slot: int, keys: list[bytes]) -> int:
+    """Returns how many of these keys of a migrating or importing slot may be on the other node."""
+    peek = server.databases[session.database].peek
+    # A key whose MIGRATE had an unknown outcome (see in_doubt.py) is served here even if it is missing,
+    # because the target's copy may be stale.
+    in_doubt = server.slot_state.in_doubt.by_slot.get(slot, ())
+    return len([1 for key in keys if peek(key) is None and key not in in_doubt])
 
 
 def _routing_error(request: Request, error: str) -> Reply:

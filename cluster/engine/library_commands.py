@@ -87,9 +87,10 @@ def _check_write(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError 
         return None
     if key in server.in_transfer:
         return CommandError(KEY_MIGRATING)
-    if entry.writes:
+    running = server.scripting.running
+    if entry.writes or (running is not None and running.has_written):  # A script must not stop halfway.
         return None
-    if server.scripting.running is not None and server.scripting.running.is_read_only:
+    if running is not None and running.is_read_only:
         return CommandError("ERR Write commands are not allowed from read-only scripts.")
     request = checks.Request(server, ctx.session, ctx.argv, entry, [])
     request.flags |= {"write"}

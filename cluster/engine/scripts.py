@@ -18,6 +18,7 @@ from starling.cluster.engine.checks import Request
 from starling.cluster.engine.command_table import CommandEntry, CommandTable, merge_slots
 from starling.cluster.engine.executor import Executor
 from starling.cluster.engine.propagate import ALL, Propagation
+from starling.cluster.engine.script_view import ScriptView, write_error
 from starling.cluster.scripting.bridge import Bridge
 from starling.cluster.scripting.runtime import Script
 from starling.cluster.scripting.time_slices import YIELDED, TimeSlicer
@@ -50,6 +51,7 @@ _NOT_LOCAL = b"ERR Script attempted to access a non local key in a cluster node"
 _CONNECTED = ("monitor", "sync", "psync", "replconf", "shutdown", "reset", "client|tracking")
 _LOAD_NS_MAX = 500_000_000
 _ABANDONED = b"ERR Script aborted and its writes discarded, because this primary has been replaced"
+_REPLACED = b"ERR This primary was replaced while the script ran, so its writes may be lost"
 UNKNOWN = b"ERR Unknown Redis command called from script"
 
 
@@ -82,6 +84,7 @@ class ScriptCalls:
         self.protocol = 2
         self._server = server
         self._replication = server.replication
+        self._view: ScriptView | None = None
         self._serving_slots = server.core.serving if server.core is not None else bytearray()
         self._table = table
         self._hot = table.hot
@@ -124,7 +127,28 @@ class ScriptCalls:
         if reply is YIELDED:
             return LATER
         self._sliced_session = None
+        if self._view is not None:
+            self._unfreeze()
         return reply
+
+    def freeze(self) -> None:
+        """Hides later changes of the node's state from the running request's scripts, if it has any."""
+        if self._view is None and (self._sliced_session is not None or self._scripting.running is not None):
+            entry = self._table.find_propagated([b"SET"])
+            assert entry is not None
+            client = self._sliced_session or self._context.client
+            self._view = ScriptView(self._server, Request(self._server, client, [], entry, []))
+            self._serving_slots = self._view.serving
+
+    def _unfreeze(self) -> None:
+        core = self._server.core
+        self._view = None
+        self._serving_slots = core.serving if core is not None else bytearray()
+
+    def is_replaced(self) -> bool:
+        """Returns whether this primary is to become a replica as soon as the running script ends."""
+        core = self._server.core
+        return core is not None and core.me.is_replica and self._replication.primary is None
 
     def _start_sliced(self) -> Reply:
         assert self._request is not None and self._sliced_session is not None
@@ -133,7 +157,11 @@ class ScriptCalls:
 
     def _finish_sliced(self, reply: Reply) -> None:
         session, self._sliced_session = self._sliced_session, None
-        assert session is not None
+        assert session is not None and self._view is not None
+        has_written = session.write_offset != self._view.write_offset
+        self._unfreeze()
+        if has_written and reply is not LATER and self.is_replaced():
+            reply = ErrorReply(_REPLACED)
         if self._drop_data is not None:
             drop_data, self._drop_data = self._drop_data, None
             self._propagation.depth, self._propagation.pending = 0, []
@@ -247,6 +275,8 @@ class ScriptCalls:
         self._scripting.running = None
         self._propagation.targets = ALL
         self._context.argv = self._running.argv = []  # otherwise the last value would outlive its key
+        if self._view is not None and self._sliced_session is None:
+            self._unfreeze()
 
     def _run_nested(self, start: Callable[[], Reply]) -> Reply:
         """Calls `start` as part of the script that is already running, with the same ACL user and
@@ -271,6 +301,8 @@ class ScriptCalls:
                 raise CommandError("ERR Can not run script on cluster, 'no-cluster' flag is set.")
             session.slot = _SEVERAL_SLOTS
         is_stale = self._replication.primary is not None and not self._replication.link_up
+        if self._view is not None:
+            is_stale = self._view.is_stale
         if is_stale and not server.options.replica_serve_stale_data and not _declares(flags, "allow-stale"):
             raise CommandError(STALE)
         if reads_only and flags is not None and "no-writes" not in flags and session.kind is not Kind.PRIMARY:
@@ -338,7 +370,7 @@ class ScriptCalls:
         fast_path_allowed = (
             server.fast_path_allowed and not server.near_limit and self._replication.primary is None
         )
-        if not fast_path_allowed:
+        if not fast_path_allowed or (entry.writes and self._view is not None and not running.has_written):
             message = self._check_server_state(Request(server, self._session, argv, entry, []), running)
             if message is not None:
                 return message
@@ -358,19 +390,15 @@ class ScriptCalls:
         of memory. Once a script has written, a rejection would leave its work half done, so only the stale
         replica check still applies.
         """
-        if checks.check_stale_replica(self._server, request) is not None:
+        view = self._view
+        if (view is None or view.is_stale) and checks.check_stale_replica(self._server, request) is not None:
             return b"ERR Can not execute the command on a stale replica"
         if running.has_written:
             return None
         if request.entry.writes:
-            for check in (
-                checks.check_read_only_replica,
-                checks.check_disk_errors,
-                checks.check_min_replicas,
-            ):
-                message = check(self._server, request)
-                if type(message) is ErrorReply:
-                    return message
+            message = write_error(self._server, request) if view is None else view.write_error
+            if message is not None:
+                return message
         return checks.OOM if running.is_oom and "denyoom" in request.entry.flags else None
 
     def _check_slot(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
@@ -391,8 +419,9 @@ class ScriptCalls:
                 return None
             slot = max(slot, 0)
         if slot < 0 or not self._serving_slots[slot]:
-            message = checks.check_slot(server, Request(server, self._session, argv, entry, []))
-            if type(message) is ErrorReply:
+            request, view = Request(server, self._session, argv, entry, []), self._view
+            message = checks.check_slot(server, request)
+            if type(message) is ErrorReply and (view is None or not view.serves_open_slot(slot, request)):
                 return _REDIRECTS.get(message, _NOT_LOCAL)
         if running.may_cross_slots or slot == running.slot:
             return None
@@ -443,6 +472,7 @@ class ScriptCalls:
             return b"ERR FUNCTION LOAD timeout" if is_late else None
         may_yield = self._sliced_session is not None and self._drop_data is None
         if may_yield and self._slicer.slice_expired():
+            self.freeze()
             state = self._executor.suspend()
             self._slicer.yield_to_loop()
             self._executor.resume(state)

@@ -31,6 +31,9 @@ class ScriptRunner(Calls, Protocol):
         Raises CommandError if its declared `flags`, such as "no-cluster", forbid running it here.
         """
 
+    def freeze(self) -> None:
+        """Hides later changes of the node's state from the running request's scripts, if it has any."""
+
 
 class RunningScript:
     """The state of the script or function that is currently running.

@@ -91,6 +91,7 @@ class KeepAlive:
         now_ms = self._server.clock.now_ms
         try:
             if self._is_within_limit(busy_ms):
+                self._server.scripting.calls.freeze()
                 self._driver.run_while_busy(self._poll_bus)
         except Exception as error:
             self._world.report_error("the failure detector during a slow command", error)
