@@ -375,11 +375,22 @@ def check_loading(server: Server, request: Request) -> Reply:
     return ErrorReply(LOADING.encode())
 
 
+def check_data_usable(server: Server, request: Request) -> Reply:
+    """Keeps clients from taking dropped data for an empty data set, and from seeing half of a script."""
+    if not server.replication.data_discarded:
+        return PASS
+    if request.any("readonly") or request.any("write") or request.any("runs_scripts"):
+        return ErrorReply(b"MASTERDOWN This replica has no usable data until its full sync is complete.")
+    return PASS
+
+
 def check_busy_script(server: Server, request: Request) -> Reply:
     """Rejects a request with BUSY while a script has been running for longer than `busy-reply-threshold`."""
     running = server.scripting.running
     if running is None or not server.scripting.is_suspended or request.every("allow_busy"):
         return PASS
+    if request.entry.name == "psync" and len(request.argv) == 3 and server.core is not None:
+        return PASS  # A stuck primary needs a replica to hand over to. The backlog has none of the script.
     return ErrorReply(busy_error(running))
 
 
@@ -459,6 +470,7 @@ CHECKS: tuple[Check, ...] = (
     check_subscriber_mode,
     check_stale_replica,
     check_loading,
+    check_data_usable,
     check_busy_script,
     check_replica_access,
     check_hand_over,

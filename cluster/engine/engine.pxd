@@ -29,7 +29,7 @@ cdef class Engine:
     cdef public CommandTable _table
     cdef Propagation _propagation
     cdef Applier _applier, _replayer
-    cdef public ScriptCalls _script_calls
+    cdef public ScriptCalls script_calls
     cdef Eviction _eviction
     cdef dict _hot, _postponed
     cdef bytearray _serving_slots

@@ -78,9 +78,9 @@ class Engine:
         self._applier = Applier(server, executor.call_from_primary)
         self._replayer = Applier(server, executor.call_from_file)
         self._eviction = Eviction(server, propagation)
-        self._script_calls = ScriptCalls(server, self._table, propagation, executor, self.retry_postponed)
+        self.script_calls = ScriptCalls(server, self._table, propagation, executor, self.retry_postponed)
         self._cron = EngineCron(
-            server, self._eviction, propagation, self._unblocker, self._script_calls, self.retry_postponed
+            server, self._eviction, propagation, self._unblocker, self.script_calls, self.retry_postponed
         )
         self._sessions = sessions = Sessions(server, self._applier.session, self._forget_client)
 
@@ -88,8 +88,7 @@ class Engine:
         self.open_primary, self.close_primary = sessions.open_primary, sessions.close_primary
         self.run, self.is_nested = executor.call_from_exec, executor.is_nested
         self.close_client, self.unblock = executor.close_client, self._unblocker.unblock
-        self.hold_script, self.abandon_script = self._script_calls.hold, self._script_calls.abandon
-        self.run_script, self.when_idle = self._script_calls.run, self._script_calls.when_idle
+        self.run_script, self.when_idle = self.script_calls.run, self.script_calls.when_idle
         self.is_mid_request, self.after_request = executor.is_mid_request, executor.after_request
         self.tick = self._cron.tick
 
@@ -151,7 +150,7 @@ class Engine:
             if entry.is_denyoom:
                 server.memory.wrote(argv)
         if entry.runs_scripts:
-            return self._script_calls.serve(session, entry, argv)
+            return self.script_calls.serve(session, entry, argv)
         return self.executor.call(session, entry, argv)
 
     def _is_replica_read(self, session: Session, entry: CommandEntry) -> bool:
@@ -340,7 +339,7 @@ class Engine:
         if session.queue is not None and found.name not in UNQUEUED:
             return self._enqueue(session, argv)
         if request.any("runs_scripts"):
-            return self._script_calls.serve(session, found, argv)
+            return self.script_calls.serve(session, found, argv)
         return self.executor.call(session, found, argv)
 
     def _queued(self, session: Session) -> list[tuple[CommandEntry, list[bytes]]]:

@@ -27,7 +27,7 @@ cdef class ScriptCalls:
     cdef CommandTable _table
     cdef dict _hot
     cdef Propagation _propagation
-    cdef object _retry_postponed, _start, _finish, _drop_data, _view
+    cdef object _retry_postponed, _start, _finish, _on_abandoned, _view
     cdef Executor _executor
     cdef tuple _request
     cdef TimeSlicer _slicer

@@ -97,7 +97,7 @@ class ScriptCalls:
         """The client whose request is running in time slices."""
         self._request: tuple[CommandEntry, list[bytes]] | None = None
         self._start, self._finish = self._start_sliced, self._finish_sliced  # bound once, not per request
-        self._drop_data: Callable[[], None] | None = None
+        self._on_abandoned: Callable[[list[list[bytes]]], None] | None = None
         """Set while an abandoned request runs to its end."""
         self.hold = self._slicer.hold
         self._running = RunningScript()
@@ -150,6 +150,17 @@ class ScriptCalls:
         core = self._server.core
         return core is not None and core.me.is_replica and self._replication.primary is None
 
+    def is_in_writing_transaction(self) -> bool:
+        """Returns whether a kill of the running script could leave its transaction half applied."""
+        session, running = self._sliced_session, self._running
+        if session is None or running.is_read_only or self._replication.primary is not None:
+            return False
+        for argv in session.queue or ():
+            entry = self._table.find(argv)
+            if argv is not running.argv and entry is not None and (entry.writes or entry.runs_scripts):
+                return True
+        return False
+
     def _start_sliced(self) -> Reply:
         assert self._request is not None and self._sliced_session is not None
         (entry, argv), self._request = self._request, None
@@ -162,10 +173,11 @@ class ScriptCalls:
         self._unfreeze()
         if has_written and reply is not LATER and self.is_replaced():
             reply = ErrorReply(_REPLACED)
-        if self._drop_data is not None:
-            drop_data, self._drop_data = self._drop_data, None
+        if self._on_abandoned is not None:
+            on_abandoned, self._on_abandoned = self._on_abandoned, None
+            writes = [argv for _, argv, _ in self._propagation.pending]
             self._propagation.depth, self._propagation.pending = 0, []
-            drop_data()
+            on_abandoned(writes)
             reply = ErrorReply(_ABANDONED)
         if reply is not LATER:  # EXEC may still wait for its shared changes.
             session.finish(reply)
@@ -174,11 +186,11 @@ class ScriptCalls:
             call()
         self._retry_postponed()
 
-    def abandon(self, drop_data: Callable[[], None]) -> None:
+    def abandon(self, on_abandoned: Callable[[list[list[bytes]]], None]) -> None:
         """Kills the suspended script, and propagates no write of its request, which may be a transaction.
-        `drop_data` is called before any client can see those writes.
+        `on_abandoned` receives those writes before any client can see them.
         """
-        self._drop_data = drop_data
+        self._on_abandoned = on_abandoned
 
     def when_idle(self, call: Callable[[], object]) -> None:
         """Calls `call` now or, if a long script has yielded to the event loop, once that script has finished.
@@ -470,15 +482,15 @@ class ScriptCalls:
         if running is None:
             is_late = self._server.clock.stopwatch_ns() - self._load_began_ns > _LOAD_NS_MAX
             return b"ERR FUNCTION LOAD timeout" if is_late else None
-        may_yield = self._sliced_session is not None and self._drop_data is None
+        may_yield = self._sliced_session is not None and self._on_abandoned is None
         if may_yield and self._slicer.slice_expired():
             self.freeze()
             state = self._executor.suspend()
             self._slicer.yield_to_loop()
             self._executor.resume(state)
-            if self._drop_data is not None:
+            if self._on_abandoned is not None:
                 self._propagation.depth += 1  # A nested call neither propagates nor wakes blocked clients.
-        if self._drop_data is not None:
+        if self._on_abandoned is not None:
             running.killed = _ABANDONED
         return running.killed
 

@@ -335,8 +335,8 @@ class PrimaryLink:
 
     def _on_pong(self, line: bytes) -> None:
         tolerated = (b"+", b"-NOAUTH", b"-NOPERM", b"-ERR operation not permitted")
-        # A cluster primary with a failed disk needs a replica to hand over to.
-        is_sick = self._options.cluster_enabled and line.startswith(b"-MISCONF")
+        # A cluster primary with a failed disk or a stuck script needs a replica to hand over to.
+        is_sick = self._options.cluster_enabled and line.startswith((b"-MISCONF", b"-BUSY"))
         if not (line.startswith(tolerated) or is_sick):
             raise PsyncError(f"Error reply to PING from master: '{line.decode('latin-1')}'")
         self._log("notice", "Master replied to PING, replication can continue...")

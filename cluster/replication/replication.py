@@ -114,7 +114,8 @@ class Replication:
     data_generation     the number of times that a full sync has replaced all data
     failover_state      the progress of a FAILOVER command (master_failover_state)
     synced_offset       the offset up to which our AOF is fsynced; -1 unless the AOF keeps up with our data
-    data_discarded      our data was flushed for a full sync that has not completed
+    data_discarded      our data was flushed for a full sync that has not completed, or has partial writes
+    has_partial_writes  our data includes half of a script, and is kept only in case no better copy is left
     is_behind           our data was loaded from a file, and may lack writes that we acknowledged later
     """
 
@@ -127,7 +128,7 @@ class Replication:
         self.offset2 = -1
         self.synced_offset = -1
         self.failover_state = NO_FAILOVER
-        self.data_discarded = False
+        self.data_discarded = self.has_partial_writes = False
         self._catches_up_at = 0
         self.node_id = self.primary_id = ""
         self.describe_data: Callable[[], bytes] = lambda: b""
@@ -445,7 +446,7 @@ class Replication:
         self.written_offset = self.offset
         self._record_ancestor()
         self.primary = self.pinned = None
-        self.data_discarded = False
+        self.data_discarded = self.has_partial_writes = False
         self._catches_up_at = 0
         self.link = LinkStatus()
         self.id2, self.offset2 = self.id, self.offset + 1
@@ -469,6 +470,7 @@ class Replication:
 
     def _data_replaced(self) -> None:
         self.ancestors, self.pinned, self.written_offset = (), None, self.offset
+        self.has_partial_writes = False
         self.data_generation += 1
         self.synced_offset = -1
         self.divergence.clear()
@@ -539,6 +541,15 @@ class Replication:
         self._data_replaced()
         self._outgoing.clear()
         self.backlog = Backlog(self._options.repl_backlog_size, 1)
+
+    def keep_partial_writes(self) -> None:
+        """Records that our data has writes which are in no stream or file. Its position stays known, so that
+        a primary which restarts with older data does not overwrite it.
+        """
+        self.change_replication_id()
+        self.data_discarded = self.has_partial_writes = True
+        self.data_generation += 1
+        self.synced_offset = -1
 
     def change_replication_id(self) -> None:
         """Takes a new ID and clears `master_replid2`, so that every replica's next PSYNC is a full sync."""

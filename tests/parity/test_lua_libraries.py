@@ -464,7 +464,7 @@ def test_odd_values_raised_and_returned(oracle: Oracle, script: str) -> None:
 @pytest.mark.parametrize("body", ["error('again')", "while true do end"])
 def test_the_metamethod_of_an_error_can_fail_or_be_killed(body: str, monkeypatch: pytest.MonkeyPatch) -> None:
     local = Local()
-    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: b"ERR enough")
+    monkeypatch.setattr(local.engine.script_calls, "yield_to_loop", lambda: b"ERR enough")
     reply = local.raw("EVAL", f"error(setmetatable({{}}, {{__index = function() {body} end}}))", 0)
     assert reply.startswith(b"-ERR enough" if "while" in body else b"-ERR unknown error")
     assert local.call("EVAL", "return 1", 0) == 1

@@ -106,7 +106,9 @@ class StepDown:
 
     def _is_better(self, replica: Peer) -> bool:
         is_wanted = self._is_unfit() or replica.node_id in self._passed_over()
-        is_well = replica.health is NodeHealth.OK and not replica.is_loading
+        # A stuck primary serves nothing, so a replica on probation cannot be worse.
+        is_stuck = self._state.me.health is NodeHealth.SCRIPT_STUCK
+        is_well = (is_stuck or replica.health is NodeHealth.OK) and not replica.is_loading
         return is_wanted and is_well and preference(replica) < preference(self._state.me)
 
     def _has_enough_voters(self) -> bool:

@@ -106,9 +106,14 @@ class NodeCoreHost:
         failover election and how it ranks among the replicas.
         """
         replication = self._server.replication
-        divergence = replication.divergence
+        divergence, stuck = replication.divergence, self._stuck_scripts
+        # A successor needs no PING from a stuck primary, which gets a full sync anyway.
+        offset = replication.data_offset if stuck.may_abandon else replication.offset
+        if divergence.error or replication.data_discarded:
+            offset = divergence.good_offset if divergence.error else 0
+        ready = (each for each in replication.replicas if each.is_online or stuck.needs_no_sync(each))
         return ReplicationStatus(
-            offset=divergence.good_offset if divergence.error else replication.offset,
+            offset=offset,
             diverged=bool(divergence.error),
             # A replica that lacks data it once acknowledged must not be promoted.
             link_up=replication.link_up and not replication.is_behind,
@@ -119,12 +124,14 @@ class NodeCoreHost:
             primary_is_comparing=replication.link.is_comparing,
             has_keys=bool(self._server.stored_count()),
             health=self._server.health,
-            online_replicas=tuple(each.node_id for each in replication.replicas if each.is_online),
+            online_replicas=tuple(each.node_id for each in ready),
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:
         """Starts replicating from `primary`, or promotes this node if it is None."""
         self.on_serving_changed()
+        if primary is None:
+            self._engine.when_idle(self._stuck_scripts.promoted)
         self._engine.when_idle(lambda: self._control.replicate_from(primary))
         if primary is None:
             self._engine.when_idle(self._stray_keys.promoted)

@@ -52,6 +52,8 @@ class HealthCheck:
         timeout_ms = server.options.cluster_node_timeout
         if node.stuck_scripts.is_stuck:
             return NodeHealth.SCRIPT_STUCK, "a script has run for longer than cluster-script-timeout-ms"
+        if server.replication.has_partial_writes:
+            return NodeHealth.SCRIPT_STUCK, "its data has the partial writes of a script until a full sync"
         if error := server.aof_buffer.error or node.aof_rewriter.first_base_error:
             return NodeHealth.AOF_FAILED, f"the AOF cannot be written ({error})"
         if server.save_failed:

@@ -91,5 +91,6 @@ def describe_data(server: Server) -> DataReport:
     if is_diverged:
         # A diverged replica keeps applying the stream, so it may have more data than a restarted primary.
         position = Position(position.id, replication.written_offset, position.ancestors)
+    is_diverged = is_diverged or replication.has_partial_writes
     is_durable = server.options.appendonly and server.options.appendfsync == "always"
     return DataReport(position, Content.KEYS if slots else content, is_live, is_diverged, is_durable)

@@ -138,6 +138,8 @@ class SyncSender:
             return False
         if not all(each.replica.supports_eof for each in waiting):
             return False  # The delay applies only to a diskless sync.
+        if any(each.replica.data is not None and each.replica.data.is_diverged for each in waiting):
+            return False  # What has damaged that copy may hit ours next.
         waited_ms = self._host.world.unix_ms() - min(each.progress_ms for each in waiting)
         return waited_ms < options.repl_diskless_sync_delay * 1000
 

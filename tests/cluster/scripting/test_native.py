@@ -106,7 +106,7 @@ def test_deep_values_are_left_to_lua(depth: int) -> None:
 )
 def test_a_script_can_be_killed_inside_a_c_function(work: str, monkeypatch: pytest.MonkeyPatch) -> None:
     local = Local()
-    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: b"ERR enough")
+    monkeypatch.setattr(local.engine.script_calls, "yield_to_loop", lambda: b"ERR enough")
     reply = local.call("EVAL", work, 0)
     assert type(reply) is ErrorReply and reply.startswith(b"ERR enough")
     assert local.call("EVAL", "return cjson.encode({1})", 0) == b"[1]"

@@ -87,7 +87,7 @@ def test_lua_garbage_is_collected_while_no_script_runs() -> None:
 
 def test_short_coroutines_cannot_evade_the_instruction_hook(monkeypatch: pytest.MonkeyPatch) -> None:
     local = Local()
-    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: b"ERR enough")
+    monkeypatch.setattr(local.engine.script_calls, "yield_to_loop", lambda: b"ERR enough")
     script = "for i = 1, 100 do coroutine.wrap(function() for i = 1, 5000 do end end)() end"
     reply = local.call("EVAL", script, 0)
     assert type(reply) is ErrorReply and reply.startswith(b"ERR enough")
@@ -102,7 +102,7 @@ def test_killing_a_script_at_any_instruction_does_not_affect_the_next(
     monkeypatch.setattr(runtime, "HOOK_STEPS", 1)
     local = Local()
     kill_reasons: Iterator[bytes | None] = repeat(None)
-    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: next(kill_reasons))
+    monkeypatch.setattr(local.engine.script_calls, "yield_to_loop", lambda: next(kill_reasons))
     assert local.call("EVAL", "return 5", 0) == 5
     script = """
     local made = coroutine.wrap(function() return {{1, 2}, {pcall(error, 'x')}} end)()
@@ -129,11 +129,11 @@ def test_an_internal_error_reaches_the_script_as_a_string(monkeypatch: pytest.Mo
     def fail(_argv: list[bytes]) -> None:
         raise RuntimeError("ours")
 
-    monkeypatch.setattr(local.engine._script_calls, "call", fail)
+    monkeypatch.setattr(local.engine.script_calls, "call", fail)
     script = "local ok, e = pcall(redis.call, 'get', 'a') return {type(e), tostring(e)}"
     assert local.call("EVAL", script, 0) == [b"string", b"ERR internal error"]
     assert "RuntimeError: ours" in local.host.lines[-1][1]
-    monkeypatch.setattr(local.engine._script_calls, "log", fail)
+    monkeypatch.setattr(local.engine.script_calls, "log", fail)
     reply = local.call("EVAL", "redis.log(redis.LOG_WARNING, 'x')", 0)
     assert bytes(reply).startswith(b"ERR internal error script:")  # type: ignore[arg-type]
     assert "in a script:\nTraceback" in local.host.lines[-1][1]

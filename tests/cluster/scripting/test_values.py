@@ -44,7 +44,7 @@ def test_an_exponentially_large_reply_is_rejected(monkeypatch: pytest.MonkeyPatc
 
 def test_a_script_can_be_killed_while_its_reply_is_converted(monkeypatch: pytest.MonkeyPatch) -> None:
     local = Local()
-    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: b"ERR enough")
+    monkeypatch.setattr(local.engine.script_calls, "yield_to_loop", lambda: b"ERR enough")
     reply = local.call("EVAL", "local t = {1} for i = 1, 15 do t = {t, t} end return t", 0)
     assert reply == ErrorReply(b"ERR enough")
 
