@@ -60,6 +60,9 @@ class Capability(IntFlag):
     STREAMED_PUBLISH = 1 << 11
     """The node skips PUBLISH and SPUBLISH in its primary's replication stream."""
 
+    UNSTORED_SETTINGS = 1 << 12
+    """The node applies and passes on shared directives that failing disks could not store."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))

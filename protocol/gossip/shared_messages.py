@@ -1,6 +1,6 @@
 """The cluster bus messages for the shared state, with their wire formats. They need Capability.SHARED_STATE.
 
-Entries travel only in the `encrypted` fields, under the public `key` that the receiver has sent.
+Secrets travel only in the `encrypted` fields, under the public `key` that the receiver has sent.
 """
 
 from __future__ import annotations
@@ -10,7 +10,18 @@ from typing import ClassVar, Final
 
 from starling.protocol.gossip.autopilot_messages import WITNESS, AutopilotMessage, Witness
 from starling.protocol.gossip.autopilot_state import NO_STAMP, STAMP, Stamp
-from starling.protocol.gossip.fields import BYTES, TEXT, U32, U64, VERSION, Layout, enumeration, many, record
+from starling.protocol.gossip.fields import (
+    BYTES,
+    FLAG,
+    TEXT,
+    U32,
+    U64,
+    VERSION,
+    Layout,
+    enumeration,
+    many,
+    record,
+)
 from starling.protocol.values import value
 
 NAMED_MAX: Final = 64
@@ -99,6 +110,20 @@ class EditReply(AutopilotMessage):
     key: bytes = b""
 
 
+@value
+class UnstoredSettings(AutopilotMessage):
+    """The sender's directives that are in force but not stored. Needs Capability.UNSTORED_SETTINGS.
+
+    It promises nothing about the sender's files, so it never waits for a save. The receiver of a request
+    tests its disk, and replies with its own `entries`.
+    """
+
+    kind: ClassVar[str] = "unstored"
+    entries: bytes
+    is_request: bool
+    disk_fails: bool
+
+
 _POSITION = {"term": VERSION, "stamp": STAMP, "since": VERSION, "offset": U32}
 
 SHARED_LAYOUTS: Final = {
@@ -130,6 +155,9 @@ SHARED_LAYOUTS: Final = {
             "unconfirmed": many(record(Unconfirmed, {"address": TEXT, "error": TEXT}), NAMED_MAX),
             "key": BYTES,
         },
+    ),
+    100: Layout(
+        UnstoredSettings, {"term": VERSION, "entries": BYTES, "is_request": FLAG, "disk_fails": FLAG}
     ),
 }
 """The layouts by wire number, which codec.py adds to its own."""

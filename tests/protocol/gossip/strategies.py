@@ -89,6 +89,7 @@ autopilot_messages = st.one_of(
     st.builds(shared.StampReply, *header, u64, witnesses, u32, stamps, versions, versions, stamps),
     st.builds(shared.ChunkRequest, *header, stamps, versions, u32, st.binary(max_size=32)),
     st.builds(shared.Chunk, *header, stamps, versions, u32, st.binary(max_size=80)),
+    st.builds(shared.UnstoredSettings, *header, st.binary(max_size=80), st.booleans(), st.booleans()),
     st.builds(shared.EditRequest, *header, u64, st.binary(max_size=80)),
     st.builds(shared.EditReply, *header, u64, st.sampled_from(shared.EditOutcome), stamps, texts),
     st.builds(
