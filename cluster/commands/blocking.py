@@ -50,7 +50,7 @@ _EXACT_DIGITS = 15
 
 
 def timeout_s(ctx: Context, text: bytes) -> int:
-    """Converts a timeout in seconds to a deadline in Unix milliseconds (0: never). Raises CommandError."""
+    """Converts a timeout in seconds to a monotonic deadline (0: never). Raises CommandError."""
     if len(text) <= _EXACT_DIGITS and text.isdigit() and (len(text) == 1 or text[0] != ord("0")):
         return _deadline(ctx, 1000 * int64(text))
     number = long_double(text, NOT_A_FLOAT_TIMEOUT)
@@ -65,18 +65,16 @@ def timeout_s(ctx: Context, text: bytes) -> int:
 
 
 def timeout_ms(ctx: Context, text: bytes) -> int:
-    """Converts a timeout in milliseconds to a deadline in Unix milliseconds (0: never). Raises
-    CommandError.
-    """
+    """Converts a timeout in milliseconds to a monotonic deadline (0: never). Raises CommandError."""
     return _deadline(ctx, int64(text, NOT_AN_INTEGER_TIMEOUT))
 
 
 def _deadline(ctx: Context, left_ms: int) -> int:
     if left_ms < 0:
         raise CommandError(NEGATIVE_TIMEOUT)
-    if left_ms > _INT64_MAX - ctx.clock.now_ms:
+    if left_ms > _INT64_MAX - ctx.clock.monotonic_ms():
         raise CommandError(TIMEOUT_OUT_OF_RANGE)
-    return ctx.clock.now_ms + left_ms if left_ms else 0
+    return ctx.clock.monotonic_ms() + left_ms if left_ms else 0
 
 
 def wait_for(

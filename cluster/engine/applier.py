@@ -115,4 +115,4 @@ class Applier:
         # A writable replica differs from its primary on purpose. Redis before 7.0 can replicate a script
         # that failed on the primary as well.
         if is_unknown or (server.options.replica_read_only and argv[0].upper() != b"EVAL"):
-            server.replication.apply_failed(error, server.clock.now_ms, is_unknown_command=is_unknown)
+            server.replication.apply_failed(error, server.clock.monotonic_ms(), is_unknown_command=is_unknown)

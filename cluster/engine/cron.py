@@ -55,7 +55,7 @@ class EngineCron:
             return
         # Each step runs even if an earlier one raises. ExitStack calls them from the last to the first.
         with ExitStack() as steps:
-            steps.callback(server.statistics.sample, server.clock.now_ms)
+            steps.callback(server.statistics.sample, server.clock.monotonic_ms())
             steps.callback(self._free_unused_memory)
             steps.callback(self._tick_waiters)
             steps.callback(self._start_cycle)

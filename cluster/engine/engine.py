@@ -169,7 +169,11 @@ class Engine:
         if not server.read_fast_path_allowed or server.refuses_writes:
             return False
         # Only min-replicas-to-write is left. Its outcome depends on the time, so no flag can hold it.
-        return self._replication.good_replicas(self._clock.now_ms) >= server.options.min_replicas_to_write > 0
+        return (
+            self._replication.good_replicas(self._clock.monotonic_ms())
+            >= server.options.min_replicas_to_write
+            > 0
+        )
 
     def _serve_in_transaction(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """Serves a request of a client that is inside MULTI. Where the pre-execution checks can safely be
@@ -188,7 +192,7 @@ class Engine:
         if server.near_limit and entry.is_denyoom:
             server.memory.wrote(argv)
         session.last_command = entry.name
-        session.last_interaction_ms = self._clock.now_ms
+        session.last_interaction_ms = self._clock.monotonic_ms()
         return self._enqueue(session, argv)
 
     def _may_run_queue(self, session: Session) -> bool:
@@ -301,7 +305,7 @@ class Engine:
         it.
         """
         session.last_command, session.slot = "NULL", _NO_KEYS
-        session.last_interaction_ms = self._server.clock.now_ms
+        session.last_interaction_ms = self._server.clock.monotonic_ms()
         is_sentinel = session.origin.is_sentinel
         entry = (self._sentinel_table if is_sentinel else self._table).get(argv[0])
         if entry is None:

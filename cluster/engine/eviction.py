@@ -131,7 +131,7 @@ class Eviction:
                 memory.recount()
                 over = memory.limited_bytes() - limit_bytes
         if (over > 0) != bool(server.statistics.memory_exceeded_since_ms):
-            server.statistics.exceeds_memory(over > 0, server.clock.now_ms)
+            server.statistics.exceeds_memory(over > 0, server.clock.monotonic_ms())
         self._headroom_bytes = min(-over, ESTIMATED_BYTES_MIN)
         self._headroom_until_ns, self._headroom_maxmemory = memory.cached_until_ns, limit_bytes
         return over <= 0 or self.has_more or is_paused or self._awaits_hand_over()
@@ -191,7 +191,7 @@ class Eviction:
         command = b"UNLINK" if options.lazyfree_lazy_eviction else b"DEL"
         propagates = server.propagates()
         freed = size = count = 0
-        self._evictor.begin(server.clock.now_ms)
+        self._evictor.begin(server.clock.monotonic_ms())
         # The target of a hand-over gets no more deletions, so an evicted key would come back there.
         self._evictor.spared_slots = self._held_slots() if server.slot_state.holds_writes else 0
         while (freed < over or freed + size <= wanted) and count < limit:

@@ -32,7 +32,7 @@ shown. Commands such as EVAL are shown before they run instead, so that a script
 that it calls.
 """
 
-_SavedRequest = tuple[int, Session | None, list[tuple[int, list[bytes], int]], int]
+_SavedRequest = tuple[int, Session | None, list[tuple[int, list[bytes], int]], tuple[int, int]]
 """The state saved while a request's script has yielded to the event loop: the call nesting depth, the client,
 the writes not yet propagated, and the request's start time.
 """
@@ -68,7 +68,7 @@ class Executor:
         context: Context = session.context
         context.argv = argv
         session.last_command = entry.name
-        session.last_interaction_ms = self._clock.now_ms
+        session.last_interaction_ms = self._clock.monotonic_ms()
         self._serving = session
         dirty = server.dirty
         reply: Reply
@@ -282,7 +282,7 @@ class Executor:
 
     def suspend(self) -> _SavedRequest:
         """Sets the request aside while its script yields to other clients. Returns the state for resume()."""
-        state = (self._propagation.depth, self._serving, self._propagation.pending, self._server.clock.now_ms)
+        state = (self._propagation.depth, self._serving, self._propagation.pending, self._clock.save())
         self._propagation.depth, self._serving, self._propagation.pending = 0, None, []
         self._server.scripting.is_suspended = True
         self._server.refresh()
@@ -292,7 +292,8 @@ class Executor:
         """Restores the request state that suspend() saved when a script yielded to the event loop. That
         includes the request's start time, so that no key expires during a script.
         """
-        self._propagation.depth, self._serving, self._propagation.pending, self._server.clock.now_ms = state
+        self._propagation.depth, self._serving, self._propagation.pending, times = state
+        self._clock.restore(times)
         self._server.scripting.is_suspended = False
         self._server.refresh()
 

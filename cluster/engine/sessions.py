@@ -30,7 +30,7 @@ class Sessions:
     ) -> Session:
         """Creates and registers the session of a new client."""
         server = self._server
-        session = Session(self._new_id(), address, local_address, deliver, close, server.clock.now_ms)
+        session = Session(self._new_id(), address, local_address, deliver, close, server.clock.monotonic_ms())
         session.last_interaction_ms = session.created_ms
         session.context = Context(server, session)
         server.authenticate_as_default(session)
@@ -55,7 +55,7 @@ class Sessions:
 
         As in Redis, the client keeps its ID across a partial resync.
         """
-        session, now_ms = self._primary, self._server.clock.now_ms
+        session, now_ms = self._primary, self._server.clock.monotonic_ms()
         session.address, session.local_address, session.close = address, local_address, close
         if not session.id:
             session.id, session.created_ms = self._new_id(), now_ms

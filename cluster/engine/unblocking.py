@@ -65,7 +65,7 @@ class Unblocker:
         session = waiter.session
         refusal = self._check_again(waiter)
         if refusal is LATER:
-            self._waiters.touch_at(db_key, self._server.clock.now_ms)
+            self._waiters.touch_at(db_key, 0)
         elif refusal is not PASS:
             self._server.statistics.of(session.last_command).rejected_calls += 1
             session.rejection = refusal
@@ -112,7 +112,7 @@ class Unblocker:
 
     def expire(self) -> None:
         """Unblocks the clients whose timeout has passed."""
-        for waiter in self._waiters.due(self._server.clock.now_ms):
+        for waiter in self._waiters.due(self._server.clock.monotonic_ms()):
             self.end(waiter, waiter.timeout_reply())
 
     def unblock(self, session: Session, error: ErrorReply | None) -> bool:

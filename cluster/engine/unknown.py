@@ -29,7 +29,7 @@ def unknown_command(server: Server, session: Session, argv: Sequence[bytes]) -> 
 
 def _warn_of_http(server: Server, session: Session) -> None:
     """Logs at most once a minute, because the request needs no password."""
-    minute = server.clock.now_ms // 60_000
+    minute = server.clock.monotonic_ms() // 60_000
     if minute != server.statistics.http_warning_minute:
         server.statistics.http_warning_minute = minute
         server.host.log(

@@ -21,7 +21,7 @@ class Divergence:
     repairs its data.
 
     `error` describes the first command that failed, and is empty while the data is consistent. `good_offset`
-    is a replication offset before that command. Times are Unix milliseconds.
+    is a replication offset before that command. Times are monotonic.
     """
 
     def __init__(self) -> None:

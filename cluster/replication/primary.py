@@ -23,7 +23,7 @@ RDB_PARTS = frozenset((DATA, FUNCTIONS))
 
 @dataclass(eq=False, slots=True)
 class Replica:
-    """The primary's record of one connected replica. Times are Unix milliseconds.
+    """The primary's record of one connected replica. Times are monotonic.
 
     - `host` is the connection's source address. `announced_host` and `port` come from REPLCONF.
     - `ack_offset` is the offset that the replica has reported as applied. `synced_offset` is the offset that

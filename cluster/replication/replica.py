@@ -161,7 +161,7 @@ class PrimaryLink:
     """A replica's state machine for one connection to its primary: handshake, full or partial sync, then the
     command stream. It does no I/O; take_effects() returns what the caller must do.
 
-    Each connection attempt uses a new instance. Times are Unix milliseconds. `member_login()` returns the
+    Each connection attempt uses a new instance. Times are monotonic. `member_login()` returns the
     AUTH request for a member of our cluster, if there is one.
     """
 

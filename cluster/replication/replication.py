@@ -57,7 +57,7 @@ SYNC_BUFFER_BYTES_MIN = 64 << 20
 
 @dataclass(slots=True)
 class LinkStatus:
-    """The state of the link to our primary, as reported by ROLE and INFO. Times are Unix milliseconds, 0 for
+    """The state of the link to our primary, as reported by ROLE and INFO. Times are monotonic, 0 for
     never.
 
     - `sync_total_bytes` is -1 before the snapshot begins, and 0 if its length is not known in advance.
@@ -97,7 +97,7 @@ class LinkStatus:
 
 
 class Replication:
-    """A node's replication state, both as a primary and as a replica. Times are Unix milliseconds.
+    """A node's replication state, both as a primary and as a replica. Times are monotonic.
 
     id                  the replication ID, 40 hex characters
     id2, offset2        the previous ID, and the first offset for which it is not valid (-1 if there is none)

@@ -83,6 +83,7 @@ def log_denial(
         name,
         username.encode(errors="surrogateescape"),
         describe(session.context, session).rstrip(b"\n"),
+        server.clock.monotonic_ms(),
         server.clock.now_ms,
     )
     server.acl_log.add(entry, server.options.acllog_max_len)

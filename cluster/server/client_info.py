@@ -33,7 +33,7 @@ class ClientCounts:
 
 def describe(ctx: Context, session: Session) -> bytes:
     """Returns the client's line in CLIENT LIST, including the newline."""
-    now_ms = ctx.clock.now_ms
+    now_ms = ctx.clock.monotonic_ms()
     age_s = max(0, now_ms - session.created_ms) // 1000
     idle_s = max(0, now_ms - session.last_interaction_ms) // 1000
     queued = -1 if session.queue is None else len(session.queue)

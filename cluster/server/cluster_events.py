@@ -81,4 +81,6 @@ class ClusterEvents:
 def _can_merge(last: EventRecord, event: ClusterEvent, now_ms: int) -> bool:
     before = last.event
     same_nodes = (before.node_id, before.other_id) == (event.node_id, event.other_id)
-    return before.kind == event.kind == "slots" and same_nodes and now_ms - last.until_ms <= MERGE_WINDOW_MS
+    return (
+        before.kind == event.kind == "slots" and same_nodes and 0 <= now_ms - last.until_ms <= MERGE_WINDOW_MS
+    )

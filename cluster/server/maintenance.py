@@ -93,8 +93,7 @@ class MaintenanceNotifications:
             return
         is_exporting = bool(self._exports) and self._has_audience
         has_ended = bool(self._relaxed) and not is_exporting
-        # The wall clock may step back, so the distance counts in both directions.
-        is_due = has_ended or abs(self._clock.now_ms - self._sent_ms) >= INTERVAL_MS
+        is_due = has_ended or self._clock.monotonic_ms() - self._sent_ms >= INTERVAL_MS
         moves = self._take_moves(self._core) if is_due else []
         if moves or has_ended:
             self._send_migrated(self._core, moves)
@@ -114,7 +113,7 @@ class MaintenanceNotifications:
 
     def _send_migrated(self, core: Core, moves: list[_Move]) -> None:
         if moves:
-            self._sent_ms = self._clock.now_ms
+            self._sent_ms = self._clock.monotonic_ms()
         texts = [_ranges_text(slots) for _, _, slots in moves]
         # Every node must give a move the same number, so that a client handles it once.
         epoch = max((target.config_epoch for _, target, _ in moves), default=core.current_epoch)

@@ -482,7 +482,7 @@ class Server:
             self.events.notify(database, b"new", key)
 
     def pause(self, reason: str, until_ms: int, *, everything: bool) -> None:
-        """Pauses clients until the Unix time `until_ms`: all requests if `everything` is set, otherwise only
+        """Pauses clients until `until_ms` (monotonic): all requests if `everything` is set, otherwise only
         writes. Pauses with different values of `reason` ("client", "failover", "shutdown") are independent.
         """
         self._pauses[reason] = (everything, until_ms)
@@ -496,7 +496,7 @@ class Server:
     def extend_pause(self, reason: str, until_ms: int, *, everything: bool) -> None:
         """Like pause(), but never shortens or weakens an existing pause that has the same reason."""
         everything_before, before_ms = self._pauses.get(reason, (False, 0))
-        if before_ms > self.clock.now_ms:
+        if before_ms > self.clock.monotonic_ms():
             everything, until_ms = everything or everything_before, max(until_ms, before_ms)
         self.pause(reason, until_ms, everything=everything)
 
@@ -516,7 +516,7 @@ class Server:
         """
         if not self._pauses:
             return False
-        now_ms = self.clock.now_ms
+        now_ms = self.clock.monotonic_ms()
         if any(until_ms <= now_ms for _, until_ms in self._pauses.values()):
             # Expiry must resume with the writes. Otherwise they would replace expired keys without a DEL.
             self.refresh()
@@ -564,7 +564,7 @@ class Server:
           extend its TTL.
         - During `starling import`, for the same reason.
         """
-        now_ms = self.clock.now_ms
+        now_ms = self.clock.monotonic_ms()
         self._pauses = {why: pause for why, pause in self._pauses.items() if pause[1] > now_ms}
         options = self.options
         self.near_limit = (

@@ -36,7 +36,7 @@ class Waiter:
     while the key holds a value of that class; otherwise it is called on every change, including deletion.
     With `wants_new`, it is called only when the key has been added.
 
-    `timeout_reply()` returns the reply to send at `deadline_ms`, which is Unix milliseconds or 0 for no
+    `timeout_reply()` returns the reply to send at `deadline_ms`, which is a monotonic time or 0 for no
     timeout. `argv` is the blocked request, `asking` whether it followed ASKING, and `spent_ns` its execution
     time so far.
     """

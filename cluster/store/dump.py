@@ -345,7 +345,7 @@ class Loader:
             printable = key[:128].decode(errors="replace")
             raise CorruptFile(self.offset, f"RDB has duplicated key '{printable}' in DB {part.database}")
         if part.idle_s is not None:
-            database.set_access(key, database.clock.now_ms - part.idle_s * 1000)
+            database.set_access(key, database.clock.monotonic_ms() - part.idle_s * 1000)
         if part.frequency is not None:
             database.set_frequency(key, part.frequency)
         self.keys_loaded += 1

@@ -54,5 +54,5 @@ def configure_lfu_counting(database: Keyspace, options: ServerOptions, random: R
 
 
 def _count(database: Keyspace, options: ServerOptions, random: Random, entry: KeyEntry) -> None:
-    counter = frequency(entry, database.clock.now_ms, options.lfu_decay_time)
+    counter = frequency(entry, database.clock.monotonic_ms(), options.lfu_decay_time)
     entry.frequency = incremented(counter, options.lfu_log_factor, random)

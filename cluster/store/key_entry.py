@@ -124,7 +124,8 @@ Storable: TypeAlias = bytes | bytearray | CollectionView | Freeable
 class KeyEntry:
     """The record stored for one key: its value, expiry time (0 for none) and last access time.
 
-    Both times are in unix milliseconds. `frequency` is the LFU counter. Create instances with Slot.add().
+    `expire_ms` is Unix time, `access_ms` monotonic time, and `frequency` the LFU counter. Create instances
+    with Slot.add().
     """
 
     __slots__ = ("access_ms", "expire_ms", "frequency", "held")

@@ -91,7 +91,7 @@ class Keyspace(ExpiringTables):
         if self.touches:
             if self.on_use is not None:
                 self.on_use(entry)
-            touch(entry, self.clock.now_ms)
+            touch(entry, self.clock.monotonic_ms())
 
     def record_miss(self, key: bytes) -> None:
         """Counts a read of a missing key in keyspace_misses, and calls `on_miss` if it is set."""

@@ -80,7 +80,7 @@ class SlotTables:
         slot = self.slots[number]
         if slot is _EMPTY_SLOT:
             slot = self._create_slot(number)
-        slot.add(key, value, expire_ms, self.clock.now_ms)
+        slot.add(key, value, expire_ms, self.clock.monotonic_ms())
         if not slot.is_hidden:
             self._count += 1
             if expire_ms:

@@ -31,6 +31,8 @@ class Charts:
     def add(self, now_s: int, rows: Sequence[NodeRow]) -> None:
         """Records the request rate and memory of each primary that owns slots, at most once a second."""
         points = self._points
+        while points and points[-1][0] > now_s:  # The clock was set back.
+            points.pop()
         while points and points[0][0] <= now_s - _KEPT_S:
             points.popleft()
         if points and points[-1][0] < now_s - _GAP_S:

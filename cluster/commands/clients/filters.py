@@ -119,7 +119,7 @@ def _at_least(ctx: Context, option: bytes, value: bytes) -> Predicate:
     name = option.decode().lower()
     seconds = integer(value, f"ERR {name} is not an integer or out of range")
     integer_between(value, 1, INT64_MAX, f"ERR {name} should be greater than 0")
-    latest_ms = ctx.now_ms - seconds * 1000
+    latest_ms = ctx.clock.monotonic_ms() - seconds * 1000
     if option == b"MAXAGE":
         return lambda session: session.created_ms <= latest_ms
     return lambda session: session.last_interaction_ms <= latest_ms

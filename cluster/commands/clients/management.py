@@ -231,7 +231,9 @@ def client_pause(ctx: Context, timeout: bytes, *mode: bytes) -> Reply:
     arg = mode[0].upper() if len(mode) == 1 else b"ALL"
     if len(mode) > 1 or arg not in (b"WRITE", b"ALL"):
         raise CommandError("ERR CLIENT PAUSE mode must be WRITE or ALL")
-    ctx.server.extend_pause("client", timeout_ms(ctx, timeout) or ctx.now_ms, everything=arg == b"ALL")
+    ctx.server.extend_pause(
+        "client", timeout_ms(ctx, timeout) or ctx.clock.monotonic_ms(), everything=arg == b"ALL"
+    )
     return OK
 
 

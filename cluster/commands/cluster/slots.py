@@ -159,7 +159,7 @@ def cluster_setslot(ctx: Context, slot_text: bytes, action: bytes, *args: bytes)
     slot = slot_number(slot_text)
     wait_ms = None
     if len(args) > 1 and args[-2].upper() == b"TIMEOUT":
-        wait_ms = (timeout_ms(ctx, args[-1]) or INT64_MAX) - ctx.now_ms
+        wait_ms = (timeout_ms(ctx, args[-1]) or INT64_MAX) - ctx.clock.monotonic_ms()
         args = args[:-2]
     run_admin_command(ctx, _setslot_command(ctx, slot, action.lower(), args))
     return ctx.server.host.setslot_done(ctx.session, slot, wait_ms)

@@ -67,7 +67,7 @@ def _frequency(ctx: Context, key: bytes) -> int | None:
     options = ctx.server.options
     if not is_lfu_policy(options.maxmemory_policy):
         raise CommandError(_FREQUENCY_UNKNOWN)
-    return frequency(entry, ctx.clock.now_ms, options.lfu_decay_time)
+    return frequency(entry, ctx.clock.monotonic_ms(), options.lfu_decay_time)
 
 
 @command(
@@ -90,7 +90,7 @@ def _idle_seconds(ctx: Context, key: bytes) -> int | None:
         return None
     if is_lfu_policy(ctx.server.options.maxmemory_policy):
         raise CommandError(_IDLE_TIME_UNKNOWN)
-    return max(0, ctx.clock.now_ms - access_of(entry)) // 1000
+    return max(0, ctx.clock.monotonic_ms() - access_of(entry)) // 1000
 
 
 @command(

@@ -177,7 +177,7 @@ def _set_lru_or_lfu(ctx: Context, key: bytes, options: _Options) -> None:
         if options.frequency >= 0:
             ctx.db.set_frequency(key, options.frequency)
     elif options.idle_s >= 0:
-        ctx.db.set_access(key, ctx.clock.now_ms - min(options.idle_s, _INT64_MAX // 1000) * 1000)
+        ctx.db.set_access(key, ctx.clock.monotonic_ms() - min(options.idle_s, _INT64_MAX // 1000) * 1000)
 
 
 class _Options:

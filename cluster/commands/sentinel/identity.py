@@ -52,7 +52,7 @@ def info(ctx: Context, *sections: bytes) -> Reply:
 
 
 def _server(ctx: Context) -> dict[str, object]:
-    up_s = max(0, ctx.now_ms - ctx.server.started_ms) // 1000
+    up_s = max(0, ctx.clock.monotonic_ms() - ctx.server.started_ms) // 1000
     return {
         "redis_version": REDIS_VERSION,
         "redis_mode": "sentinel",

@@ -217,11 +217,11 @@ def acl_log(ctx: Context, *args: bytes) -> Reply:
             b"context": entry.context.encode(),
             b"object": entry.name,
             b"username": entry.username,
-            b"age-seconds": (ctx.now_ms - entry.at_ms) / 1000,
+            b"age-seconds": (ctx.clock.monotonic_ms() - entry.at_ms) / 1000,
             b"client-info": entry.client,
             b"entry-id": entry.entry_id,
             b"timestamp-created": entry.created_ms,
-            b"timestamp-last-updated": entry.at_ms,
+            b"timestamp-last-updated": entry.unix_ms,
         }
         for entry in denials.entries[:count]
     ]

@@ -60,7 +60,7 @@ def _object(ctx: Context, args: Sequence[bytes]) -> Reply:
     entry = ctx.db.stored(args[0])  # includes expired keys
     if entry is None:
         raise CommandError(NO_SUCH_KEY)
-    idle_s = max(0, ctx.now_ms - entry.access_ms) // 1000
+    idle_s = max(0, ctx.clock.monotonic_ms() - entry.access_ms) // 1000
     size = len(dump(entry.value, plain_bytes=ctx.server.plain_bytes)) - _PAYLOAD_FRAME_BYTES
     return Status(
         f"Value at:{id(entry.value):#x} refcount:{references(entry.value)}"

@@ -34,7 +34,7 @@ _FIELD_NAME_ESCAPES = str.maketrans("#:\r\n", "____")
 
 def _server(ctx: Context) -> Fields:
     server, host = ctx.server, ctx.server.host
-    up_s = max(0, ctx.now_ms - server.started_ms) // 1000
+    up_s = max(0, ctx.clock.monotonic_ms() - server.started_ms) // 1000
     return {
         "redis_version": REDIS_VERSION,
         "redis_git_sha1": "00000000",
@@ -58,7 +58,7 @@ def _server(ctx: Context) -> Fields:
         "uptime_in_days": up_s // 86400,
         "hz": server.options.hz,
         "configured_hz": server.options.hz,
-        "lru_clock": ctx.now_ms // 1000 & 0xFFFFFF,
+        "lru_clock": ctx.clock.monotonic_ms() // 1000 & 0xFFFFFF,
         "executable": host.executable,
         "config_file": host.config_path,
         "io_threads_active": 0,
@@ -237,7 +237,8 @@ def _persistence_defaults(host_names: tuple[str, ...]) -> Fields:
 def _stats(ctx: Context, usage: Usage | None = None) -> Fields:
     server, statistics = ctx.server, ctx.server.statistics
     usage, loop, rates = usage or server.host.usage(), statistics.loop, statistics.rates()
-    exceeded_ms = ctx.now_ms - (statistics.memory_exceeded_since_ms or ctx.now_ms)
+    now_ms = ctx.clock.monotonic_ms()
+    exceeded_ms = now_ms - (statistics.memory_exceeded_since_ms or now_ms)
     fields: Fields = {
         "total_connections_received": statistics.connections,
         "total_commands_processed": statistics.calls,
@@ -326,7 +327,7 @@ _DEFRAG, _IO = dict.fromkeys(_DEFRAG_NAMES, 0), dict.fromkeys(_IO_NAMES, 0)
 
 def _replication(ctx: Context) -> Fields:
     server = ctx.server
-    fields: Fields = dict(server.replication.info_fields(ctx.now_ms, ctx.replica_port))
+    fields: Fields = dict(server.replication.info_fields(ctx.clock.monotonic_ms(), ctx.replica_port))
     if server.core is not None and server.options.cluster_write_acks and server.replication.primary is None:
         fields["write_acks"] = server.options.cluster_write_acks
         fields["write_acks_status"] = "noreplicas" if server.lacks_in_sync_replicas else "ok"

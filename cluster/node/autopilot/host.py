@@ -98,7 +98,7 @@ class AutopilotHost:
         if not core.is_managed:
             return
         self._meter.tick()
-        now_ms = self._world.unix_ms()
+        now_ms = self._world.now_ms()
         synced = (
             replica.node_id
             for replica in self._server.replication.replicas

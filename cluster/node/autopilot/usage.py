@@ -174,7 +174,7 @@ class UsageMeter:
         """Lets the gained slots rest if a migration has just brought them, and not a failover."""
         if not gained:
             return
-        for task in self._migrations.imports_since(self._world.unix_ms() - IMPORT_NOTICED_MS):
+        for task in self._migrations.imports_since(self._world.now_ms() - IMPORT_NOTICED_MS):
             if task.slots & gained:
                 self._rests.append((now_ms, task.slots & gained))
                 self._imported_bytes += task.memory_bytes if self._sweeps() else 0

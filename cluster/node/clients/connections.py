@@ -141,7 +141,7 @@ class ClientConnection:
         """
         self._began_offset = 0
         self.last_read_ms = 0
-        """The Unix time at which requests were last processed."""
+        """The time at which requests were last processed."""
         self.on_closed: Callable[[], None] | None = None
         self.pending_stream_bytes: Callable[[], int] | None = None
         """For a replica's connection, returns how many bytes of the replication stream are still unsent."""
@@ -367,7 +367,7 @@ class ClientConnection:
         """
         before_bytes, self._unsent_before_bytes = self._unsent_before_bytes, self.unsent_bytes()
         if self._unsent_before_bytes != before_bytes:
-            self.session.last_interaction_ms = self._clock.now_ms
+            self.session.last_interaction_ms = self._clock.monotonic_ms()
 
     def output_bytes(self) -> int:
         """Returns the size of the output buffer, as client-output-buffer-limit counts it."""
@@ -387,7 +387,7 @@ class ClientConnection:
         if self.pending_stream_bytes is None:
             unsent = max(counted_reply_bytes(unsent + unwritten_bytes), counted_bytes_min)
         if self._output_limit.is_exceeded(
-            self._clients.host.options, self.session, unsent, self._clock.now_ms
+            self._clients.host.options, self.session, unsent, self._clock.monotonic_ms()
         ):
             self._clients.closed_for_output += 1
             description = describe(self.session.context, self.session).decode(errors="replace").rstrip()
@@ -407,7 +407,8 @@ class ClientConnection:
         """Executes all complete requests in the input buffer and writes their replies together."""
         if self._link is None or self._waiting:
             return
-        self.last_read_ms = self._clock.refresh()
+        self._clock.refresh()
+        self.last_read_ms = self._clock.monotonic_ms()
         began_ns = self._clock.stopwatch_ns()
         self._slice_ends_ns = began_ns + SLICE_NS
         if not 0 < began_ns - self._clients.checked_ns < RECHECK_NS:

@@ -31,7 +31,7 @@ class OutputLimit:
 
     def __init__(self) -> None:
         self._soft_since_ms = 0
-        """The Unix time at which the client's pending output reached the soft limit, or 0 while it is below
+        """The time at which the client's pending output reached the soft limit, or 0 while it is below
         it.
         """
 

@@ -210,7 +210,9 @@ class Clients:
     def _close_if_idle(self, session: Session) -> None:
         if session.kind is not _NORMAL or session.monitors or session.waiting is not None:
             return
-        is_idle = self.host.clock.now_ms - session.last_interaction_ms > self.server.options.timeout * 1000
+        is_idle = (
+            self.host.clock.monotonic_ms() - session.last_interaction_ms > self.server.options.timeout * 1000
+        )
         # An import cannot continue on another connection.
         if is_idle and not self.server.import_stage.is_importer(session.id):
             self.host.log("verbose", "Closing idle client")

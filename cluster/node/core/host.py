@@ -117,7 +117,7 @@ class NodeCoreHost:
             diverged=bool(divergence.error),
             # A replica that lacks data it once acknowledged must not be promoted.
             link_up=replication.link_up and not replication.is_behind,
-            fresh_ms=self._world.now_ms() - (self._world.unix_ms() - replication.link.fresh_ms),
+            fresh_ms=replication.link.fresh_ms,
             ping_period_ms=self._server.options.repl_ping_replica_period * 1000,
             syncing=replication.syncing,
             void=replication.data_discarded,

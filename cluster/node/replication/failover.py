@@ -52,7 +52,7 @@ class CoordinatedFailover:
         self._target, self._forces = target, forces
         self._deadline_ms = host.world.now_ms() + timeout_ms if timeout_ms else 0
         host.replication.failover_state = WAITING_FOR_SYNC
-        host.pause_writes(host.world.unix_ms() + PAUSE_MS)
+        host.pause_writes(host.world.now_ms() + PAUSE_MS)
         host.log("notice", f"FAILOVER requested to {self._target_name()}.")
 
     def _target_name(self) -> str:

@@ -90,7 +90,7 @@ class PrimaryConnection:
         host.log("notice", f"{begins} to MASTER {primary[0]}:{primary[1]}")
         host.log("notice", "MASTER <-> REPLICA sync started")
         self._machine = PrimaryLink(
-            host.replication, host.options, host.world.unix_ms(), lambda: host.server.users.member.request
+            host.replication, host.options, host.world.now_ms(), lambda: host.server.users.member.request
         )
         self._connect(self)
 
@@ -124,7 +124,7 @@ class PrimaryConnection:
         """Runs the protocol's timers and sends keepalive newlines during a full sync. Called by the cron."""
         if self._over:
             return
-        now_ms = self._host.world.unix_ms()
+        now_ms = self._host.world.now_ms()
         self._machine.tick(now_ms)
         self._run_effects()
         if self._receiver is not None and self._link is not None and now_ms - self._newline_ms >= NEWLINE_MS:
@@ -136,7 +136,7 @@ class PrimaryConnection:
 
     def acknowledge(self) -> None:
         """Sends REPLCONF ACK immediately."""
-        self._machine.acknowledge(self._host.world.unix_ms())
+        self._machine.acknowledge(self._host.world.now_ms())
         self._run_effects()
 
     # Endpoint callbacks
@@ -149,7 +149,7 @@ class PrimaryConnection:
         self._start_handshake()
 
     def _start_handshake(self) -> None:
-        self._machine.connected(self._host.world.unix_ms())
+        self._machine.connected(self._host.world.now_ms())
         self._run_effects()
 
     def received(self, data: bytes) -> None:
@@ -166,8 +166,8 @@ class PrimaryConnection:
             return
         self._host.clock.refresh()
         if self._session is not None:
-            self._session.last_interaction_ms = self._host.clock.now_ms
-        self._machine.received(self._host.clock.now_ms, data)
+            self._session.last_interaction_ms = self._host.clock.monotonic_ms()
+        self._machine.received(self._host.clock.monotonic_ms(), data)
         self._run_effects()
         self._host.after_requests()
         if self._host.server.publications.held:
@@ -191,7 +191,7 @@ class PrimaryConnection:
         try:
             self._abandon()
             if not self._stopped:
-                self._machine.closed(world.unix_ms(), reason)
+                self._machine.closed(world.now_ms(), reason)
                 self._run_effects()
         finally:
             # Schedule the reconnect even after an exception, because nothing else would.
@@ -259,7 +259,7 @@ class PrimaryConnection:
                 self._host.failover.answered(accepted=accepted)
             case AckDue():
                 self._host.before_reply()
-                self._machine.acknowledge(self._host.world.unix_ms())
+                self._machine.acknowledge(self._host.world.now_ms())
             case Write(data):
                 if self._active_link is not None:
                     self._active_link.write(data)
@@ -297,7 +297,7 @@ class PrimaryConnection:
                 apply(argv)
         except Exception as error:
             # The replication offset already counts the whole batch, so the data no longer matches it.
-            replication.apply_failed(repr(error), host.clock.now_ms)
+            replication.apply_failed(repr(error), host.clock.monotonic_ms())
             raise
         finally:
             if was_consistent and replication.divergence.error:
@@ -401,8 +401,8 @@ class PrimaryConnection:
             database = aux.get(b"repl-stream-db", b"0")
             if database.isdigit():
                 host.engine.apply([b"SELECT", database])
-            self._machine.loaded(host.world.unix_ms())
-            host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")), host.world.unix_ms())
+            self._machine.loaded(host.world.now_ms())
+            host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")), host.world.now_ms())
             host.rdb.full_sync_done()
             host.data_replaced()
         self._run_effects()

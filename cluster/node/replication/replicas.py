@@ -80,7 +80,7 @@ class ReplicaLinks:
                 "master: I may be able to synchronize with the new master with just a partial transfer.",
             )
         self._disconnect_primary()
-        self._replication.replicate_from(host, port, self._host.world.unix_ms())
+        self._replication.replicate_from(host, port, self._host.world.now_ms())
         self.connect((host, port))
 
     def connect(self, primary: tuple[str, int], *, is_resumed: bool = False) -> None:
@@ -111,7 +111,7 @@ class ReplicaLinks:
         self._disconnect_primary()
         self.flush()
         was_discarded = self._replication.data_discarded
-        self._replication.promote(self._host.world.unix_ms())
+        self._replication.promote(self._host.world.now_ms())
         self._sharding_counts.promoted()
         if was_discarded:
             self._host.data_replaced()  # Otherwise new writes would be appended to the discarded data's AOF.
@@ -137,7 +137,7 @@ class ReplicaLinks:
 
     def tick(self) -> None:
         """Runs replication timeouts and keepalives. Called by the cron."""
-        now_ms = self._host.world.unix_ms()
+        now_ms = self._host.world.now_ms()
         if self._primary_connection is not None:
             self._primary_connection.tick()
         self._sync_sender.tick()
@@ -299,7 +299,7 @@ class ReplicaLinks:
         session.kind = Kind.REPLICA
         session.refresh()
         had_backlog = replication.backlog is not None
-        replication.attach(channel.replica, self._host.world.unix_ms())
+        replication.attach(channel.replica, self._host.world.now_ms())
         if not had_backlog:
             ids = f"'{replication.id}' and '{replication.id2}'"
             self._host.log("notice", f"Replication backlog created, my new replication IDs are {ids}")
@@ -314,7 +314,7 @@ class ReplicaLinks:
 
     def _queue_full_sync(self, channel: ReplicaChannel) -> None:
         replica, options = channel.replica, self._host.options
-        channel.progress_ms = self._host.world.unix_ms()
+        channel.progress_ms = self._host.world.now_ms()
         if options.repl_diskless_sync and options.repl_diskless_sync_delay:
             self._host.log("notice", "Delay next BGSAVE for diskless SYNC")
         if (
@@ -393,7 +393,7 @@ class ReplicaLinks:
             self._sync_sender.rdb_channel_closed(main)
         if channel.replica not in self._replication.replicas:
             return
-        self._replication.detach(channel.replica, self._host.world.unix_ms())
+        self._replication.detach(channel.replica, self._host.world.now_ms())
         self._host.log("warning", f"Connection with replica {channel.replica.address} lost.")
         self._sync_sender.remove(channel)
         if not channel.is_dropped:
@@ -471,7 +471,7 @@ class ReplicaLinks:
         self._replication.attachments.acknowledge(
             channel.replica,
             offset,
-            self._host.world.unix_ms(),
+            self._host.world.now_ms(),
             synced_offset=-1 if synced is None else synced,
         )
         if synced != -1 and self._host.write_acks.acked(channel.replica.node_id, offset):
@@ -481,7 +481,7 @@ class ReplicaLinks:
 
     def _go_online(self, channel: ReplicaChannel) -> None:
         channel.replica.state = ONLINE
-        channel.replica.ack_ms = self._host.world.unix_ms()
+        channel.replica.ack_ms = self._host.world.now_ms()
         self._host.log("notice", f"Synchronization with replica {channel.replica.address} succeeded")
         self._flush_soon()
 

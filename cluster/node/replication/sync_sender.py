@@ -61,7 +61,7 @@ class SenderHost(Protocol):
 
 class ReplicaChannel:
     """A replica and its client connection. `is_being_sent` is True while the RDB file is being sent to it
-    from disk. `progress_ms` is the Unix time at which its full sync last made progress. `is_dropped` is True
+    from disk. `progress_ms` is the time at which its full sync last made progress. `is_dropped` is True
     if this node has closed the connection.
 
     `rdb_connection` carries the snapshot. It is `connection`, unless the replica has opened an RDB channel.
@@ -140,7 +140,7 @@ class SyncSender:
             return False  # The delay applies only to a diskless sync.
         if any(each.replica.data is not None and each.replica.data.is_diverged for each in waiting):
             return False  # What has damaged that copy may hit ours next.
-        waited_ms = self._host.world.unix_ms() - min(each.progress_ms for each in waiting)
+        waited_ms = self._host.world.now_ms() - min(each.progress_ms for each in waiting)
         return waited_ms < options.repl_diskless_sync_delay * 1000
 
     def stop(self) -> None:
@@ -282,7 +282,7 @@ class SyncSender:
             channel.replica.state = SEND_BULK
             if not channel.replica.rdb_only:
                 channel.replica.next_offset = replication.offset + 1
-            channel.progress_ms = self._host.world.unix_ms()
+            channel.progress_ms = self._host.world.now_ms()
             if not channel.replica.old_protocol:
                 answer = FullResync(replication.id, replication.offset, channel.replica.diverged_at)
                 channel.rdb_connection.write(answer.line())

@@ -53,10 +53,13 @@ class MigrationTask:
     started_ms: int = -1
     updated_ms: int = -1
     acked_ms: int = -1
+    ended_ms: int = -1
     held_ms: int = -1
+    """When the source began to hold requests. This time and the next two are monotonic."""
     resumed_ms: int = -1
     """When the source stopped holding requests, which may be before the migration ends."""
-    ended_ms: int = -1
+    entered_ms: int = -1
+    """When the current state began."""
     total_keys: int = 0
     sent_keys: int = 0
     sent_bytes: int = 0
@@ -92,18 +95,19 @@ class MigrationTask:
     @property
     def pause_ms(self) -> int:
         """How long the source has held the requests for the slots, once that is over."""
-        end_ms = self.ended_ms if self.resumed_ms < 0 else self.resumed_ms
-        return max(end_ms - self.held_ms, 0) if self.is_export and self.held_ms >= 0 else 0
+        return max(self.resumed_ms - self.held_ms, 0) if self.is_export and self.held_ms >= 0 else 0
 
-    def enter(self, state: TaskState, now_ms: int) -> None:
+    def enter(self, state: TaskState, unix_ms: int, now_ms: int) -> None:
         """Changes the state, and records the time of the change."""
-        self.state, self.updated_ms = state, now_ms
+        self.state, self.updated_ms, self.entered_ms = state, unix_ms, now_ms
         if state is TaskState.SNAPSHOT:
-            self.started_ms = now_ms
+            self.started_ms = unix_ms
         elif state is TaskState.HANDOFF:
             self.held_ms = now_ms
         elif state in _FINAL_STATES:
-            self.ended_ms, self.queued_bytes = now_ms, 0
+            self.ended_ms, self.queued_bytes = unix_ms, 0
+            if self.resumed_ms < 0:
+                self.resumed_ms = now_ms
 
 
 class Migrator(Protocol):

@@ -23,8 +23,8 @@ class AclLogEntry:
     """One entry of ACL LOG.
 
     `reason` is "command", "key", "channel" or "auth". `context` is "toplevel", "multi" or "lua". `name` is
-    the command, key or channel that was denied. `at_ms` is the time of the latest denial, and `created_ms` of
-    the first. AclLog.add() sets `created_ms` and `entry_id`.
+    the command, key or channel that was denied. `at_ms` (monotonic) and `unix_ms` are the time of the latest
+    denial, and `created_ms` is the Unix time of the first. AclLog.add() sets `created_ms` and `entry_id`.
     """
 
     reason: str
@@ -33,6 +33,7 @@ class AclLogEntry:
     username: bytes
     client: bytes
     at_ms: int
+    unix_ms: int = 0
     count: int = 1
     entry_id: int = 0
     created_ms: int = 0
@@ -55,7 +56,7 @@ class AclLog:
                 self.entries.remove(entry)
                 break
         else:
-            new.entry_id, new.created_ms = self._next_id, new.at_ms
+            new.entry_id, new.created_ms = self._next_id, new.unix_ms
             self._next_id += 1
         self.entries.insert(0, new)
         del self.entries[entries_max:]

@@ -27,7 +27,10 @@ def check_writable(server: Server) -> None:
     if server.awaits_in_sync_replicas:
         raise CommandRefused(f"{TRANSIENT}The target is waiting for its replicas")
     required = options.min_replicas_to_write if options.min_replicas_max_lag else 0
-    if server.lacks_in_sync_replicas or server.replication.good_replicas(server.clock.now_ms) < required:
+    if (
+        server.lacks_in_sync_replicas
+        or server.replication.good_replicas(server.clock.monotonic_ms()) < required
+    ):
         directive = "cluster-write-acks" if server.lacks_in_sync_replicas else "min-replicas-to-write"
         raise CommandRefused(f"NOREPLICAS The target does not have enough good replicas for {directive}")
 

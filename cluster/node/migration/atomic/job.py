@@ -162,7 +162,7 @@ class Job(ABC):
         self._core.execute(self._world.now_ms(), command)
 
     def _enter(self, state: TaskState) -> None:
-        self.task.enter(state, self._world.unix_ms())
+        self.task.enter(state, self._world.unix_ms(), self._world.now_ms())
 
     def _dial(
         self,

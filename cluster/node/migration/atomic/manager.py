@@ -147,10 +147,10 @@ class Migrations:
         """Whether one of tasks() is running."""
         return any(job.is_verified for job in self._jobs.values())
 
-    def imports_since(self, unix_ms: int) -> Iterator[MigrationTask]:
+    def imports_since(self, since_ms: int) -> Iterator[MigrationTask]:
         """Yields the imports that are running or have completed since then, newest first."""
         for task in reversed(self._tasks.values()):
-            if not task.is_export and not task.error and (task.is_running or task.ended_ms >= unix_ms):
+            if not task.is_export and not task.error and (task.is_running or task.entered_ms >= since_ms):
                 yield task
 
     @property
@@ -342,9 +342,9 @@ class Migrations:
 
     def _follow_phase(self, task: MigrationTask, phase: Phase) -> None:
         if phase is Phase.COMMITTED and task.state is TaskState.HANDOFF:
-            task.enter(TaskState.COMMITTED, self._world.unix_ms())
+            task.enter(TaskState.COMMITTED, self._world.unix_ms(), self._world.now_ms())
         elif phase is Phase.RELEASED and task.resumed_ms < 0:
-            task.resumed_ms = self._world.unix_ms()
+            task.resumed_ms = self._world.now_ms()
 
     def ended(self, migration_id: str, error: str) -> None:
         """Takes the outcome of a migration from the cluster core. `error` is "" if the slots have moved."""

@@ -4,7 +4,7 @@ from starling.cluster.session.acl.denials import AclLog, AclLogEntry
 
 
 def entry(name: bytes, at_ms: int) -> AclLogEntry:
-    return AclLogEntry("key", "toplevel", name, b"ann", b"id=1", at_ms)
+    return AclLogEntry("key", "toplevel", name, b"ann", b"id=1", at_ms, at_ms)
 
 
 def test_a_repeat_within_a_minute_increments_the_entry() -> None:
