@@ -15,7 +15,7 @@ INSTALL := STARLING_HOT_PATH=interpreted $(BIN)/python -m pip install --quiet --
 # Some images set this. Without a bytecode cache, six nodes take three times as long to start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: up down compiled wheels peers test test-all test-containers test-sanitizers parity failovers lint docs sim model bench bench-workloads clean
+.PHONY: up down compiled wheels peers test test-all test-containers test-sanitizers parity failovers power-cuts lint docs sim model bench bench-workloads clean
 
 up: $(RUNNABLE)
 	$(BIN)/starling up --detach
@@ -89,6 +89,12 @@ parity: $(STAMP)
 # Runs 50 failovers in a row on real processes.
 failovers: $(STAMP)
 	STARLING_FAILOVERS=$${STARLING_FAILOVERS:-50} $(BIN)/python -m pytest tests/tools/testing/test_failovers.py
+
+# Cuts the power of real nodes CUTS times on ext4, and as often on XFS. Needs root.
+CUTS ?= 200
+power-cuts: $(STAMP)
+	STARLING_POWER_CUTS=$(CUTS) STARLING_POWER_SEED=$${STARLING_POWER_SEED:-$$(date +%s)} \
+	$(BIN)/python -m pytest tests/power/test_cuts.py -n $(WORKERS) -k aimed -rA --show-capture=stdout
 
 lint: $(STAMP)
 	$(BIN)/ruff check .

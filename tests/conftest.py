@@ -42,8 +42,10 @@ REQUIRED = os.environ.get("STARLING_REQUIRE_REDIS") == "1"
 NO_SERVER = "no redis-server is installed here"
 NO_HOSTS = "no hosts can be made here"
 NO_BROWSER = "no Chromium is installed here"
+NO_DISKS = "no disk images can be mounted here"
 SLOW_FOLDERS = {
-    Path(__file__).parent / name for name in ("apps", "containers", "e2e", "hosts", "parity", "peers")
+    Path(__file__).parent / name
+    for name in ("apps", "containers", "e2e", "hosts", "parity", "peers", "power")
 }
 SLOW_MODULE = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.(slow|e2e|parity)\b", re.MULTILINE)
 
@@ -144,7 +146,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    missing = {"parity": NO_SERVER, "peers": NO_PEER, "hosts": NO_HOSTS, "e2e": NO_BROWSER}
+    missing = {"parity": NO_SERVER, "peers": NO_PEER, "hosts": NO_HOSTS, "e2e": NO_BROWSER, "power": NO_DISKS}
     for folder, reason in missing.items():
         skipped = sum(reason in str(report.longrepr) for report in terminalreporter.getreports("skipped"))
         if skipped:
