@@ -3,4 +3,5 @@
 - `cores` runs only the cluster state machine of each node, and scales to thousands of nodes.
 - `nodes` runs whole nodes on a simulated clock, network and disk.
 - `history` uses `nodes` to search for lost writes and linearizability violations.
+- `pairs` runs histories of sick nodes twice, with cluster-sick-failover on and off.
 """

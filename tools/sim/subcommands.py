@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
+from statistics import mean
 from typing import Annotated, TypeVar
 
 import typer
@@ -42,12 +43,14 @@ from starling.tools.sim.history.migrations import STEPS as MIGRATION_STEPS
 from starling.tools.sim.history.run import DURATION_MS, try_history
 from starling.tools.sim.history.run import Outcome as HistoryOutcome
 from starling.tools.sim.nodes.power_cuts import POLICIES, try_power_cuts
+from starling.tools.sim.pairs.plan import KINDS as PAIR_KINDS
+from starling.tools.sim.pairs.run import Pair, try_pair
 from starling.tools.sim.parallel import run_jobs
 
 app = typer.Typer()
 
 _Item = TypeVar("_Item")
-_Outcome = TypeVar("_Outcome", bound=HistoryOutcome)
+_Outcome = TypeVar("_Outcome", bound=HistoryOutcome | Pair)
 
 _SEEDS_MAX = 1_000_000
 _DURATION_MS_MAX = 86_400_000
@@ -331,6 +334,65 @@ def autopilot(
     raise typer.Exit(1 if broken else 0)
 
 
+@app.command()
+def pairs(
+    seeds: Seeds = 100,
+    seed: Seed = 1,
+    workers: Workers = 0,
+    only: Annotated[
+        list[str] | None,
+        typer.Option(help=f"Use only these kinds of sickness (comma-separated): {', '.join(PAIR_KINDS)}."),
+    ] = None,
+    timeline: Timeline = False,
+    brief: Brief = False,
+    as_json: Json = False,
+) -> None:
+    """Check that cluster-sick-failover does no harm.
+
+    Each seed makes one, some or all nodes sick, once with the directive and once without. It fails if data is
+    lost or wrong, or if the directive adds more than a node timeout without service. Exits with 1 if any seed
+    fails.
+    """
+    kinds = tuple(_kinds(only, PAIR_KINDS, "--only")) or PAIR_KINDS
+    work = partial(try_pair, kinds=kinds, with_timeline=timeline)
+    results = run_jobs(work, range(seed, seed + seeds), workers=workers or None)
+    results = _one_line_each(results) if brief and not as_json else progress(results, seeds, "pairs")
+    found = sorted(results, key=lambda pair: pair.seed)
+    broken = [pair for pair in found if pair.is_broken]
+    hits = sum((Counter(pair.on.hits) for pair in found), Counter[str]())
+    if as_json:
+        as_dict = [asdict(pair) | {"reason": pair.reason} for pair in broken]
+        typer.echo(json.dumps({"seeds": seeds, "hits": hits, "broken": as_dict}))
+    else:
+        for pair in found if timeline and seeds == 1 else broken:
+            if not brief:
+                _show_outcome(pair.on, ", on")
+                _show_outcome(pair.off, ", off")
+                typer.echo(f"{pair.plan}\n{pair.reason}")
+        _show_hits("Runs with the directive that had", hits)
+        _show_service(found)
+        acknowledged = sum(pair.on.appends.acknowledged for pair in found)
+        say(f"{seeds} pairs, {acknowledged} checked writes; {len(broken)} seeds failed")
+    raise typer.Exit(1 if broken else 0)
+
+
+def _show_service(found: list[Pair]) -> None:
+    table = Table("", "pairs", "mean, on", "mean, off", "most added", title="node timeouts without service")
+    for kind in PAIR_KINDS:
+        rows = [
+            [
+                max(times.values(), default=0) / pair.plan.timeout_ms
+                for times in (pair.on.unserved_ms, pair.off.unserved_ms, pair.extra_ms)
+            ]
+            for pair in found
+            if pair.plan.kind == kind
+        ]
+        if rows:
+            on, off, extra = zip(*rows, strict=True)
+            table.add_row(kind, *map(format_figure, (len(rows), mean(on), mean(off), max(extra))))
+    out.print(table)
+
+
 def _show_coverage(steps: Counter[str], hits: Counter[str]) -> None:
     table = Table(
         "step", "count", *TRANSITIONS, title="steps, and faults of the coordinator at each transition"
@@ -364,8 +426,8 @@ def _kinds(values: list[str] | None, known: Collection[str], option: str) -> lis
     return names
 
 
-def _show_outcome(outcome: HistoryOutcome) -> None:
-    out.rule(f"seed {outcome.seed}")
+def _show_outcome(outcome: HistoryOutcome, variant: str = "") -> None:
+    out.rule(f"seed {outcome.seed}{variant}")
     say(outcome.reason)
     if outcome.timeline:
         typer.echo("\n".join(outcome.timeline))

@@ -124,7 +124,7 @@ class HistoryClient:
         for slot in self._state.slots_of(host)[:1]:
             for key in keys_of(slot)[2:4]:
                 self._start_readers(host, key)
-                self._run_at(host, self.write, key, process)
+                self.run_at(host, self.write, key, process)
 
     def write_and_loop(self, host: SimHost, slot: int, duration_ms: int) -> None:
         """Appends to a list in a script that then loops, and waits for its reply."""
@@ -150,7 +150,7 @@ class HistoryClient:
                     return
                 process.sleep(_WATCH_S)
             key = self._random.choice(keys_of(slot)[:4])
-            while not (state.is_over or self._run_at(new, self.write, key, process)):
+            while not (state.is_over or self.run_at(new, self.write, key, process)):
                 process.sleep(_RETRY_S)
             self._start_readers(old, key)
 
@@ -159,10 +159,10 @@ class HistoryClient:
         state = self._state
         for number in range(_READERS):
             client = HistoryClient(next(state.client_numbers), state)
-            read = partial(client._run_at, host, client.read, key)
+            read = partial(client.run_at, host, client.read, key)
             state.later(2 * number, partial(SimProcess, state.cluster, READER_HOST, read))
 
-    def _run_at(
+    def run_at(
         self, host: SimHost, run: Callable[[SimProcess, str], bool], key: str, process: SimProcess
     ) -> bool:
         self._owners[key_slot(key.encode())] = host.host

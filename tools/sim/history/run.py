@@ -39,7 +39,7 @@ from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
 from starling.tools.sim.nodes.process import SimProcess
 
 DURATION_MS = 5000
-_SLOTS = tuple(key_slot(tag) for tag in (b"3", b"1", b"0"))
+SLOTS = tuple(key_slot(tag) for tag in (b"3", b"1", b"0"))
 """The three slots that hold all test keys: one in each third of the slot range."""
 _SETUP_MS = 60_000
 _FAST_FAILOVER_SHARE = 0.75
@@ -145,7 +145,7 @@ def _new_state(seed: int, acks: int, kinds: frozenset[str], rng: random.Random) 
         settings["cluster_sick_failover"] = "yes"
     if acks and "overlap" in kinds:
         settings |= SHORT_VALIDITY
-    state = RunState(SimCluster(seed, 0, **settings), kinds, list(_SLOTS), any_crash)
+    state = RunState(SimCluster(seed, 0, **settings), kinds, list(SLOTS), any_crash)
     state.outage = outage
     state.log.append(f"{settings}, any_crash={any_crash}")
     return state

@@ -18,22 +18,24 @@ DURATIONS_MS = (300, 1500, 3000)
 
 def break_disk(state: RunState, host: SimHost, rng: random.Random) -> None:
     """Gives a node's disk a random fault, until repair_disk()."""
-    disk = host.disk
-    disk.fault, disk.slow_ms = rng.choice((None, None, *get_args(DiskFault))), rng.choice((40, 200, 3000))
-    if disk.fault is None:
-        fail_snapshots(state, host)
-        return
-    state.note(
-        "FAULT", f"disk of {host.host}: {disk.fault}" + f" ({disk.slow_ms} ms)" * (disk.fault == "slow")
-    )
-    if rng.random() < 0.5:
+    fault = rng.choice((None, None, *get_args(DiskFault)))
+    set_disk_fault(state, host, fault, rng.choice((40, 200, 3000)))
+    if fault is None or rng.random() < 0.5:
         _save(state, host)
 
 
+def set_disk_fault(state: RunState, host: SimHost, fault: DiskFault | None, slow_ms: int) -> None:
+    """Without a `fault`, the disk has space for the AOF and nodes.conf, but not for a snapshot."""
+    host.disk.fault, host.disk.slow_ms = fault, slow_ms
+    if fault is None:
+        state.note("FAULT", f"BGSAVE fails at {host.host}")
+        host.disk.errors.fail("ENOSPC", ["child"])
+    else:
+        state.note("FAULT", f"disk of {host.host}: {fault}" + f" ({slow_ms} ms)" * (fault == "slow"))
+
+
 def fail_snapshots(state: RunState, host: SimHost) -> None:
-    """Leaves space for the AOF and nodes.conf, but not for a snapshot."""
-    state.note("FAULT", f"BGSAVE fails at {host.host}")
-    host.disk.errors.fail("ENOSPC", ["child"])
+    set_disk_fault(state, host, None, 0)
     _save(state, host)
 
 

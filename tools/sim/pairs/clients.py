@@ -1,0 +1,136 @@
+"""The clients of one shard in `starling sim pairs`. They check its data and measure its service.
+
+Each node has clients of its own. A single client would make the time without service depend on which node
+it happens to wait for.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+
+from starling.tools.admin.client import AdminError, Client
+from starling.tools.sim.history.clients import CLIENT_HOST, REPLY_S, HistoryClient, keys_of
+from starling.tools.sim.history.state import RunState, core_of
+from starling.tools.sim.nodes.cluster import PORT, SimHost
+from starling.tools.sim.nodes.process import SimProcess
+from starling.tools.sim.pairs.plan import Plan
+
+_REQUESTS_PER_TIMEOUT = 10
+_TRANSFER = """local began = os.clock()
+redis.call('DECR', KEYS[2])
+if ARGV[2] == 'FLUSHALL' then redis.call('FLUSHALL') else redis.call(ARGV[2], KEYS[1]) end
+repeat
+  redis.call('GET', KEYS[2])
+  for _ = 1, 10 do os.clock() for _ = 1, 1000 do end end
+until os.clock() - began > ARGV[1] / 1000
+redis.call('SET', KEYS[1], 0)
+return redis.call('INCR', KEYS[3])"""
+"""If this is atomic, its first key always exists and the other two add up to 0."""
+_ENDLESS_MS = 10**9
+
+
+class ShardClients:
+    """`hosts` are the nodes of the shard, beginning with its first primary."""
+
+    def __init__(self, state: RunState, plan: Plan, primary: SimHost) -> None:
+        self.hosts = [primary, *state.replicas_of(primary)]
+        self.slot = state.slots_of(primary)[0]
+        self.missing_keys = ""
+        """Describes the first reply of nil for an existing key."""
+        self._state = state
+        self._plan = plan
+        self._simulation = state.cluster.simulation
+        self._pause_ms = plan.timeout_ms // _REQUESTS_PER_TIMEOUT
+        self._list = keys_of(self.slot)[2]
+        self._keys = [f"{self._list}:{name}" for name in ("old", "a", "b")]
+        self._served_ms: dict[str, list[int]] = {"reads": [], "writes": []}
+        self._processes: list[SimProcess] = []
+
+    def primaries(self) -> list[SimHost]:
+        """Returns the running nodes that are the shard's primary in their own view."""
+        return [host for host in self.hosts if host.world.alive and not core_of(host).me.is_replica]
+
+    def create_keys(self) -> bool:
+        return self.hosts[0].call("MSET", *(arg for key in self._keys for arg in (key, "0"))) == b"OK"
+
+    def start(self) -> None:
+        for times in self._served_ms.values():
+            times.append(self._simulation.now_ms)
+        for host, work in itertools.product(self.hosts, (self._write, self._read)):
+            self._processes.append(SimProcess(self._state.cluster, CLIENT_HOST, partial(work, host)))
+
+    def stop(self) -> None:
+        while self._processes:
+            self._processes.pop().kill()
+
+    def _write(self, host: SimHost, process: SimProcess) -> None:
+        client = HistoryClient(next(self._state.client_numbers), self._state)
+        while True:
+            if host in self.primaries() and client.run_at(host, client.write, self._list, process):
+                self._served_ms["writes"].append(self._simulation.now_ms)
+            process.sleep(self._pause_ms / 1000)
+
+    def _read(self, host: SimHost, process: SimProcess) -> None:
+        client = Client((host.host, PORT), timeout_s=REPLY_S)
+        client.setup = [["READONLY"]]
+        while True:
+            with suppress(AdminError):
+                self._check(host, client.call("MGET", *self._keys))
+                if host in self.primaries():
+                    self._served_ms["reads"].append(self._simulation.now_ms)
+            process.sleep(self._pause_ms / 1000)
+
+    def _check(self, host: SimHost, values: list[bytes | None]) -> None:
+        state = self._state
+        if None in values and not self.missing_keys:
+            role = "primary" if host in self.primaries() else "replica"
+            self.missing_keys = f"nil for an existing key at the {role} {host.host}"
+            state.note("CHECK", self.missing_keys)
+        if sum(int(each or 0) for each in values) and "half a script" not in state.failures:
+            state.failures.append("half a script")
+            state.note("CHECK", f"half a script at {host.host}: {values}")
+
+    def start_scripts(self, lasts_ms: int) -> None:
+        """Sends the plan's script to each node that is or becomes the primary, again after every reply."""
+        for host in self.hosts:
+            work = partial(self._retry_script, host, self._simulation.now_ms + lasts_ms)
+            self._processes.append(SimProcess(self._state.cluster, CLIENT_HOST, work))
+
+    def _retry_script(self, host: SimHost, ends_ms: int, process: SimProcess) -> None:
+        plan, note = self._plan, self._state.detail
+        takes_ms = _ENDLESS_MS if plan.kind == "endless-script" else plan.takes_ms
+        client = Client((host.host, PORT), timeout_s=_ENDLESS_MS / 1000)
+        while self._simulation.now_ms < ends_ms:
+            if host in self.primaries():
+                note("FAULT", f"a script is sent to {host.host}")
+                try:
+                    reply = client.call("EVAL", _TRANSFER, 3, *self._keys, takes_ms, plan.command)
+                except AdminError as error:
+                    reply = error
+                    process.sleep(self._pause_ms / 1000)
+                note("FAULT", f"the script at {host.host} returns {reply}")
+            process.sleep(plan.retry_ms / 1000)
+
+    def read_list(self) -> SimProcess:
+        """Starts a client that reads all that was appended, so that a lost write shows."""
+        client = HistoryClient(-1, self._state)
+
+        def read(process: SimProcess) -> None:
+            while not client.read(process, self._list):
+                process.sleep(self._pause_ms / 1000)
+
+        self._processes.append(SimProcess(self._state.cluster, CLIENT_HOST, read))
+        return self._processes[-1]
+
+    def is_served_since(self, when_ms: int) -> bool:
+        return all(times[-1] > when_ms for times in self._served_ms.values())
+
+    def unserved_ms(self) -> Iterator[tuple[str, int]]:
+        """Yields the total time so far in which no primary answered reads, and the same for writes."""
+        for name, times in self._served_ms.items():
+            gaps = (end - start for start, end in itertools.pairwise([*times, self._simulation.now_ms]))
+            total_ms = sum(gap - self._pause_ms for gap in gaps if gap > 1.5 * self._pause_ms)
+            yield f"{name} of slot {self.slot}", total_ms
