@@ -141,7 +141,7 @@ class Shutdown:
             return []
         return [
             f"Lagging replica {replica.address} reported offset {replication.offset - replica.ack_offset} "
-            f"behind master, lag={replica.lag_s(self._node.world.unix_ms())}, state={replica.state}."
+            f"behind master, lag={replica.lag_s(self._node.world.now_ms())}, state={replica.state}."
             for replica in replication.replicas
             if replica.ack_offset < replication.offset
         ]

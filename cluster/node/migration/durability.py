@@ -59,5 +59,5 @@ class ReplicaDurability:
 
 def responsive_replicas(world: World, server: Server) -> list[Replica]:
     """Returns the replicas that CLUSTER SETSLOT and the saving of imported keys wait for."""
-    oldest_ack_ms = world.unix_ms() - SILENT_REPLICA_MS
+    oldest_ack_ms = world.now_ms() - SILENT_REPLICA_MS
     return [each for each in server.replication.replicas if each.is_online and each.ack_ms > oldest_ack_ms]

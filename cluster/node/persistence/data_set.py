@@ -101,7 +101,7 @@ class DataSet:
         host = self._host
         position = self._aof_loader.position if self._aof_loader.has_loaded else self._rdb_position()
         self._allow_partial_resync()
-        host.replication.inherit(position, host.world.unix_ms())
+        host.replication.inherit(position, host.world.now_ms())
         if host.server.core is not None and not self._starts_as_replica():
             host.replication.pinned = position
 
@@ -127,7 +127,7 @@ class DataSet:
                 replication.resume_as_replica(history, int(offset))
                 host.engine.apply([b"SELECT", database])
             return
-        replication.resume_as_primary(history, int(offset), host.world.unix_ms())
+        replication.resume_as_primary(history, int(offset), host.world.now_ms())
         self._propagate_expired()
 
     def _propagate_expired(self) -> None:

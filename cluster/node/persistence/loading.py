@@ -59,7 +59,7 @@ class Loading:
         self._progress: Progress
         self._timer: Timer | None = None
         self._is_starved = False
-        self._since_ms = 0
+        self._since_ms = self._since_unix_ms = 0
         self._logged_ms = 0
 
     def begin(
@@ -77,8 +77,8 @@ class Loading:
         self.stop()
         self._work, self._progress, self._done = work, progress, done
         self._is_starved = False
-        self._since_ms = self._world.unix_ms()
-        self._logged_ms = self._world.now_ms()
+        self._since_unix_ms = self._world.unix_ms()
+        self._since_ms = self._logged_ms = self._world.now_ms()
         self._server.async_loading = serves_meanwhile
         self._server.loading = True
         self._slice()
@@ -167,11 +167,11 @@ class Loading:
         progress, is_async = self._progress, self._server.async_loading
         used_memory = progress.aux.get(b"used-mem", b"")[:20]
         left = max(1, progress.total_bytes - progress.loaded_bytes)
-        elapsed_s = self._world.unix_ms() // 1000 - self._since_ms // 1000
+        elapsed_s = (self._world.now_ms() - self._since_ms) // 1000
         return {
             "loading": int(not is_async),
             "async_loading": int(is_async),
-            "loading_start_time": self._since_ms // 1000,
+            "loading_start_time": self._since_unix_ms // 1000,
             "loading_total_bytes": progress.total_bytes,
             "loading_rdb_used_mem": int(used_memory) if used_memory.isdigit() else 0,
             "loading_loaded_bytes": progress.loaded_bytes,

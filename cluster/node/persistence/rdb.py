@@ -61,6 +61,7 @@ class RdbPersistence:
         self._child_dirty = 0
         self._flush_is_due = False
         self._failed_ms = 0
+        self._saved_ms = world.now_ms()
         self.last_save_ms = world.unix_ms()
         self.last_ok = True
         self.last_error = ""
@@ -190,8 +191,8 @@ class RdbPersistence:
         libraries or both are included. The `count` callback receives the number of keys written since its
         last call. `version` is the RDB version of the reader, if known.
         """
-        options, now_ms = self._options, self._world.unix_ms()
-        aux = {b"redis-ver": REDIS_VERSION.encode(), b"redis-bits": b"64", b"ctime": b"%d" % (now_ms // 1000)}
+        options, now_ms, unix_s = self._options, self._world.now_ms(), self._world.unix_ms() // 1000
+        aux = {b"redis-ver": REDIS_VERSION.encode(), b"redis-bits": b"64", b"ctime": b"%d" % unix_s}
         aux[b"used-mem"] = b"%d" % self._server.memory.used_bytes()
         needed = max([each.index + 1 for each in self._server.databases if len(each)], default=1)
         if needed > 1 and self._server.core is not None:
@@ -340,7 +341,7 @@ class RdbPersistence:
     def _saved(self, dirty: int, number: int) -> None:
         self.saved_snapshot = max(self.saved_snapshot, number)
         self._server.dirty -= dirty
-        self.last_save_ms = self._world.unix_ms()
+        self.last_save_ms, self._saved_ms = self._world.unix_ms(), self._world.now_ms()
         self._record_status(ok=True)
 
     def _may_fork(self) -> bool:
@@ -366,7 +367,7 @@ class RdbPersistence:
             return
         if not self._server.dirty:
             return
-        since_ms = self._world.unix_ms() - self.last_save_ms
+        since_ms = self._world.now_ms() - self._saved_ms
         for seconds, changes in self._options.save:
             if self._server.dirty >= changes and since_ms > seconds * 1000:
                 self._log("notice", f"{changes} changes in {seconds} seconds. Saving...")
