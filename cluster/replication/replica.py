@@ -582,7 +582,7 @@ class PrimaryLink:
         self._acked_ms = now_ms
         if self._replication.divergence.error:
             return
-        synced = self._replication.synced_offset
+        synced = -1 if self._replication.has_outdated_proof else self._replication.synced_offset
         # FACK -1 keeps the ack from counting for cluster-write-acks.
         is_reported = synced >= 0 or (self._replication.node_id and self._replication.awaits_aof)
         fack = (b"FACK", b"%d" % synced) if is_reported else ()

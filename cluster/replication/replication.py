@@ -115,6 +115,7 @@ class Replication:
     failover_state      the progress of a FAILOVER command (master_failover_state)
     synced_offset       the offset up to which our AOF is fsynced; -1 unless the AOF keeps up with our data
     data_discarded      our data was flushed for a full sync that has not completed, or has partial writes
+    has_outdated_proof  nodes.conf still calls our files complete, although writes are no longer fsynced
     has_partial_writes  our data includes half of a script, and is kept only in case no better copy is left
     is_behind           our data was loaded from a file, and may lack writes that we acknowledged later
     """
@@ -128,7 +129,7 @@ class Replication:
         self.offset2 = -1
         self.synced_offset = -1
         self.failover_state = NO_FAILOVER
-        self.data_discarded = self.has_partial_writes = False
+        self.data_discarded = self.has_partial_writes = self.has_outdated_proof = False
         self._catches_up_at = 0
         self.node_id = self.primary_id = ""
         self.describe_data: Callable[[], bytes] = lambda: b""
@@ -201,6 +202,8 @@ class Replication:
         """Whether a restart would lose writes despite `appendfsync always`, as it does until the first AOF
         rewrite after a full sync has ended. With cluster-write-acks, such a node acknowledges no write.
         """
+        if self.has_outdated_proof:
+            return True
         return self.synced_offset < 0 and self._options.appendonly and self._options.appendfsync == "always"
 
     @property
