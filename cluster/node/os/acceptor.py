@@ -19,6 +19,10 @@ _ALREADY_RESET = (errno.EINVAL, errno.ECONNRESET, errno.ENOTCONN)
 """The errors with which macOS refuses to inspect a socket that the peer has reset."""
 
 
+def is_already_reset(error: Exception) -> bool:
+    return isinstance(error, OSError) and error.errno in _ALREADY_RESET
+
+
 class Acceptor:
     """Accepts connections on a listening socket, and passes each one with its peer address to the `accepted`
     callback. At most `at_once` are accepted per event loop iteration, so that existing clients are served in
@@ -77,7 +81,7 @@ class Acceptor:
                     self._reject(accepted)
             except Exception as error:
                 accepted.close()
-                if not isinstance(error, OSError) or error.errno not in _ALREADY_RESET:
+                if not is_already_reset(error):
                     raise
 
     def _admits(self, sock: socket.socket) -> bool:

@@ -31,6 +31,8 @@ HANDSHAKE_OWN_BYTES_MAX = 8 << 10
 """The most memory that Python allocates for one pending TLS handshake, not counting what OpenSSL
 allocates.
 """
+WAITING_BYTES = 1 << 10
+"""The memory of a TLS connection whose handshake has not begun."""
 _RUNNING_TOTAL_CACHE_NS = 1_000_000
 _STATM_BYTES_MAX = 256
 
@@ -57,10 +59,14 @@ class _MallInfo(ctypes.Structure):
 
 class OsMemory:
     """Measures the process's allocated memory for used_memory, and caches the result. The `handshakes`
-    callback returns the number of pending TLS handshakes, whose memory must not cause eviction.
+    callback returns the number of pending TLS handshakes, and `waiting` that of the connections which wait
+    for one. Their memory must not cause eviction.
     """
 
-    def __init__(self, handshakes: Callable[[], int] = lambda: 0) -> None:
+    def __init__(
+        self, handshakes: Callable[[], int] = lambda: 0, waiting: Callable[[], int] = lambda: 0
+    ) -> None:
+        self._waiting = waiting
         self._handshakes = handshakes
         self.heap = Heap()
         self.relocator = slabs.SlabRelocator() if start_counting() and slabs.install() else None
@@ -78,7 +84,7 @@ class OsMemory:
         return Allocated(
             size,
             counted_bytes(),
-            self._handshakes() * HANDSHAKE_OWN_BYTES_MAX,
+            self._handshakes() * HANDSHAKE_OWN_BYTES_MAX + self._waiting() * WAITING_BYTES,
             time.perf_counter_ns() + _RUNNING_TOTAL_CACHE_NS,
             includes_native_libraries=False,
             small_blocks=blocks,
@@ -94,7 +100,7 @@ class OsMemory:
         cost_ns = time.thread_time_ns() - cpu_start_ns
         each_bytes = HANDSHAKE_BYTES_MAX if counted.includes_native_libraries else HANDSHAKE_OWN_BYTES_MAX
         return counted._replace(
-            handshake_bytes_max=self._handshakes() * each_bytes,
+            handshake_bytes_max=self._handshakes() * each_bytes + self._waiting() * WAITING_BYTES,
             cached_until_ns=time.perf_counter_ns() + CACHE_TIME_FACTOR * cost_ns,
         )
 

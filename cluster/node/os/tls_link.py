@@ -55,15 +55,18 @@ class TlsLink(SocketLink):
         self._write_incoming, self._read_outgoing = self._incoming.write, self._outgoing.read
         # This registers the link with the poller, so it comes after the calls that can fail.
         SocketLink.__init__(self, poller, sock, peer_name, endpoint, reads_max)
-        self._is_connected = self._has_peer_closed = False
+        self._is_connected = self._has_peer_closed = self.has_timed_out = False
         self._failure = ""
         self._encrypted = b""
         self._encrypted_of_bytes = 0
         """How many bytes of queued plaintext were encrypted to produce the ciphertext that is now being
         sent.
         """
-        late = f"SSL handshake is taking longer than {handshake_s:.3g} seconds"
-        self._timer = poller.loop.call_later(handshake_s, self._end, late)
+        self._timer = poller.loop.call_later(handshake_s, self._time_out, handshake_s)
+
+    def _time_out(self, handshake_s: float) -> None:
+        self.has_timed_out = True
+        self._end(f"SSL handshake is taking longer than {handshake_s:.3g} seconds")
 
     def begin(self) -> None:
         """Starts the handshake of an outgoing connection by sending the ClientHello."""

@@ -1,27 +1,58 @@
 """A listening socket whose connections begin with a TLS handshake.
 
 A handshake costs milliseconds of CPU and tens of kilobytes, and anyone who can reach the port can start one.
-Handshakes therefore have a timeout, and their number is limited. At the limit the oldest is aborted. It most
-likely belongs to a stalled peer, since a normal handshake takes only a few round trips.
+Their number is therefore limited. Other connections wait, which costs little more than their sockets:
+
+- A connection that has sent nothing needs no handshake yet.
+- Half of the handshakes go to the connections that have waited longest.
+- The other half go to the newest ones, at a rate at which they cannot run out before the first times out.
+  A new client thus passes any number of stalled ones.
+
+Handshakes are aborted to make room only after one has timed out. Until then they may belong to a busy client
+that is opening thousands of connections, as after a failover.
 """
 
 from __future__ import annotations
 
+import asyncio
 import socket
 import ssl
 from collections.abc import Callable
 
-from starling.cluster.node.os.acceptor import Acceptor
+from starling.cluster.node.os.acceptor import Acceptor, is_already_reset
 from starling.cluster.node.os.poller import Poller
 from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.world import Endpoint, PortKind
 
 HANDSHAKE_S = 10.0
 HANDSHAKES_MAX = 512
+STALLED_S = 1.0
+"""While handshakes are timing out, one of this age is aborted for a connection that waits."""
+SILENT_S = 60.0
+"""How long a connection may send nothing."""
+WAITING_MAX = 1 << 15
+"""Beyond this many waiting connections, the oldest is closed."""
+
+_ACCEPTED_AT_ONCE = 100
+
+
+class _Waiting:
+    """A connection whose handshake has not begun. Its input stays in the kernel."""
+
+    __slots__ = ("_listener", "peer_name", "since_s", "sock")
+
+    def __init__(self, listener: TlsListener, sock: socket.socket, peer_name: object, since_s: float) -> None:
+        self._listener = listener
+        self.sock = sock
+        self.peer_name = peer_name
+        self.since_s = since_s
+
+    def abort(self) -> None:
+        self._listener.drop(self)
 
 
 class TlsListener:
-    """Accepts TLS connections. Each one uses the certificates that are configured when it is accepted."""
+    """Accepts TLS connections. Each one uses the certificates that are in use when its handshake begins."""
 
     def __init__(
         self,
@@ -34,19 +65,44 @@ class TlsListener:
         reclaim: Callable[[], bool],
     ) -> None:
         self._poller = poller
+        self._loop = poller.loop
         self._accept = accept
         self._context = context
+        # A connection passes through these three ordered sets.
+        self.silent: dict[_Waiting, None] = {}
+        self.queued: dict[_Waiting, None] = {}
         self.handshakes: dict[TlsLink, None] = {}
-        """The pending handshakes, oldest first."""
+        self._began_s: dict[TlsLink, float] = {}
+        self._newest_due_s = self._aborts_until_s = 0.0
+        self._timer: asyncio.Handle | None = None
+        self._due_s = 0.0
         self._rejected = rejected
         self._acceptor = Acceptor(
-            poller.loop, sock, self._accepted, kind=kind, rejected=self._reject, reclaim=reclaim
+            poller.loop,
+            sock,
+            self._accepted,
+            at_once=_ACCEPTED_AT_ONCE,
+            kind=kind,
+            rejected=self._reject,
+            reclaim=reclaim,
         )
         self.port = self._acceptor.port
+
+    @property
+    def waiting_count(self) -> int:
+        return len(self.silent) + len(self.queued)
 
     def close(self) -> None:
         """Stops listening. Established connections stay open."""
         self._acceptor.close()
+        for each in [*self.silent, *self.queued]:
+            self.drop(each)
+
+    def drop(self, waiting: _Waiting) -> None:
+        self.silent.pop(waiting, None)
+        self.queued.pop(waiting, None)
+        self._loop.remove_reader(waiting.sock.fileno())
+        waiting.sock.close()
 
     def _reject(self) -> bytes:
         """Counts a rejected connection. No error reply can be sent before a TLS handshake."""
@@ -54,8 +110,71 @@ class TlsListener:
         return b""
 
     def _accepted(self, sock: socket.socket, peer_name: object) -> None:
-        if len(self.handshakes) >= HANDSHAKES_MAX:
-            next(iter(self.handshakes)).abort()
-        link = TlsLink(self._poller, sock, peer_name, self._accept(sock), self._context(), HANDSHAKE_S)
-        self.handshakes[link] = None
-        link.on_settled = self.handshakes.pop
+        if self.waiting_count >= WAITING_MAX:
+            self.drop(next(iter(max(self.silent, self.queued, key=len))))
+            self._rejected()
+        waiting = _Waiting(self, sock, peer_name, self._loop.time())
+        self._advance_within(SILENT_S)
+        self._loop.add_reader(sock.fileno(), self._readable, waiting)
+        self.silent[waiting] = None
+
+    def _readable(self, waiting: _Waiting) -> None:
+        self._loop.remove_reader(waiting.sock.fileno())
+        del self.silent[waiting]
+        self.queued[waiting] = None
+        self._advance_within(0)
+
+    def _advance_within(self, delay_s: float) -> None:
+        due_s = self._loop.time() + delay_s
+        if self._timer is not None:
+            if self._due_s <= due_s:
+                return
+            self._timer.cancel()
+        self._timer, self._due_s = self._loop.call_later(delay_s, self._advance), due_s
+
+    def _advance(self) -> None:
+        """Begins at most one handshake, so that established clients are served in between."""
+        self._timer, now_s = None, self._loop.time()
+        while self.silent:
+            oldest = next(iter(self.silent))
+            if (left_s := oldest.since_s + SILENT_S - now_s) > 0:
+                self._advance_within(left_s)
+                break
+            self.drop(oldest)
+        if not self.queued:
+            return
+        spacing_s = 2 * HANDSHAKE_S / HANDSHAKES_MAX
+        self._advance_within(spacing_s)
+        if len(self.handshakes) < HANDSHAKES_MAX // 2:
+            self._begin(next(iter(self.queued)))
+        elif len(self.handshakes) < HANDSHAKES_MAX and now_s >= self._newest_due_s:
+            self._newest_due_s = now_s + spacing_s
+            self._begin(next(reversed(self.queued)))
+        elif now_s < self._aborts_until_s:
+            link, began_s = next(iter(self._began_s.items()))
+            if now_s - began_s >= STALLED_S:
+                self._aborts_until_s = now_s + HANDSHAKE_S
+                link.abort()
+                self._begin(next(reversed(self.queued)))
+
+    def _begin(self, waiting: _Waiting) -> None:
+        del self.queued[waiting]
+        sock = waiting.sock
+        try:
+            self._advance_within(0)
+            endpoint = self._accept(sock)
+            link = TlsLink(self._poller, sock, waiting.peer_name, endpoint, self._context(), HANDSHAKE_S)
+        except Exception as error:
+            sock.close()
+            if not is_already_reset(error):
+                raise
+            return
+        self.handshakes[link], self._began_s[link] = None, self._loop.time()
+        link.on_settled = self._settled
+
+    def _settled(self, link: TlsLink) -> None:
+        del self.handshakes[link], self._began_s[link]
+        if self.queued:
+            if link.has_timed_out:
+                self._aborts_until_s = self._loop.time() + HANDSHAKE_S
+            self._advance_within(0)

@@ -1,6 +1,8 @@
 from __future__ import annotations
 
+import selectors
 import socket
+from contextlib import ExitStack
 
 import pytest
 
@@ -11,6 +13,8 @@ from starling.tools.up.certificates import Identity
 from tests.cluster.node.loops import Recorder, run_until
 from tests.cluster.node.os.test_tls import options
 from tests.support.certificates import Certificates
+
+PARTIAL_HELLO = b"\x16\x03"
 
 
 class Accepted:
@@ -118,26 +122,74 @@ def test_a_plaintext_client_is_reported_with_its_address(tls_world: OsWorld) -> 
     assert accepted.all[0].ends == [f"SSL: wrong version number (addr={host}:{port})"]
 
 
-def test_the_oldest_stalled_handshakes_are_aborted_at_the_limit(
-    tls_world: OsWorld, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(tls_listener, "HANDSHAKES_MAX", 20)
+def stalled(stack: ExitStack, port: int, count: int, sent: bytes) -> list[socket.socket]:
+    opened = [stack.enter_context(socket.create_connection(("127.0.0.1", port))) for _ in range(count)]
+    for each in opened:
+        each.sendall(sent)
+    return opened
+
+
+def test_more_clients_than_the_limit_all_get_in(tls_world: OsWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tls_listener, "HANDSHAKES_MAX", 4)
+    accepted, clients, pending = Accepted(), [Recorder() for _ in range(30)], []
+
+    def accept() -> Recorder:
+        pending.append(len(listener.handshakes) + 1)
+        return accepted.accept()
+
+    listener = tls_world.listen("127.0.0.1", 0, accept, tls="clients")
+    for client in clients:
+        tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
+    run_until(tls_world, lambda: sum(each.link is not None for each in accepted.all) == len(clients))
+    assert max(pending) <= 4
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sent", [b"", PARTIAL_HELLO], ids=["silent", "stalled"])
+def test_a_client_passes_connections_that_make_no_progress(tls_world: OsWorld, sent: bytes) -> None:
     accepted, client = Accepted(), Recorder()
     listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="clients")
-    silent = [socket.create_connection(("127.0.0.1", listener.port)) for _ in range(100)]
-    run_until(tls_world, lambda: accepted.have_closed(80))
-    tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
-    run_until(tls_world, lambda: client.link is not None)
-    assert accepted.have_closed(81)
-    for each in silent:
-        each.close()
+    with ExitStack() as stack:
+        stalled(stack, listener.port, 400, sent)
+        tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
+        run_until(tls_world, lambda: client.link is not None)
+        assert listener.waiting_count
+        assert accepted.have_closed(0)
+
+
+def test_handshakes_are_aborted_for_others_once_one_has_timed_out(
+    tls_world: OsWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, value in {"HANDSHAKES_MAX": 4, "HANDSHAKE_S": 0.2, "STALLED_S": 0}.items():
+        monkeypatch.setattr(tls_listener, name, value)
+    accepted = Accepted()
+    listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="clients")
+    with ExitStack() as stack:
+        stalled(stack, listener.port, 40, PARTIAL_HELLO)
+        run_until(tls_world, lambda: len(accepted.all) == 40)
+        timed_out = ["taking longer" in each.ends[0] for each in accepted.all if each.ends]
+    assert set(timed_out) == {True, False}
+
+
+@pytest.mark.parametrize(("limit", "value"), [("SILENT_S", 0.05), ("WAITING_MAX", 2)])
+def test_silent_connections_are_limited(
+    tls_world: OsWorld, monkeypatch: pytest.MonkeyPatch, limit: str, value: float
+) -> None:
+    monkeypatch.setattr(tls_listener, limit, value)
+    listener = tls_world.listen("127.0.0.1", 0, Recorder, tls="clients")
+    with ExitStack() as stack, selectors.DefaultSelector() as selector:
+        oldest, *_ = stalled(stack, listener.port, 3, b"")
+        selector.register(oldest, selectors.EVENT_READ)
+        run_until(tls_world, lambda: bool(selector.select(0)))
+        assert oldest.recv(1) == b""
 
 
 def test_a_stalled_handshake_times_out(tls_world: OsWorld, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tls_listener, "HANDSHAKE_S", 0.05)
     accepted = Accepted()
     listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="clients")
-    with socket.create_connection(("127.0.0.1", listener.port)):
+    with socket.create_connection(("127.0.0.1", listener.port)) as connection:
+        connection.sendall(PARTIAL_HELLO)
         run_until(tls_world, lambda: accepted.have_closed(1))
     assert "taking longer" in accepted.all[0].ends[0]
 
@@ -146,6 +198,8 @@ def test_memory_of_pending_handshakes_is_reported_separately(tls_world: OsWorld)
     listener = tls_world.listen("127.0.0.1", 0, Recorder, tls="clients")
     before, client = tls_world.allocated(force=True), Recorder()
     silent = [socket.create_connection(("127.0.0.1", listener.port)) for _ in range(40)]
+    for each in silent:
+        each.sendall(PARTIAL_HELLO)
     tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
     run_until(tls_world, lambda: client.link is not None)
     held_bytes = len(silent) * (
