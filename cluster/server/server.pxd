@@ -38,7 +38,7 @@ cdef class Server:
     cdef public set in_transfer
     cdef public long long dirty
     cdef public long long slow_threshold_usec
-    cdef public object health, sickness
+    cdef public object health, sickness, tls_reload_error
     cdef public bint fast_path_allowed, read_fast_path_allowed, near_limit, save_failed, lacks_in_sync_replicas, awaits_in_sync_replicas
     cdef dict __dict__
     cdef object __weakref__

@@ -209,6 +209,7 @@ class Server:
         "slow_threshold_usec",
         "started_ms",
         "statistics",
+        "tls_reload_error",
         "tracking",
         "ttl_samples",
         "users",
@@ -280,6 +281,8 @@ class Server:
     def _init_conditions(self) -> None:
         self.near_limit = self.is_oom = self.save_failed = False
         self.health, self.sickness = NodeHealth.OK, ""
+        self.tls_reload_error = ""
+        """Why the TLS files on disk are not in use, or ""."""
         self.lacks_in_sync_replicas = self.awaits_in_sync_replicas = self.refuses_writes = False
         self.fast_path_allowed = self.read_fast_path_allowed = True
 

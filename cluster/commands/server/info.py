@@ -64,6 +64,7 @@ def _server(ctx: Context) -> Fields:
         "io_threads_active": 0,
         **_listeners(server.options),
         **({"availability_zone": zone} if (zone := server.options.availability_zone) else {}),
+        **({"tls_reload_error": " ".join(error.split())} if (error := server.tls_reload_error) else {}),
         **host.info_fields("server"),
     }
 

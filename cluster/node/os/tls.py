@@ -31,11 +31,14 @@ _VERIFY_MODES = {"no": ssl.CERT_NONE, "optional": ssl.CERT_OPTIONAL, "yes": ssl.
 
 @value
 class TlsContexts:
-    """The three SSL contexts for new connections: from clients, from other cluster nodes, and outgoing."""
+    """The SSL contexts for new connections: from clients, from other cluster nodes, and outgoing."""
 
     clients: ssl.SSLContext
     members: ssl.SSLContext
     outgoing: ssl.SSLContext
+    trusting_client: ssl.SSLContext
+    trusting_server: ssl.SSLContext
+    """These two are only for trial handshakes. They trust this node's certificates, whoever signed them."""
 
     def of(self, peer_kind: TlsPeerKind) -> ssl.SSLContext:
         """Returns the context for incoming connections from this kind of peer."""
@@ -67,7 +70,23 @@ def load_contexts(options: ServerOptions) -> TlsContexts:
         _context(ssl.PROTOCOL_TLS_SERVER, options, own, _VERIFY_MODES[options.tls_auth_clients]),
         _context(ssl.PROTOCOL_TLS_SERVER, options, own, ssl.CERT_REQUIRED),
         _context(ssl.PROTOCOL_TLS_CLIENT, options, outgoing, ssl.CERT_REQUIRED),
+        _trusting(ssl.PROTOCOL_TLS_CLIENT, options, outgoing, own[0]),
+        _trusting(ssl.PROTOCOL_TLS_SERVER, options, own, outgoing[0]),
     )
+
+
+def _trusting(
+    side: int, options: ServerOptions, identity: tuple[str, str, str], trusted: str
+) -> ssl.SSLContext:
+    context = ssl.SSLContext(side)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    _load_identity(context, *identity)
+    _choose_ciphers(context, options)
+    with suppress(OSError):  # The trial then fails.
+        context.load_verify_locations(trusted)
+    return context
 
 
 def fingerprint(options: ServerOptions) -> bytes:
