@@ -363,7 +363,7 @@ def _databases(server: Server) -> Iterator[MetricFamily]:
 
 
 def _replicas(server: Server) -> Iterator[MetricFamily]:
-    now_ms = server.clock.now_ms
+    now_ms = server.clock.monotonic_ms()
     # Deduplicate: two replicas that have not announced their ports yet would get identical labels, which
     # Prometheus rejects.
     found = {(*each.name, each.state): each for each in server.replication.replicas}

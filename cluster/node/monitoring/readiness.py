@@ -1,13 +1,14 @@
 """Decides whether this node should get traffic. Load balancers use this, and Kubernetes waits for it before
 it restarts the next node.
 
-Readiness must not depend on the health of other nodes. If a cluster outage made every node unready, operators
+Trouble on other nodes must never make this one unready. If an outage made every node unready, operators
 could not reach them and Kubernetes would wait forever. A replica whose primary is down is therefore ready
-with the data that it has.
+with the data that it has, and a sick node is ready unless a healthy one can take its traffic.
 """
 
 from __future__ import annotations
 
+from starling.cluster.core.core import Core
 from starling.cluster.server.server import Server
 
 
@@ -16,7 +17,7 @@ def why_not_ready(server: Server) -> str:
     core, replication = server.core, server.replication
     if server.loading:
         return "it is loading its data"
-    if core is not None and server.sickness:
+    if core is not None and server.sickness and _has_substitute(server, core):
         return f"it is sick: {server.sickness}"
     if core is not None and (reason := core.discovery.reason):
         return f"it has not joined a cluster: {reason}"
@@ -41,6 +42,17 @@ def why_not_ready(server: Server) -> str:
     return "" if _primary_is_gone(server) else "it is not in sync with its primary"
 
 
+def _has_substitute(server: Server, core: Core) -> bool:
+    """Whether this node's primary, or one of its synced replicas, is healthy. A spare needs no substitute."""
+    if core.me.is_replica:
+        others = [core.primary()]
+    elif core.me.owned:
+        others = [core.member(each.node_id) for each in server.replication.replicas if each.is_online]
+    else:
+        return True
+    return any(each and not (each.health.is_sick or each.failing or each.is_loading) for each in others)
+
+
 def _primary_is_gone(server: Server) -> bool:
     """Whether this replica's primary appears to be down."""
     core, replication = server.core, server.replication
@@ -48,7 +60,7 @@ def _primary_is_gone(server: Server) -> bool:
     if core is None:
         return was_in_sync
     # A dead member is suspected only after 1.5 node timeouts, so assume that it is down until then.
-    down_ms = server.clock.now_ms - replication.link.down_since_ms
+    down_ms = server.clock.monotonic_ms() - replication.link.down_since_ms
     if was_in_sync and down_ms <= 2 * server.options.cluster_node_timeout:
         return True
     primary = core.primary()

@@ -76,13 +76,17 @@ def view_of(core: Core, origin: ClientOrigin) -> View | None:
         is_sick=owner.health is NodeHealth.SCRIPT_STUCK,
     )
     view = View(primary, [], [], owner.config_epoch)
+    # If all disks fail, the replicas serve reads as well as any node does.
+    shard = owner, *core.replicas_of(owner.node_id)
+    is_any_well = any(not (each.health.is_sick or each.seems_down()) for each in shard)
+    flagged = _FAILS_PING if is_any_well else (NodeHealth.SCRIPT_STUCK,)
     for peer in sorted(core.peers.values(), key=lambda each: each.node_id):
         host, ports = _host(core, peer, origin), peer.standalone_ports
         # A replaced primary is listed as a replica while it is down, because it will return as one.
         is_replica = peer.is_replica or (peer is not owner and bool(peer.claims))
         if is_replica and (port := ports.for_reads(by_tls=by_tls)):
             is_down = is_cut_off or peer.seems_down() or peer.is_loading or not peer.is_replica
-            is_sick = peer.health in _FAILS_PING
+            is_sick = peer.health in flagged
             view.replicas.append(Instance("slave", peer, host, port, is_down, is_sick=is_sick))
         if peer is not core.me and (port := ports.for_sentinel(by_tls=by_tls)):
             view.sentinels.append(Instance("sentinel", peer, host, port, peer.seems_down()))

@@ -1,7 +1,12 @@
 from __future__ import annotations
 
+import pytest
+
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.tools.sim.nodes.cluster import SimCluster
+from tests.cluster.node.lifecycle.test_health import fail_saves, repair
+from tests.cluster.node.replication.shard import Shard
+from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.single import HOST, SingleNode
 
 NOT_JOINED = "it has not joined a cluster"
@@ -67,3 +72,18 @@ def test_a_standalone_replica_is_ready_once_it_has_caught_up() -> None:
     assert why_not_ready(single.node.server) == NOT_IN_SYNC
     replication.partial_sync_accepted(5)
     assert why_not_ready(single.node.server) == ""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [Unsharded, Shard])
+def test_a_sick_node_is_unready_only_while_a_healthy_one_can_take_its_traffic(kind) -> None:
+    cluster = kind(cluster_sick_failover="no")
+    primary = cluster.primary.node.server
+    fail_saves(cluster, *cluster.hosts)
+    assert not any(why_not_ready(host.node.server) for host in cluster.hosts)
+    repair(cluster.replica)
+    cluster.replica.call("BGSAVE")
+    cluster.until(lambda: "sick" in why_not_ready(primary), 2000)
+    assert why_not_ready(cluster.replica.node.server) == ""
+    cluster.replica.crash()
+    cluster.until(lambda: not why_not_ready(primary), 5000)

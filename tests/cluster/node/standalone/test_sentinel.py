@@ -5,6 +5,7 @@ import pytest
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import SimCluster
+from tests.cluster.node.lifecycle.test_health import fail_saves
 from tests.cluster.node.standalone.test_port import STANDALONE, Client, fields, unsharded
 
 pytestmark = pytest.mark.slow
@@ -295,3 +296,11 @@ def test_every_node_reports_broken_replication_links():
         host.call("CONFIG", "SET", "masterauth", "")
     cluster.settle()
     assert statuses() == {b"ok"}
+
+
+def test_replicas_with_failed_disks_are_flagged_only_while_a_node_is_healthy():
+    cluster = monitored()
+    fail_saves(cluster, *cluster.replicas)
+    assert all("s_down" in each for each in listed(cluster, cluster.primary, "REPLICAS", NAME).values())
+    fail_saves(cluster, cluster.primary)
+    assert [*listed(cluster, cluster.primary, "REPLICAS", NAME).values()] == ["slave"] * 2
