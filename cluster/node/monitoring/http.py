@@ -25,10 +25,12 @@ REQUEST_BYTES_MAX = 8192
 CONNECTION_MS = 10_000
 """The maximum lifetime of a connection. It equals Prometheus's default scrape timeout."""
 
-CONNECTIONS_MAX = 16
+CONNECTIONS_MAX = 256
 """The most simultaneous connections to the metrics port. Beyond it the oldest is closed, so that stalled
 clients cannot lock out real ones.
 """
+SCRAPES_MAX = 16
+"""The same for those that have asked for /metrics, since each holds a large response."""
 
 PATHS: Final = ("/metrics", "/live", "/ready")
 _REQUEST = re.compile(rb"([!-~]+) ([!-~]+) HTTP/1\.[0-9]")
@@ -50,21 +52,24 @@ class MetricsServer:
         self.host = host
         self.scrapes = Scrapes(host.world, host.server)
         self._connections: dict[HttpConnection, None] = {}
+        self._scraping: dict[HttpConnection, None] = {}
 
     def accept(self) -> HttpConnection:
         return HttpConnection(self)
 
-    def add(self, connection: HttpConnection) -> None:
+    def add(self, connection: HttpConnection, *, is_scrape: bool = False) -> None:
         """Registers a connection, and closes the oldest one if there are too many."""
-        self._connections[connection] = None
-        if len(self._connections) > CONNECTIONS_MAX:
-            oldest = next(iter(self._connections))
+        group, limit = (self._scraping, SCRAPES_MAX) if is_scrape else (self._connections, CONNECTIONS_MAX)
+        group[connection] = None
+        if len(group) > limit:
+            oldest = next(iter(group))
             self.remove(oldest)
             oldest.abort()
 
     def remove(self, connection: HttpConnection) -> None:
         """Unregisters a closed connection."""
         self._connections.pop(connection, None)
+        self._scraping.pop(connection, None)
 
 
 class HttpConnection:
@@ -126,6 +131,7 @@ class HttpConnection:
             self._refuse(HTTPStatus.FORBIDDEN, "protected-mode is on, and there is no password")
         else:
             self._is_served = True
+            self._metrics_server.add(self, is_scrape=True)
             self._metrics_server.scrapes.request(
                 lambda text: self._respond(HTTPStatus.OK, text, {"Content-Type": _METRICS})
             )

@@ -75,6 +75,11 @@ def test_the_oldest_stalled_connection_is_closed_at_the_limit(single: SingleNode
     assert single.connect().send(b"PING\r\n") == b"+PONG\r\n"
 
 
+def test_many_probes_may_connect_before_any_asks(single: SingleNode) -> None:
+    probes = [single.connect(METRICS_PORT) for _ in range(40)]
+    assert all(each.send(b"GET /ready HTTP/1.0\r\n\r\n").startswith(b"HTTP/1.1 200") for each in probes)
+
+
 def test_protected_mode_hides_metrics_but_not_probes_from_remote_clients() -> None:
     single = SingleNode(metrics_port=str(METRICS_PORT), protected_mode="yes")
     assert fetch(single, "/metrics") == (403, b"protected-mode is on, and there is no password\n")
