@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Final, TypeAlias
 
-from starling.cluster.core.shared.content import Edit
+from starling.cluster.core.shared.content import Edit, Entry, Key
 from starling.protocol.values import value
 
 NOT_SHARED: Final = "NOSHARE"
@@ -18,6 +18,13 @@ class EditShared:
 
     request_id: int
     edits: tuple[Edit, ...]
+
+
+@value
+class SpreadUnstored:
+    """Puts these directives into force on all members without storing them, and asks about their disks."""
+
+    entries: tuple[tuple[Key, Entry], ...] = ()
 
 
 @value
@@ -39,7 +46,7 @@ class SharedSaved:
 
 @value
 class SharedChanged:
-    """`content` or `is_current` of Core.shared has changed. Apply the content, and report SharedApplied."""
+    """`in_force` or `is_current` of Core.shared has changed. Apply it, and report SharedApplied."""
 
 
 @value
@@ -66,5 +73,5 @@ class SaveShared:
     data: bytes = field(repr=False)
 
 
-SharedCommand: TypeAlias = EditShared | SharedApplied | SharedSaved
+SharedCommand: TypeAlias = EditShared | SpreadUnstored | SharedApplied | SharedSaved
 SharedEffect: TypeAlias = SharedChanged | SharedAnswered

@@ -7,9 +7,16 @@ from starling.cluster.core.shared.catch_up import CatchUp
 from starling.cluster.core.shared.content import Content
 from starling.cluster.core.shared.encryption import Encryption
 from starling.cluster.core.shared.forwarder import EditForwarder, why_unavailable
-from starling.cluster.core.shared.io import EditShared, SharedApplied, SharedCommand, SharedSaved
+from starling.cluster.core.shared.io import (
+    EditShared,
+    SharedApplied,
+    SharedCommand,
+    SharedSaved,
+    SpreadUnstored,
+)
 from starling.cluster.core.shared.store import Store
 from starling.cluster.core.shared.transfer import Transfer
+from starling.cluster.core.shared.unstored import Unstored
 from starling.cluster.core.state import State
 from starling.protocol.gossip import shared_messages as bus
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage
@@ -20,6 +27,7 @@ class SharedMember:
         self._state = state
         self.encryption = Encryption(state.settings.secret or state.rng.randbytes)
         self.store = Store(state)
+        self.unstored = Unstored(state, outbox, self.store)
         self.transfer = Transfer(state, outbox, self.store, self.encryption)
         self.catch_up = CatchUp(state, outbox, voters, self.store, self.transfer)
         self.forwarder = EditForwarder(state, outbox, self.transfer, self.encryption)
@@ -28,6 +36,11 @@ class SharedMember:
     def content(self) -> Content:
         """The newest agreed state that this node has."""
         return self.store.content
+
+    @property
+    def in_force(self) -> Content:
+        """`content`, with the directives that failing disks have not stored yet."""
+        return self.unstored.in_force
 
     @property
     def is_current(self) -> bool:
@@ -51,12 +64,15 @@ class SharedMember:
     def reset(self) -> None:
         self.forwarder.reset()
         self.transfer.reset()
+        self.unstored.reset()
         self.catch_up.begin(is_new=True)
 
     def execute(self, command: SharedCommand) -> None:
         match command:
             case EditShared():
                 self.forwarder.request(command)
+            case SpreadUnstored():
+                self.unstored.spread(dict(command.entries))
             case SharedApplied():
                 self.store.applied = command
             case SharedSaved():
@@ -64,7 +80,11 @@ class SharedMember:
 
     def receive(self, message: AutopilotMessage) -> None:
         match message:
+            case bus.UnstoredSettings():
+                self.unstored.receive(message)
             case bus.StampRequest():
+                if self.unstored.entries:
+                    self.unstored.send(message.sender)
                 self.catch_up.receive_request(message)
             case bus.StampReply():
                 self.catch_up.receive_reply(message)
@@ -77,10 +97,12 @@ class SharedMember:
 
     def update(self) -> None:
         self.store.update()
+        self.unstored.update()
         self.catch_up.update()
 
     def deadline_ms(self) -> int | None:
         due_ms, retry_ms, pending = self.catch_up.due_ms, self.store.retry_ms, self.forwarder.pending
-        if retry_ms is None and not pending:
+        gossip_ms = self.unstored.due_ms
+        if retry_ms is None and gossip_ms is None and not pending:
             return due_ms
-        return min(filter(None, (due_ms, retry_ms, *(each.due_ms for each in pending.values()))))
+        return min(filter(None, (due_ms, retry_ms, gossip_ms, *(each.due_ms for each in pending.values()))))

@@ -14,6 +14,7 @@ from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.protocol.gossip.fields import BYTES, MalformedFrame, Reader
 
 SAVE_RETRY_MS: Final = 1000
+SLOW_SAVE_MS: Final = 1000
 _MAGIC: Final = b"STARLING-SHARED1"
 _CHECKSUM_BYTES: Final = 32
 
@@ -26,8 +27,11 @@ class Store:
         self.content = self.staged = EMPTY
         self.applied = SharedApplied(0)
         self._staged_on_disk = NO_STAMP
-        self._saving: deque[Stamp] = deque()
-        self._save_error = ""
+        self._saving: deque[tuple[Stamp, int]] = deque()
+        """The staged version and the start of each save that is under way."""
+        self._was_slow = False
+        self._tested_until_ms = 0
+        self.save_error = ""
         self.retry_ms: int | None = None
 
     @property
@@ -40,12 +44,24 @@ class Store:
         if self.content is self.staged:
             return NOTHING_SHARED
         is_applied = self.applied.version == self.content.version and not self._saving
-        error = self._save_error or self.applied.error
+        error = self.save_error or self.applied.error
         return SharedStatus(self.stamp, self._staged_on_disk, is_applied, error)
 
     @property
     def is_saving(self) -> bool:
         return bool(self._saving)
+
+    @property
+    def disk_fails(self) -> bool:
+        """Whether the last save has failed, or a current one is slow."""
+        now_ms = self._state.now_ms
+        is_slow = bool(self._saving) and now_ms - self._saving[0][1] >= SLOW_SAVE_MS
+        return is_slow or bool(self.save_error) or (self._was_slow and now_ms < self._tested_until_ms)
+
+    def test_disk(self) -> None:
+        """Keeps `disk_fails` up to date, since nothing is staged while no coordinator can be elected."""
+        if not self._saving and self._state.now_ms >= self._tested_until_ms:
+            self._save()
 
     def find(self, stamp: Stamp) -> Content | None:
         return next((each for each in (self.content, self.staged) if each.stamp == stamp), None)
@@ -87,14 +103,16 @@ class Store:
         for each in (self.content, self.staged):
             BYTES.write(body, each.encoded)
         self.retry_ms = None
-        self._saving.append(self.staged.stamp)
+        self._saving.append((self.staged.stamp, self._state.now_ms))
         self._state.emit(SaveShared(bytes(body) + hashlib.sha256(body).digest()))
 
     def saved(self, error: str) -> None:
-        staged = self._saving.popleft()
-        if error and error != self._save_error:
+        staged, started_ms = self._saving.popleft()
+        self._was_slow = self._state.now_ms - started_ms >= SLOW_SAVE_MS
+        self._tested_until_ms = self._state.now_ms + SAVE_RETRY_MS
+        if error and error != self.save_error:
             self._state.trace("warning", f"The shared users and settings are only in memory: {error}")
-        self._save_error = error
+        self.save_error = error
         self._staged_on_disk = NO_STAMP if error else staged
         self.retry_ms = self._state.now_ms + SAVE_RETRY_MS if error else None
 

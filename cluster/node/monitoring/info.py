@@ -75,12 +75,17 @@ class NodeInfo:
             fields |= self.standalone.info_fields(section)
         return fields
 
+    def _unstored_fields(self) -> dict[str, str | int]:
+        """INFO has this too, because the standalone port has no CLUSTER INFO."""
+        names = self.core.shared.unstored.names if self.core is not None else []
+        return {"cluster_unstored_settings": ",".join(names)} if names else {}
+
     def _node_fields(self, section: str) -> dict[str, str | int]:
         if section == "memory":
             return self.defrag.memory_fields()
         if section == "persistence":
             files = self.rdb.info_fields() | self.aof_rewriter.info_fields()
-            return files | self.loading.info_fields()
+            return files | self.loading.info_fields() | self._unstored_fields()
         if section == "clients":
             return self.clients.traffic.buffer_fields()
         if section == "server":
@@ -100,6 +105,7 @@ class NodeInfo:
                 lags["cluster_config_save_status"] = "ok" if self.driver.is_config_saved else "err"
             if self.core is not None:
                 lags["cluster_node_health"] = self.core.me.health.label
+                lags |= self._unstored_fields()
             if sickness := self.clients.server.sickness:
                 lags["cluster_node_sickness"] = " ".join(sickness.split())
             if self.core is not None and (obstacle := self.core.failover_obstacle):

@@ -17,10 +17,12 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.data_set import DataSet
+from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.admission import ClientAdmission
 from starling.cluster.node.shared.adoption import plan_adoption
 from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
+from starling.cluster.node.shared.first_aid import FirstAid
 from starling.cluster.node.shared.libraries import SharedLibraries
 from starling.cluster.node.shared.precedence import Precedence, directive_values
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
@@ -88,6 +90,8 @@ class SharedManager:
         self._content = EMPTY
         self._entries: dict[Key, Entry] = {}
         self._failures: dict[Key, str] = {}
+        self._first_aid = FirstAid(host.world, core, self._submitter, self._failures)
+        self._unstored = ""
         self._logged: set[tuple[Key, bool]] = set()
         self._reported: SharedApplied | None = None
         self._report_by_ms = self._retry_at_ms = 0
@@ -127,7 +131,10 @@ class SharedManager:
     def tick(self) -> None:
         if not self._core.members:
             self._admission.restart_wait()
-        if not self._content.version or self._server.scripting.is_suspended:
+        if self._server.scripting.is_suspended:
+            return
+        self._first_aid.tick()
+        if not (self._content.version or self._content.entries):
             return
         self.sync_libraries()
         if self._track_aof():
@@ -140,6 +147,7 @@ class SharedManager:
             if not self._submitter.queue and not self.is_stale:
                 plan = partial(plan_adoption, self._core, self._precedence)
                 self._submitter.submit(None, plan, lambda _reply: None)
+                self._first_aid.store()
         self._report()
 
     # Applying
@@ -152,7 +160,7 @@ class SharedManager:
             self._admission.begin()
         elif self._core.members or shared.content.version:
             self._precedence.caught_up(shared.content)
-        if shared.content is not self._content:
+        if shared.in_force is not self._content:
             self._take_content()
         if is_current and not shared.content.version:
             self._precedence.remove_file()
@@ -164,7 +172,7 @@ class SharedManager:
             self._admission.end()
 
     def _take_content(self) -> None:
-        before, self._content = self._entries, self._core.shared.content
+        before, self._content = self._entries, self._core.shared.in_force
         self._reported = None
         entries = self._entries = shared_entries(self._content)
         changed = {key for key, _ in before.items() ^ entries.items()}
@@ -179,6 +187,7 @@ class SharedManager:
             self._libraries.want(codes, changed)
             self._report_by_ms = self._host.world.now_ms() + _LIBRARY_WAIT_MS
         self._log_conflicts()
+        self._log_unstored()
 
     def _apply(self, keys: list[Key]) -> None:
         revoked = set()
@@ -233,15 +242,16 @@ class SharedManager:
         return precedence.outdated_aof != before
 
     def _save(self) -> None:
-        if not self._content.version or not self._precedence.has_history:
-            return
-        was_unsaved, self._is_unsaved = self._is_unsaved, False
-        try:
-            self._precedence.save()
-        except OSError as error:
-            self._is_unsaved = True
-            if not was_unsaved:
-                self._host.log("warning", f"Could not record this node's own settings: {error.strerror}")
+        if self._content.version and self._precedence.has_history:
+            self._precedence.save(self._host.world, self._saved)
+
+    def _saved(self, error: Exception | None) -> None:
+        if error and not self._is_unsaved:
+            self._host.log("warning", f"Could not record this node's own settings: {error_text(error)}")
+        self._is_unsaved = error is not None
+        if not error:
+            self._save()
+        self._host.engine.when_idle(self._report)
 
     # Reporting
 
@@ -258,7 +268,17 @@ class SharedManager:
             self._host.log("warning", f"{own} {outcome}")
         self._logged = conflicts
 
+    def _log_unstored(self) -> None:
+        names = ", ".join(self._core.shared.unstored.names)
+        if names and names != self._unstored:
+            self._host.log("warning", f"In force, but not stored until the disks recover: {names}.")
+        elif self._unstored and not names:
+            self._host.log("notice", "No shared directive is waiting to be stored any more.")
+        self._unstored = names
+
     def _report(self) -> None:
+        if self._precedence.is_saving:
+            return  # A restart after the answer must know, for example, that the AOF is outdated.
         failures = self._failures | self._libraries.failures
         if pending := [key for key in self._libraries.outdated() if key not in failures]:
             if self._host.world.now_ms() < self._report_by_ms:
@@ -287,6 +307,7 @@ class SharedManager:
     def differences(self) -> Iterator[Difference]:
         precedence, failures = self._precedence, self._failures | self._libraries.failures
         conflicts = dict(precedence.conflicts(self._content))
+        yield from (Difference(key, "unstored") for key in sorted(self._core.shared.unstored.entries))
         for key in sorted({*self._entries, *conflicts, *failures}):
             if key in failures:
                 yield Difference(key, "failed", failures[key])
@@ -321,8 +342,7 @@ class SharedManager:
         if with_users:
             self._users_in_file = user_values(self._server.users)
         precedence.will_write(
-            self._content, directive_values(options) | (self._users_in_file if with_users else {})
+            self._core.shared.content, directive_values(options) | (self._users_in_file if with_users else {})
         )
-        if self._content.version:
-            precedence.save()
+        self._save()
         return options

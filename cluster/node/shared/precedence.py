@@ -6,14 +6,14 @@ The later one wins. To recognize an edit, the node keeps a fingerprint of each o
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from hashlib import sha256
 from typing import Final, NamedTuple
 
 from starling.cluster.core.shared.content import Content, Key, Kind
 from starling.cluster.node.runtime.log import Log
-from starling.cluster.node.world import Files
+from starling.cluster.node.world import Files, World
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     REQUIREPASS,
@@ -99,6 +99,7 @@ class Precedence:
         self._known: dict[str, Edited] = {}
         self._stored: dict[str, Edited] | None = None
         self._saved = b""
+        self.is_saving = False
         self._labels: list[str] = []
         try:
             self._read()
@@ -126,18 +127,25 @@ class Precedence:
         return bool(self._saved)
 
     def remove_file(self) -> None:
-        if self._saved:
+        if self._saved and not self.is_saving:
             with suppress(OSError):
                 self._files.remove(self._path)
                 self._saved = b""
 
-    def save(self) -> None:
-        """Writes the file if it has changed. Raises OSError."""
+    def save(self, world: World, done: Callable[[Exception | None], None]) -> None:
+        """Writes the file in the background and calls `done`, unless it is up to date or being written."""
         stored = {"outdated-aof": self.outdated_aof, "names": self._labels, "values": self._known}
         data = json.dumps(stored).encode()
-        if data != self._saved:
-            self._files.write_atomically(self._path, data, private=True)
-            self._saved = data
+
+        def written(error: Exception | None) -> None:
+            self.is_saving = False
+            if error is None:
+                self._saved = data
+            done(error)
+
+        if data != self._saved and not self.is_saving:
+            world.in_background(lambda: self._files.write_atomically(self._path, data, private=True), written)
+            self.is_saving = True
 
     def _add(self, content: Content, key: Key) -> None:
         fingerprint = self.fingerprints[key] = _fingerprint(key, self.own)

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
 from starling.cluster.core.shared.content import SIZE_MAX, Key, Kind, encode_edits
 from starling.cluster.core.shared.io import EditShared, SharedAnswered
+from starling.cluster.core.shared.unstored import MAY_BE_UNSTORED, serial_key
 from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.shared.precedence import Precedence, replaced_key
 from starling.cluster.node.world import World
@@ -39,11 +41,16 @@ _PROTECTED: Final = (
 )
 
 
-class _Change(NamedTuple):
+@dataclass(slots=True)
+class Change:
     session: Session | None
     plan: Plan
     done: Callable[[Reply], None]
-    deadline_ms: int
+    since_ms: int
+
+    def withdraw(self) -> None:
+        """Keeps the change from being answered or sent again. The coordinator may still store it."""
+        self.session, self.plan, self.done = None, lambda _draft: None, lambda _reply: None
 
 
 def describe_failures(failures: Mapping[Key, str]) -> str:
@@ -54,7 +61,8 @@ def describe_failures(failures: Mapping[Key, str]) -> str:
 def _relevant(report: str, keys: Iterable[Key]) -> str:
     """Drops the part of a member's report that is about other entries."""
     if not report.startswith(tuple(KIND_NAMES.values())):
-        return report
+        # The member could not save. It has applied the change all the same, which is enough for first aid.
+        return "" if all(key in MAY_BE_UNSTORED or key[0] == Kind.INTERNAL for key in keys) else report
     labels = tuple(label(key) for key in keys if key[0] in KIND_NAMES)
     return _SEPARATOR.join(part for part in report.split(_SEPARATOR) if part.startswith(labels))
 
@@ -80,7 +88,7 @@ class Submitter:
         self._server = server
         self._core = core
         self._precedence = precedence
-        self.queue: deque[_Change] = deque()
+        self.queue: deque[Change] = deque()
         self._sent: list[tuple[list[Key], Reply]] = []
         """The keys and the replies of the first changes in the queue, while the coordinator has them."""
         self._request_id = 0
@@ -91,7 +99,7 @@ class Submitter:
         return [each for each in sessions if each is not None and each.waiting is not None]
 
     def submit(self, session: Session | None, plan: Plan, done: Callable[[Reply], None]) -> None:
-        self.queue.append(_Change(session, plan, done, self._world.now_ms() + _QUEUED_MS_MAX))
+        self.queue.append(Change(session, plan, done, self._world.now_ms()))
         self._send_next()
 
     def answered(self, answer: SharedAnswered) -> None:
@@ -121,11 +129,11 @@ class Submitter:
             if not self._sent:
                 self.queue.popleft().done(reply)
 
-    def _send(self, change: _Change) -> Reply:
+    def _send(self, change: Change) -> Reply:
         core, content = self._core, self._core.shared.content
-        if self._world.now_ms() > change.deadline_ms:
+        if self._world.now_ms() > change.since_ms + _QUEUED_MS_MAX:
             return ErrorReply(b"TRYAGAIN Other shared changes took too long. Nothing was changed.")
-        draft = self._new_draft()
+        draft = self.new_draft()
         was_protected = _is_protected(draft)
         reply = change.plan(draft)
         if not draft.written:
@@ -144,15 +152,15 @@ class Submitter:
         self._sent = sent
         return reply
 
-    def _new_draft(self) -> Draft:
+    def new_draft(self) -> Draft:
         server = self._server
-        return Draft(self._core.shared.content, server.options, server.users, self._precedence.own)
+        return Draft(self._core.shared.in_force, server.options, server.users, self._precedence.own)
 
     def _add_waiting(self, batch: Draft) -> Iterator[tuple[list[Key], Reply]]:
         """Adds the next changes of other users, since a round of agreement takes several disk writes."""
-        free_bytes = SIZE_MAX - batch.content.size_bytes - _size_bytes(batch)
+        free_bytes = SIZE_MAX - self._core.shared.content.size_bytes - _size_bytes(batch)
         for change in islice(self.queue, 1, _BATCH_MAX):
-            draft = self._new_draft()
+            draft = self.new_draft()
             try:
                 reply = change.plan(draft)
             except Exception:
@@ -172,6 +180,9 @@ class Submitter:
             fingerprint = self._precedence.fingerprints.get(key, "").encode() or None
             if content.get(*replaced_key(key)).value != fingerprint:
                 written[replaced_key(key)] = fingerprint
+            if key in MAY_BE_UNSTORED and serial_key(key) not in written:
+                serial = self._core.shared.unstored.next_serial(key, self._world.unix_ms())
+                written[serial_key(key)] = serial.to_bytes(8)
         secrets = content.get(*MEMBER_LOGIN).value
         if not secrets or DEFAULT_USER in written:
             written[MEMBER_LOGIN] = renewed(secrets or b"", self._world.secret(_SECRET_BYTES))

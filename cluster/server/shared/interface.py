@@ -15,7 +15,7 @@ from starling.protocol.resp.types import Reply
 
 
 class Difference(NamedTuple):
-    """How a node differs from a shared entry. `state` is local, edited, failed or overridden."""
+    """How a node differs from a shared entry. `state` is local, edited, failed, overridden or unstored."""
 
     key: Key
     state: str
@@ -49,5 +49,5 @@ class Sharing(Protocol):
 
     def before_saving(self, *, with_users: bool) -> ServerOptions:
         """Records that this node itself writes its current values to its files, so that they will not count
-        as edited. Returns the directives to write, without the shared passwords. Raises OSError.
+        as edited. Returns the directives to write, without the shared passwords.
         """

@@ -8,7 +8,15 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.admin.client import Address, Client
 from starling.tools.admin.common.units import counted
-from starling.tools.admin.settings.state import DIRECTIVE, KINDS, USER, Deviation, NodeSettings, read_settings
+from starling.tools.admin.settings.state import (
+    DIRECTIVE,
+    KINDS,
+    NOT_STORED,
+    USER,
+    Deviation,
+    NodeSettings,
+    read_settings,
+)
 from starling.tools.admin.settings.values import are_equal, describe, printable, some_nodes, title
 
 _ACKS = "a failover changes which writes are accepted"
@@ -38,6 +46,7 @@ _DEVIATIONS = {
     "local": "was changed locally, which overrides the shared value until a restart,",
     "edited": "was edited in a file or flag, which overrides the shared value,",
     "failed": "is shared, but could not be applied",
+    "unstored": f"{NOT_STORED}. It is in force",
 }
 OVERRIDDEN = {"overridden": "is shared, which overrides a file or flag"}
 _LINES_MAX = 20

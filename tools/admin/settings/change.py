@@ -27,10 +27,12 @@ from starling.tools.admin.settings.servers import Servers, member_address
 from starling.tools.admin.settings.state import (
     DIRECTIVE,
     LIBRARY,
+    NOT_STORED,
     USER,
     canonical_name,
     read_settings,
     read_shared_status,
+    read_unstored,
 )
 from starling.tools.admin.settings.values import OTHER_DEFAULTS, accepts, default_of
 
@@ -124,6 +126,8 @@ class Changes:
         if what:
             reach = f"on {counted(len(self._changed), 'node')}" if self.unshared else "for the whole cluster"
             self._report(f"[OK] {what} {reach}.")
+            for name in () if self.unshared else read_unstored(self.client):
+                self._warn(f"{name} {NOT_STORED}")
         for text in self._warnings:
             self._report(f"[WARNING] {text.rstrip('.')}.")
         self._warnings.clear()

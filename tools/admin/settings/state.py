@@ -10,6 +10,7 @@ from starling.cluster.spec.options import BY_NAME
 from starling.tools.admin.client import AdminError, Client, ServerError, as_dict, show
 
 DIRECTIVE, USER, LIBRARY = KINDS = "directive", "user", "library"
+NOT_STORED = "is not stored until the disks recover, so a restart of all nodes would undo it"
 _REQUESTS = {
     DIRECTIVE: ("CONFIG", "GET", "*"),
     USER: ("ACL", "LIST"),
@@ -21,7 +22,7 @@ Entries: TypeAlias = dict[tuple[str, str], str | None]
 
 
 class Deviation(NamedTuple):
-    """A node's own value for a shared entry. `state` is local, edited, failed or overridden."""
+    """A node's own value for a shared entry. `state` is local, edited, failed, overridden or unstored."""
 
     kind: str
     name: str
@@ -99,6 +100,13 @@ def read_shared_status(client: Client) -> SharedStatus:
     listed = map(_fields, found["differences"])
     deviations = tuple(Deviation(*(each[name] for name in Deviation._fields)) for each in listed)
     return SharedStatus(found["version"], bool(found["current"]), found["unavailable"], deviations)
+
+
+def read_unstored(client: Client) -> list[str]:
+    """Returns the shared directives that are only in the nodes' memory."""
+    with suppress(AdminError):
+        return [each.name for each in read_shared_status(client).deviations if each.state == "unstored"]
+    return []
 
 
 def read_shared(client: Client, *kind: str) -> Entries:

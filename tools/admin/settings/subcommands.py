@@ -19,12 +19,14 @@ from starling.tools.admin.settings.change import Changes
 from starling.tools.admin.settings.rotation import Rotation
 from starling.tools.admin.settings.state import (
     DIRECTIVE,
+    NOT_STORED,
     USER,
     Entries,
     NodeSettings,
     canonical_name,
     parse_values,
     read_shared,
+    read_unstored,
 )
 from starling.tools.admin.settings.values import are_equal, describe, is_open, printable, shown, title
 from starling.tools.admin.subcommands import EntryNode
@@ -116,7 +118,8 @@ def config_get(
     found: dict[str, dict[str, str]] = defaultdict(dict)
     with _session(where, access) as changes:
         errors, shared = [*changes.servers.lost], _shared(changes, DIRECTIVE)
-        if not (patterns := patterns or [name for _, name in shared]):
+        unstored = read_unstored(changes.client)
+        if not (patterns := patterns or [name for _, name in shared] + unstored):
             say("No directive is shared. Pass a name or a pattern, such as 'maxmemory*'.")
             return
         for client in changes.servers.clients:
@@ -135,6 +138,8 @@ def config_get(
             _print_entry(
                 DIRECTIVE, name, f"differs: {describe(DIRECTIVE, name, by_node, in_full=True)}", shared
             )
+        if name in unstored:
+            print_error(f"[WARNING] {name} {NOT_STORED}.")
 
 
 @config.command("diff")

@@ -122,3 +122,15 @@ def test_removing_a_shared_user_from_the_file_is_not_ignored_silently(cluster):
     cluster.restart_with(cluster.replicas[1])
     for host in cluster.replicas:
         assert sum("user 'app' was removed" in line for line in host.world.lines) == 1
+
+
+@pytest.mark.parametrize("damage", [lambda _: b"", lambda data: data[:-9], lambda data: bytes(len(data))])
+def test_a_torn_record_of_own_values_is_written_again(cluster, damage):
+    cluster.share("CONFIG", "SET", "maxmemory", "2gb")
+    whole = [bytes(host.disk.contents["nodes.conf.own"]) for host in cluster.hosts]
+    for host, data in zip(cluster.hosts, whole, strict=True):
+        host.disk.contents["nodes.conf.own"] = damage(data)
+    cluster.restart_with(*cluster.hosts)
+    cluster.run(3000)
+    assert cluster.values("maxmemory") == [GB[2]] * 3
+    assert [host.disk.contents["nodes.conf.own"] for host in cluster.hosts] == whole

@@ -1,0 +1,144 @@
+"""Spreads directives through the members' memory while disks fail, since the remedy must not need a disk.
+
+There is no agreement without disks, so the last writer wins. Each change of a directive has a *serial*, which
+is stored with it. An unstored value is in force until a value with the same or a higher serial is stored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from starling.cluster.core.autopilot.timing import POLL_MS
+from starling.cluster.core.autopilot.voters import Outbox
+from starling.cluster.core.shared.content import EMPTY, Content, Entry, Key, Kind, decode_edits, encode_edits
+from starling.cluster.core.shared.io import SharedChanged
+from starling.cluster.core.shared.store import Store
+from starling.cluster.core.state import State
+from starling.cluster.spec.options import DIRECTIVES
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.fields import MalformedFrame, Reader
+from starling.protocol.gossip.shared_messages import UnstoredSettings
+
+_ACCESS_RULES: Final = ("protected-mode", "acl-pubsub-default", "sentinel-require-auth")
+MAY_BE_UNSTORED: Final[frozenset[Key]] = frozenset(
+    (Kind.DIRECTIVE, name.encode())
+    for name, option in DIRECTIVES.items()
+    if option.shared and not option.secret and name not in _ACCESS_RULES
+)
+"""A restart must never undo an answered change of who has access."""
+_AUTHORS: Final = 1 << 16
+_SERIAL_MAX: Final = 1 << 63
+
+
+def serial_key(key: Key) -> Key:
+    return Kind.INTERNAL, b"serial %b" % key[1]
+
+
+class Unstored:
+    """`entries` has the unstored values, with their serials as versions."""
+
+    def __init__(self, state: State, outbox: Outbox, store: Store) -> None:
+        self._state = state
+        self._outbox = outbox
+        self._store = store
+        self.entries: dict[Key, Entry] = {}
+        self.lacking: set[str] = set()
+        """The members that have not confirmed this node's latest change."""
+        self.disk_failed_ms: int | None = None
+        """When a voter last reported that its disk fails."""
+        self.due_ms: int | None = None
+        self._base = self._in_force = EMPTY
+        self._serial = 0
+
+    @property
+    def in_force(self) -> Content:
+        """The agreed state with the unstored values. It is the same object until either changes."""
+        if self._base is not self._store.content:
+            self._set(self.entries)
+        return self._in_force
+
+    @property
+    def names(self) -> list[str]:
+        return sorted(name.decode() for _, name in self.entries)
+
+    @property
+    def is_supported(self) -> bool:
+        return not any(peer.lacks(Capability.UNSTORED_SETTINGS) for peer in self._state.members)
+
+    def next_serial(self, key: Key, unix_ms: int) -> int:
+        """The clock only orders changes whose authors did not know of each other, and the id breaks ties."""
+        count = max(unix_ms, max(self._serial, self._latest_serial(key)) // _AUTHORS + 1)
+        self._serial = count * _AUTHORS + int(self._state.me.node_id, 16) % _AUTHORS
+        return self._serial
+
+    def _stored_serial(self, key: Key) -> int:
+        return int.from_bytes(self._store.content.get(*serial_key(key)).value or b"")
+
+    def _latest_serial(self, key: Key) -> int:
+        return max(self._stored_serial(key), self.entries[key].version if key in self.entries else 0)
+
+    def _set(self, entries: Mapping[Key, Entry]) -> None:
+        self.entries = {key: each for key, each in entries.items() if each.version > self._stored_serial(key)}
+        base = self._base = self._store.content
+        self._in_force = Content(base.header, {**base.entries, **self.entries}) if self.entries else base
+        self.due_ms = (self.due_ms or self._state.now_ms + POLL_MS) if self.entries else None
+        if not self.entries:
+            self.lacking.clear()
+
+    def _merge(self, entries: Mapping[Key, Entry]) -> None:
+        newer = {
+            key: each
+            for key, each in entries.items()
+            if key in MAY_BE_UNSTORED and self._latest_serial(key) < each.version < _SERIAL_MAX
+        }
+        if newer:
+            self._set(self.entries | newer)
+            self._state.emit_first(SharedChanged())
+
+    def reset(self) -> None:
+        """Forgets the values, so that none reaches another cluster."""
+        if self.entries:
+            self._set({})
+            self._state.emit_first(SharedChanged())
+
+    def spread(self, entries: Mapping[Key, Entry]) -> None:
+        """Adds this node's change, if any. Then asks the voters, and the members that lack a change."""
+        state = self._state
+        if entries:
+            self._merge(entries)
+            self.lacking = {peer.node_id for peer in state.members}
+        for node_id in sorted({*state.voters.ids, *self.lacking} - {state.me.node_id}):
+            self.send(node_id, is_request=True)
+        self._store.test_disk()
+        if self._store.disk_fails:
+            self.disk_failed_ms = state.now_ms
+
+    def send(self, node_id: str, *, is_request: bool = False) -> None:
+        peer = self._state.member(node_id)
+        if peer is not None and not peer.lacks(Capability.UNSTORED_SETTINGS):
+            entries = encode_edits(key + each for key, each in self.entries.items())
+            message = UnstoredSettings(*self._outbox.header(), entries, is_request, self._store.disk_fails)
+            self._state.send(peer, message)
+
+    def receive(self, message: UnstoredSettings) -> None:
+        try:
+            theirs = {each[:2]: Entry(*each[2:]) for each in decode_edits(Reader(message.entries))}
+        except MalformedFrame:
+            return
+        self._merge(theirs)
+        if self.entries.items() <= theirs.items():
+            self.lacking.discard(message.sender)
+        if message.disk_fails and message.sender in self._state.voters:
+            self.disk_failed_ms = self._state.now_ms
+        if message.is_request:
+            self._store.test_disk()
+            self.send(message.sender)
+
+    def update(self) -> None:
+        """Gossips the values, for members that were unreachable."""
+        state = self._state
+        if self.due_ms is not None and state.now_ms >= self.due_ms:
+            self.due_ms = state.now_ms + POLL_MS
+            if state.members:
+                self.send(state.rng.choice(state.members).node_id)
