@@ -14,6 +14,7 @@ from typing import Any, Final, Literal, NoReturn, Protocol
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState, Usage
 from starling.cluster.server.memory_accounting import Allocated
+from starling.cluster.server.tls_change import TlsChange
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.relocator import Relocator
 
@@ -264,9 +265,10 @@ class World(Protocol):
         process exits, because the code waiting for that timer would hang.
         """
 
-    def use_tls(self, options: ServerOptions) -> bytes:
+    def use_tls(self, options: ServerOptions, *, is_automatic: bool = False) -> TlsChange:
         """Applies the current tls-* directives to new connections; established connections stay open. On
-        TlsError the previous settings remain. Returns a hash of the certificate files.
+        TlsError the previous settings remain. An automatic reload also raises it if the new files would fail
+        in a role in which the current ones work.
         """
 
     def listen(

@@ -48,14 +48,16 @@ from starling.cluster.node.os.system import (
     peak_resident_bytes,
     raise_descriptor_limit,
 )
-from starling.cluster.node.os.tls import TlsContexts, fingerprint, load_contexts, reason_of
+from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.os.tls_listener import TlsListener
+from starling.cluster.node.os.tls_store import TlsStore
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.world import Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
+from starling.cluster.server.tls_change import TlsChange
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.relocator import Relocator
 
@@ -130,7 +132,7 @@ class OsWorld:
         self.stopwatch_ns = time.perf_counter_ns
         self.log_file: TextIO = sys.stdout
         self._resident = ResidentMemory()
-        self._memory = OsMemory(self._count_handshakes)
+        self._memory = OsMemory(self._count_handshakes, self._count_waiting)
         self.relocator: Relocator | None = self._memory.relocator
         self._is_releasing = False
         self._children: WeakSet[ForkedChild] = WeakSet()
@@ -141,7 +143,7 @@ class OsWorld:
         self._listeners: list[Acceptor | TlsListener] = []
         self._datagram_ports: WeakSet[OsDatagramPort] = WeakSet()
         self._tasks: set[asyncio.Task[None]] = set()
-        self._tls: TlsContexts | None = None
+        self._tls = TlsStore()
         self._poller = Poller(self.loop)
         self._resolver = Resolver(self.loop)
         self._record_latency: Callable[[str, int], None] = lambda _event, _spent_ns: None
@@ -267,16 +269,8 @@ class OsWorld:
     def call_at(self, when_ms: int, callback: Callable[[], None]) -> OsTimer:
         return OsTimer(self, when_ms, callback)
 
-    def use_tls(self, options: ServerOptions) -> bytes:
-        # Hashing first means that a file which is replaced meanwhile counts as changed the next time.
-        loaded = fingerprint(options)
-        self._tls = load_contexts(options)
-        return loaded
-
-    def _contexts(self) -> TlsContexts:
-        if self._tls is None:
-            raise RuntimeError("use_tls() must be called before a TLS connection is opened")
-        return self._tls
+    def use_tls(self, options: ServerOptions, *, is_automatic: bool = False) -> TlsChange:
+        return self._tls.load(options, is_automatic=is_automatic)
 
     def listen(
         self,
@@ -302,9 +296,9 @@ class OsWorld:
             return self._serve(sock, prepare, kind)
         rejected = partial(self._rejected, kind)
         listener = TlsListener(
-            self._poller, sock, prepare, lambda: self._contexts().of(tls), kind, rejected, self._reclaim
+            self._poller, sock, prepare, partial(self._tls.incoming, tls), kind, rejected, self._reclaim
         )
-        self.expendable.append(listener.handshakes)
+        self.expendable.extend((listener.silent, listener.queued, listener.handshakes))
         self._listeners.append(listener)
         return listener
 
@@ -344,6 +338,9 @@ class OsWorld:
         )
         self._listeners.append(listener)
         return listener
+
+    def _count_waiting(self) -> int:
+        return sum(each.waiting_count for each in self._listeners if isinstance(each, TlsListener))
 
     def _count_handshakes(self) -> int:
         listeners = [each for each in self._listeners if isinstance(each, TlsListener)]
@@ -396,7 +393,7 @@ class OsWorld:
                 on_failure.callback(sock.close)
                 set_stream_options(sock, self.keepalive_s, stall_ms)
                 if by_tls:
-                    context, left_s = self._contexts().outgoing, ends_s - self.loop.time()
+                    context, left_s = self._tls.outgoing(), ends_s - self.loop.time()
                     link = TlsLink(self._poller, sock, peer, endpoint, context, left_s, _OUTGOING_READS_MAX)
                 else:
                     link = SocketLink(self._poller, sock, peer, endpoint, _OUTGOING_READS_MAX)

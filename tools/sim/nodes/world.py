@@ -17,6 +17,7 @@ from starling.cluster.scripting.time_slices import SLICE_NS, TimeSlicer
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
+from starling.cluster.server.tls_change import TlsChange
 from starling.cluster.spec.options import ServerOptions
 from starling.tools.sim.clock import ScheduledEvent, Simulation
 from starling.tools.sim.nodes.disk import SimAppendFile, SimDisk, SimFiles
@@ -404,10 +405,10 @@ class SimWorld:
             when_ms += _SCRIPT_SLICE_MS
         return self.later(max(0, when_ms * 1000 - self.simulation.now_us), "timer", callback)
 
-    def use_tls(self, options: ServerOptions) -> bytes:
+    def use_tls(self, options: ServerOptions, *, is_automatic: bool = False) -> TlsChange:
         """Does nothing, because the simulated network has no TLS."""
-        del options
-        return b""
+        del options, is_automatic
+        return TlsChange()
 
     def listen(
         self,
