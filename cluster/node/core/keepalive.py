@@ -88,7 +88,7 @@ class KeepAlive:
     def __call__(self, busy_ms: int, frame: FrameType) -> None:
         if busy_ms < BUSY_MIN_MS or not self._data_set.is_loaded or not is_interruptible(frame):
             return
-        now_ms = self._server.clock.now_ms
+        times = self._server.clock.save()
         try:
             if self._is_within_limit(busy_ms):
                 self._server.scripting.calls.freeze()
@@ -97,7 +97,7 @@ class KeepAlive:
             self._world.report_error("the failure detector during a slow command", error)
         finally:
             # Restore the cached time: no key may expire in the middle of a command.
-            self._server.clock.now_ms = now_ms
+            self._server.clock.restore(times)
 
     def _is_within_limit(self, busy_ms: int) -> bool:
         options, scripting = self._server.options, self._server.scripting

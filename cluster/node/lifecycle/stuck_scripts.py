@@ -106,7 +106,7 @@ class StuckScripts:
 
     def promoted(self) -> None:
         if self._awaits_fork():
-            self._server.pause(_PAUSE, self._server.clock.now_ms + FORK_WAIT_MS, everything=False)
+            self._server.pause(_PAUSE, self._server.clock.monotonic_ms() + FORK_WAIT_MS, everything=False)
 
     def _awaits_fork(self) -> bool:
         """Whether nodes of this shard have been hit by a stuck script, and none has begun its full sync."""
