@@ -32,7 +32,7 @@ from starling.cluster.engine.sentinel_checks import SENTINEL_CHECKS
 from starling.cluster.engine.sessions import Sessions
 from starling.cluster.engine.unknown import unknown_command, unknown_subcommand
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
+from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.command import SENTINEL_COMMANDS, CommandSpec
 from starling.protocol.keyslot import key_slot
@@ -323,7 +323,9 @@ class Engine:
         if session.queue is not None and "no_multi" in found.flags:
             return self._reject(session, found, ErrorReply(b"ERR Command not allowed inside a transaction"))
         scripting = self._server.scripting
-        if scripting.is_suspended and not scripting.is_busy and not is_sentinel:
+        # A replica whose acks waited for a script could not join the in-sync set, and so not take over.
+        is_ack = session.kind is Kind.REPLICA and found.name == "replconf"
+        if scripting.is_suspended and not (scripting.is_busy or is_sentinel or is_ack):
             # Redis would not read the request until the script ends or becomes busy.
             self._postponed[session] = session.context.argv = argv
             return LATER
