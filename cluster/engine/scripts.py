@@ -178,7 +178,7 @@ class ScriptCalls:
             writes = [argv for _, argv, _ in self._propagation.pending]
             self._propagation.depth, self._propagation.pending = 0, []
             on_abandoned(writes)
-            reply = ErrorReply(_ABANDONED)
+            reply = session.rejection = ErrorReply(_ABANDONED)  # It shows no data, so it needs no acks.
         if reply is not LATER:  # EXEC may still wait for its shared changes.
             session.finish(reply)
         calls, self._when_idle = self._when_idle, []

@@ -7,7 +7,8 @@ from contextlib import closing, suppress
 
 import pytest
 
-from starling.tools.admin.client import AdminError, ServerError, info
+from starling.tools.admin.client import AdminError, Client, ServerError, info
+from starling.tools.up.local import HOST
 from tests.e2e.managed import TIMEOUT_S
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.waiting import until
@@ -52,6 +53,26 @@ def test_a_stuck_script_leaves_no_trace_and_its_node_returns_as_a_replica(cluste
     files = list(cluster.node_dir(primary).folder.glob("appendonlydir/*"))
     assert files
     assert not any(b"partial" in path.read_bytes() for path in files)
+
+
+def test_a_stuck_script_that_is_retried_on_each_new_primary_loses_no_key(tmp_path):
+    options = {"cluster-script-timeout-ms": "500", "appendonly": "no", "repl-diskless-sync-delay": "0"}
+    with UnshardedCluster(tmp_path, **options, **{"cluster-write-acks-timeout-ms": "30000"}) as cluster:
+        primary, (relay, _) = cluster.wait_for_roles()
+        call(cluster, relay, "CONFIG", "SET", "repl-diskless-sync-delay", 5)
+        call(cluster, relay, "MSET", *(each for key in range(1000) for each in (key, "value")))
+
+        def is_abandoned(port):
+            client = Client((HOST, port), cluster.local.access, timeout_s=TIMEOUT_S)
+            with pytest.raises(ServerError) as raised, closing(client):
+                client.call("EVAL", "redis.call('incr', KEYS[1]) while true do end", 1, "counter")
+            return raised.value.reply.startswith("ERR Script aborted")
+
+        cluster.client(primary).call("CLIENT", "KILL", "TYPE", "replica")
+        for _ in range(4):
+            until("a hand-over", lambda: any(map(is_abandoned, cluster.standalone_ports)), TIMEOUT_S)
+        cluster.wait_for_roles()
+        assert call(cluster, relay, "DBSIZE") == 1000
 
 
 @pytest.mark.skipif(not hasattr(resource, "prlimit"), reason="needs to change another process's limits")
