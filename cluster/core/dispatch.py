@@ -118,6 +118,8 @@ class Dispatch(Components):
                 self._voter_changes.receive(peer, message)
             case bus.VoterListAck():
                 self._voter_changes.receive_ack(peer, message)
+            case bus.DiskCheckRequest() | bus.DiskChecked():
+                self._step_down.disk_check.receive(peer, message)
             case bus.CrashCheck():
                 self._crashes.receive_request(peer, message)
             case bus.CrashConfirmed():

@@ -63,6 +63,9 @@ class Capability(IntFlag):
     UNSTORED_SETTINGS = 1 << 12
     """The node applies and passes on shared directives that failing disks could not store."""
 
+    DISK_CHECK = 1 << 13
+    """The node fsyncs on request, to show that it could take part in an election."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))

@@ -936,6 +936,22 @@ class PausedOffset(Message):
 
 
 @value
+class DiskCheckRequest(Message):
+    """Asks a member to fsync its nodes.conf, as it would for an election. `number` identifies the request."""
+
+    kind: ClassVar[str] = "disk-check"
+    number: int
+
+
+@value
+class DiskChecked(Message):
+    """Answers a DiskCheckRequest once the fsync has returned."""
+
+    kind: ClassVar[str] = "disk-checked"
+    number: int
+
+
+@value
 class FailureReports(Message):
     """Passes the failure (PFAIL) reports that the sender has collected to another primary.
 

@@ -118,7 +118,7 @@ class ManualFailover:
     def ask_best(self, replicas: list[Peer]) -> Peer | None:
         """Asks the best eligible replica to take over, the first among equals, and returns it."""
         state = self._state
-        successor = min(filter(self._is_eligible, replicas), key=self._sort_key, default=None)
+        successor = min(filter(self.is_eligible, replicas), key=self._sort_key, default=None)
         if successor is not None:
             state.send(successor, TakeOverRequest(state.me.node_id, state.current_epoch))
             self._prober.probe(successor, keeps_retry=True)
@@ -147,7 +147,7 @@ class ManualFailover:
             for each in map(state.peers.__getitem__, sorted(state.replica_index.of(primary.node_id)))
             if not (each.failing or each.no_failover or each.is_loading or each.health.is_sick)
             and not each.link_down
-            and (primary is not state.me or self._is_eligible(each))
+            and (primary is not state.me or self.is_eligible(each))
         ]
         if not replicas:
             raise CommandRefused("NOGOODSLAVE No suitable replica to promote")
@@ -156,7 +156,7 @@ class ManualFailover:
         request = TakeOverRequest(state.me.node_id, state.current_epoch)
         state.send(best if primary is state.me else primary, request, reliable=True)
 
-    def _is_eligible(self, replica: Peer) -> bool:
+    def is_eligible(self, replica: Peer) -> bool:
         """Returns whether `replica` is a reachable, healthy replica of ours that allows failover. With
         cluster-write-acks it must also be listed as having every acknowledged write.
         """

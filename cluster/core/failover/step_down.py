@@ -3,7 +3,8 @@
 It does so if it is sick (cluster-sick-failover), or if it has just won an election against a preferred
 replica (ranking.py). Three rules prevent flapping:
 - A primary must be sick for a moment first, because a failed write may succeed when it is retried.
-- Only a healthy replica is asked, so nothing moves while all nodes are sick.
+- Only a healthy replica is asked, and only if it and a majority of the voters can fsync (disk_check.py). So
+  nothing moves, and no client is paused, while all nodes are sick or about to be.
 - A node that was replaced while sick reports RECOVERING, and is not asked, until it has been well for a
   probation period. That period doubles with each relapse.
 """
@@ -11,6 +12,7 @@ replica (ranking.py). Three rules prevent flapping:
 from __future__ import annotations
 
 from starling.cluster.core.failover.candidate import Candidate, ManualFailoverStatus
+from starling.cluster.core.failover.disk_check import DiskCheck
 from starling.cluster.core.failover.manual import TIMEOUT_MS, ManualFailover
 from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.membership.probe import Prober
@@ -21,6 +23,10 @@ from starling.protocol.gossip.health import NodeHealth
 
 GRACE_MAX_MS = 2000
 HAND_OVER_RETRY_MS = 500
+DISK_POLL_MS = 20
+DISK_LIMIT_MS = 500
+"""How long the others' fsyncs may take while this primary still accepts writes. A hand-over pauses them."""
+DISK_RETRY_MS = 2000
 BACKOFF_MAX_MS = 60_000
 PROBATION_MS = 10_000
 PROBATION_MAX_MS = 300_000
@@ -46,6 +52,7 @@ class StepDown:
         self._candidate = candidate
         self._manual = manual
         self._manual_status = manual_status
+        self.disk_check = DiskCheck(state)
         self._online: tuple[str, ...] = ()
         self._next_ms = self._backoff_ms = 0
         self._last_sick_ms = self._probation_ms = 0
@@ -86,7 +93,10 @@ class StepDown:
 
     def tick(self) -> None:
         state = self._state
-        if self.deadline_ms() != state.now_ms:
+        due_ms = self.deadline_ms()
+        if due_ms is None:
+            self.disk_check.end()
+        if due_ms != state.now_ms:
             return
         self._next_ms = state.now_ms + HAND_OVER_RETRY_MS
         if self._manual_status.ends_ms is not None:
@@ -96,25 +106,49 @@ class StepDown:
             return
         replicas = list(filter(None, map(state.member, self._online)))
         better = sorted(filter(self._is_better, replicas), key=lambda each: -each.replication_offset)
-        successor = self._manual.ask_best(better) if self._has_enough_voters() else None
-        if successor is None:
+        if not (better and self._is_majority(set(state.voters.ids))):
             self._prober.probe_all(replicas)  # The acks show when one has recovered.
+            return
+        is_stuck = state.me.health is NodeHealth.SCRIPT_STUCK
+        successor = self._manual.ask_best(better if is_stuck else self._with_working_disks(better))
+        if successor is None:
             return
         self._has_asked = state.me.health.is_sick
         reason = f"this node is sick ({state.me.health.label})" if self._has_asked else "of replica-priority"
         state.trace("warning", f"Asking replica {successor.node_id} to take over, because {reason}.")
+
+    def _with_working_disks(self, replicas: list[Peer]) -> list[Peer]:
+        """Advances the disk check. Once it has ended, returns those that could be elected quickly."""
+        state, check = self._state, self.disk_check
+        if check.ends_ms is None or state.now_ms > check.ends_ms + DISK_LIMIT_MS:
+            refuses_writes = state.me.health in (NodeHealth.SAVE_FAILED, NodeHealth.AOF_FAILED)
+            members = [each for each in (*replicas, *state.voters.peers) if not each.failing]
+            check.begin(members, TIMEOUT_MS // 2 if refuses_writes else DISK_LIMIT_MS)
+        assert check.ends_ms is not None
+        can_vote = state.me.health not in (NodeHealth.DISK_STALLED, NodeHealth.CONFIG_UNSAVED)
+        has_majority = self._is_majority(check.passed | {state.me.node_id} if can_vote else check.passed)
+        passed = [each for each in replicas if each.node_id in check.passed and has_majority]
+        has_best = min(map(preference, replicas)) in map(preference, passed)
+        if not has_best and state.now_ms < check.ends_ms:
+            self._next_ms = state.now_ms + DISK_POLL_MS
+            return []
+        check.end()
+        if not passed:
+            self._next_ms = state.now_ms + DISK_RETRY_MS
+        return passed
 
     def _is_better(self, replica: Peer) -> bool:
         is_wanted = self._is_unfit() or replica.node_id in self._passed_over()
         # A stuck primary serves nothing, so a replica on probation cannot be worse.
         is_stuck = self._state.me.health is NodeHealth.SCRIPT_STUCK
         is_well = (is_stuck or replica.health is NodeHealth.OK) and not replica.is_loading
+        is_well = is_well and self._manual.is_eligible(replica)
         return is_wanted and is_well and preference(replica) < preference(self._state.me)
 
-    def _has_enough_voters(self) -> bool:
-        """Returns whether a replica could win. In a sharded cluster with write acks, it lacks our vote."""
+    def _is_majority(self, ids: set[str]) -> bool:
+        """Returns whether these are enough voters. In a sharded cluster with write acks, we cannot vote."""
         state, voters = self._state, self._state.voters
         absent = {*voters.failing_ids}
         if state.settings.write_acks and voters.listed is None and voters.include_me:
             absent.add(state.me.node_id)
-        return len(voters.ids) - len(absent) >= voters.quorum
+        return len(ids.intersection(voters.ids) - absent) >= voters.quorum

@@ -47,6 +47,7 @@ from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, is
 from starling.cluster.node.world import Timer, World
 from starling.protocol.gossip.messages import (
     Ack,
+    DiskCheckRequest,
     IndirectAck,
     Message,
     PausedOffset,
@@ -77,7 +78,7 @@ _MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck)
 """The types of bus messages that are answered even while a slow command blocks the event loop: failure
 detection probes and their acks. All others, such as votes, wait until the command ends.
 """
-_MESSAGES_WHILE_UNSAVED = (Probe, TakeOverRequest, PausedOffset)
+_MESSAGES_WHILE_UNSAVED = (Probe, DiskCheckRequest, TakeOverRequest, PausedOffset)
 """What a sick primary needs to hand over. These messages promise nothing that nodes.conf must remember."""
 _EFFECTS_WHILE_BUSY = (Send, Persist, Trace, ClusterEvent)
 """The actions of the gossip state machine that may run in the middle of a slow command: sending, saving

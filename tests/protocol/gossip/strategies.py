@@ -173,6 +173,8 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.TakeOverRequest, ids, versions),
     st.builds(bus.PauseRequest, ids, versions),
     st.builds(bus.FailureReports, ids, versions, u64, u32, st.lists(report_groups, max_size=4).map(tuple)),
+    st.builds(bus.DiskCheckRequest, ids, versions, u64),
+    st.builds(bus.DiskChecked, ids, versions, u64),
     st.builds(bus.PausedOffset, ids, versions, u64),
     st.builds(bus.Published, ids, versions, ids, versions, u64, publications, u64, ids),
     st.builds(bus.ShardBatch, ids, versions, ids, versions, u64, publications, u64, ids, u64, u32, u32),

@@ -80,6 +80,8 @@ KIND_NAMES = {
     90: "chunk",
     91: "edit-req",
     92: "edit-ack",
+    110: "disk-check",
+    111: "disk-checked",
 }
 
 

@@ -235,3 +235,19 @@ def test_a_node_without_a_first_aof_recovers_soon_after_its_disk():
     assert host.node.server.health.label == "aof-failed"
     host.disk.errors.clear()
     shard.until(lambda: host.node.server.health.label == "ok", 6000)
+
+
+@pytest.mark.parametrize("kind", [Unsharded, sharded])
+def test_no_client_is_paused_for_an_election_that_the_voters_could_not_save(kind):
+    cluster = kind(appendonly="yes")
+    cluster.run(1000)
+    cluster.primary.disk.fault = "hanging-fsync"
+    cluster.write(1)
+    cluster.until(lambda: cluster.primary.node.server.sickness, 8000)
+    others = [each for each in cluster.hosts if each not in (cluster.primary, cluster.replica)]
+    for host in others:
+        host.disk.fault = "hanging-fsync"
+    assert not cluster.simulation.run_until(lambda: cluster.primary.node.server.paused(writes=True), 2500)
+    for host in others:
+        repair(host)
+    await_owner(cluster, cluster.replicas, 8000)
