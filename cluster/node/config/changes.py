@@ -11,6 +11,7 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.ports import PORT_DIRECTIVES, ClientPorts, StartError
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.config.core_settings import update_settings
+from starling.cluster.node.config.tls_files import TlsFiles, TlsHost
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.data_proof import DataProof
 from starling.cluster.node.persistence.rdb import RdbPersistence
@@ -18,7 +19,7 @@ from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.standalone.port import StandalonePort
-from starling.cluster.node.world import TlsError, World
+from starling.cluster.node.world import World
 from starling.cluster.spec.options import ServerOptions
 
 DESCRIPTORS_RESERVED = 32
@@ -49,7 +50,7 @@ _CORE_DIRECTIVES = frozenset(
 )
 
 
-class ConfigHost(Protocol):
+class ConfigHost(TlsHost, Protocol):
     """The components of a node that configuration changes affect."""
 
     world: World
@@ -74,45 +75,16 @@ class ConfigChanges:
 
     def __init__(self, host: ConfigHost) -> None:
         self._host = host
-        self._tls_loaded_ms = 0
-        self._certificates_hash = b""
+        self._tls = TlsFiles(host)
 
     def begin_tls(self) -> None:
         """Loads the TLS certificates and keys if TLS is enabled. Raises StartError."""
-        if not self._use_tls():
+        if not self._tls.load():
             raise StartError("Failed to configure TLS. Check logs for more info.")
 
     def reload_tls(self) -> None:
         """Reloads the TLS files if `tls-auto-reload-interval` has passed. On failure the old ones stay."""
-        interval_ms = self._host.options.tls_auto_reload_interval * 1000
-        if interval_ms and self._host.world.now_ms() - self._tls_loaded_ms >= interval_ms:
-            before = self._certificates_hash
-            self._use_tls()
-            if self._certificates_hash != before:
-                self._reauthenticate_bus()
-
-    def _reauthenticate_bus(self) -> None:
-        if self._host.options.tls_cluster and self._host.bus is not None:
-            self._host.bus.reauthenticate()
-            self._reauthenticate_relays()
-
-    def _reauthenticate_relays(self) -> None:
-        if self._host.standalone is not None:
-            self._host.standalone.reauthenticate()
-
-    def _use_tls(self) -> bool:
-        """Applies the tls-* directives to new connections. Logs the reason and returns False on failure."""
-        self._tls_loaded_ms = self._host.world.now_ms()
-        options = self._host.options
-        has_tls_port = options.tls_port or options.cluster_external_tls_port
-        has_tls_port = has_tls_port or options.sentinel_tls_port or options.standalone_replica_tls_port
-        if has_tls_port or options.tls_replication or options.tls_cluster:
-            try:
-                self._certificates_hash = self._host.world.use_tls(options)
-            except TlsError as error:
-                self._host.log("warning", str(error))
-                return False
-        return True
+        self._tls.tick()
 
     def apply(self, name: str) -> None:
         """Applies a directive after CONFIG SET has changed it. Raises OSError if, for example, the new port
@@ -157,17 +129,15 @@ class ConfigChanges:
         host = self._host
         if conflict := host.options.standalone_conflict():
             raise OSError(conflict)
-        if (name.startswith("tls-") or name.endswith("-tls-port")) and not self._use_tls():
-            raise OSError("Unable to update TLS configuration. Check server logs.")
+        self._tls.option_changed(name)
         if name in PORT_DIRECTIVES or name == "bind":
             host.ports.move(name)
         if name in ("cluster-secret", "tls-cluster") and host.bus is not None:
             host.bus.set_secrets(host.options.cluster_secret, by_tls=host.options.tls_cluster)
-            self._reauthenticate_relays()
+            if host.standalone is not None:
+                host.standalone.reauthenticate()
         if name == "cluster-link-sendbuf-limit" and host.bus is not None:
             host.bus.sendbuf_limit = host.options.cluster_link_sendbuf_limit
-        if name.startswith("tls-"):
-            self._reauthenticate_bus()
         if host.bus is not None and host.options.bus_port() != host.bus_port:
             # The bus keeps the port that peers know. Pinning cluster-port lets CONFIG REWRITE preserve it
             # across a restart too.
