@@ -7,6 +7,7 @@ import os
 from pathlib import Path
 
 from starling.tools.admin.client import AdminError
+from starling.tools.durable_files import make_folder
 
 
 def lock_directory(path: Path, if_locked: str, mode: int = 0o777) -> int:
@@ -15,7 +16,7 @@ def lock_directory(path: Path, if_locked: str, mode: int = 0o777) -> int:
     """
     if path.exists() and not path.is_dir():
         raise AdminError(f"{path} is not a directory")
-    path.mkdir(mode=mode, parents=True, exist_ok=True)
+    make_folder(path, mode)
     descriptor = os.open(path, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)

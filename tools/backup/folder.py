@@ -15,6 +15,7 @@ from starling.cluster.node.os.system import sync_file
 from starling.tools.admin.client import AdminError
 from starling.tools.backup import manifest
 from starling.tools.directory_lock import lock_directory
+from starling.tools.durable_files import sync_folder
 
 _PARTIAL = ".partial"
 _SHARD_FILES = "shard-*.rdb"
@@ -77,17 +78,13 @@ class BackupFolder:
     def finish(self, content: manifest.Manifest) -> None:
         """Gives the fsynced files their names, and then publishes the manifest."""
         self.write(manifest.NAME, content.text().encode())
+        sync_folder(self.path)  # clear() recognizes renamed files as leftovers only beside this one.
         for path in self._files(_PARTIAL):
             path.rename(path.with_suffix(""))
-        sync_file(self._descriptor)
+        sync_folder(self.path)
         self.partial(manifest.NAME).rename(self.path / manifest.NAME)
-        sync_file(self._descriptor)
-        with suppress(PermissionError):
-            parent = os.open(self.path.resolve().parent, os.O_RDONLY)
-            try:
-                sync_file(parent)  # The directory itself may be new.
-            finally:
-                os.close(parent)
+        sync_folder(self.path)
+        sync_folder(self.path.resolve().parent)  # The user may have just made the directory.
 
 
 def shard_file_name(index: int) -> str:

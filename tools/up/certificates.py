@@ -23,6 +23,8 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import NameOID
 
+from starling.tools.durable_files import write_file
+
 LIFETIME = timedelta(days=365)
 _SIGNS_CERTIFICATES = x509.KeyUsage(
     digital_signature=False,
@@ -61,7 +63,7 @@ class CertificateAuthority:
         )
         builder = builder.add_extension(_SIGNS_CERTIFICATES, critical=True)
         self.file = folder / "ca.crt"
-        self.file.write_bytes(builder.sign(self._key, hashes.SHA256()).public_bytes(Encoding.PEM))
+        self._sign(builder, self.file)
 
     def issue(
         self, name: str, hosts: tuple[str, ...], *, lifetime: timedelta = LIFETIME, password: bytes = b""
@@ -76,13 +78,15 @@ class CertificateAuthority:
             x509.SubjectAlternativeName([_general_name(host) for host in hosts]), critical=False
         )
         found = Identity(self._folder / f"{name}.crt", self._folder / f"{name}.key")
-        found.certificate.write_bytes(builder.sign(self._key, hashes.SHA256()).public_bytes(Encoding.PEM))
+        self._sign(builder, found.certificate)
         encryption: KeySerializationEncryption = NoEncryption()
         if password:
             encryption = BestAvailableEncryption(password)
-        found.key.touch(mode=0o600)
-        found.key.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, encryption))
+        write_file(found.key, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, encryption))
         return found
+
+    def _sign(self, builder: x509.CertificateBuilder, path: Path) -> None:
+        write_file(path, builder.sign(self._key, hashes.SHA256()).public_bytes(Encoding.PEM), 0o666)
 
     def _certificate(
         self, subject: x509.Name, key: ec.EllipticCurvePrivateKey, lifetime: timedelta

@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from starling.tools.admin.client import AdminError
+from starling.tools.durable_files import write_file
 from starling.tools.text_files import read_text
 from starling.tools.up.node_dir import NodeDir
 from starling.tools.up.ports import LAST
@@ -79,7 +80,5 @@ def relative_to_nodes(folder: Path, options: Mapping[str, str]) -> dict[str, str
 
 def write_layout(folder: Path, layout: Layout) -> None:
     options = relative_to_nodes(folder, layout.options)
-    new = (folder / LAYOUT_FILE).with_suffix(".new")
-    new.touch(mode=0o600)  # The options may contain a password.
-    new.write_text(json.dumps(asdict(replace(layout, options=options)), indent=2) + "\n")
-    new.replace(folder / LAYOUT_FILE)
+    text = json.dumps(asdict(replace(layout, options=options)), indent=2) + "\n"
+    write_file(folder / LAYOUT_FILE, text.encode())

@@ -19,6 +19,7 @@ from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
 from starling.tools.admin.members.form import form, own_view, view, wait_until_healthy
 from starling.tools.admin.migration.plan import assign_roles
 from starling.tools.admin.nodes.topology import Member
+from starling.tools.durable_files import sync_folder
 from starling.tools.up import appendonly
 from starling.tools.up.adoption import adopt, write_first_config
 from starling.tools.up.fork_server import Process
@@ -482,3 +483,5 @@ def _delete(paths: Sequence[Path]) -> None:
             shutil.rmtree(path)
         else:
             path.unlink(missing_ok=True)
+    for folder in {path.parent for path in paths if path.parent.is_dir()}:
+        sync_folder(folder)  # A nodes.conf that came back would be taken for a node.

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-import shutil
+import stat
 from collections.abc import Callable, Collection
 from contextlib import suppress
 
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.members.form import meet_all, own_view
+from starling.tools.durable_files import make_folder, write_file
 from starling.tools.up.local import LocalCluster
 from starling.tools.up.node_dir import NodeDir
 from starling.tools.up.options import INPUT_FILES
@@ -72,13 +73,13 @@ def _copy_config(local: LocalCluster, new: NodeDir) -> None:
     reads, such as an `aclfile`.
     """
     model = local.node_dirs[0]
-    new.folder.mkdir(mode=0o700, exist_ok=True)
+    make_folder(new.folder, 0o700)
     for name in INPUT_FILES:
         source = model.folder / local.setting(model, name)
         if source.is_file() and source.resolve().is_relative_to(model.folder):
             target = new.folder / source.resolve().relative_to(model.folder)
-            target.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(source, target)
+            make_folder(target.parent)
+            write_file(target, source.read_bytes(), stat.S_IMODE(source.stat().st_mode))
     # In a file that CONFIG REWRITE has written, a missing port would mean none.
     ports = local.plain_ports(new).directives(tls=local.layout.tls)
     own = "".join(f"{name} {port}\n" for name, port in ports.items())

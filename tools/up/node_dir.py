@@ -13,6 +13,7 @@ from starling.cluster.node.config.text_files import NotTextError, decode_text
 from starling.cluster.spec.option_kinds import quote
 from starling.protocol.resp.inline import split_args
 from starling.tools.admin.client import AdminError
+from starling.tools.durable_files import make_folder, write_file
 from starling.tools.up.passwords import forms
 
 PIDFILE = "node.pid"
@@ -47,12 +48,8 @@ class NodeDir:
         The directory is made private too. CONFIG REWRITE later replaces the file, and the new file may have
         wider permissions.
         """
-        self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        new = self.config.with_suffix(".new")
-        new.unlink(missing_ok=True)
-        new.touch(mode=0o600)
-        new.write_bytes(text.encode(errors="surrogateescape"))
-        new.replace(self.config)
+        make_folder(self.folder, 0o700)
+        write_file(self.config, text.encode(errors="surrogateescape"))
 
     def add_config(self, *lines: str) -> None:
         """Appends lines to the config file, which is created if it is missing."""

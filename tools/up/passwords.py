@@ -9,6 +9,7 @@ from pathlib import Path
 from starling.cluster.node.config.secret_sources import VARIABLES
 from starling.tools.admin.access import read_secret
 from starling.tools.admin.client import AdminError
+from starling.tools.durable_files import make_folder, write_file
 
 
 def forms(directive: str) -> tuple[str, ...]:
@@ -35,9 +36,8 @@ def save_variables(folder: Path, given: Mapping[str, str]) -> dict[str, str]:
         if not os.environ[variable].strip():
             raise AdminError(f"{variable} is empty. Put a secret in it, or unset it to run without {name}")
         path = _file(folder, name)
-        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        path.touch(mode=0o600)
-        path.write_bytes(os.fsencode(os.environ[variable]))
+        make_folder(path.parent, 0o700)
+        write_file(path, os.fsencode(os.environ[variable]))
         options[f"{name}-file"] = str(path)
     return options
 

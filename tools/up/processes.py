@@ -21,6 +21,7 @@ from starling.cluster.spec.options import BY_NAME
 from starling.protocol.resp.inline import split_args
 from starling.tools.admin.client import AdminError, Client, LoadingError, ServerError, UnreachableError
 from starling.tools.admin.common.waiting import wait_until
+from starling.tools.durable_files import make_folder
 from starling.tools.up.fork_server import CAN_FORK, ForkServer, Process
 from starling.tools.up.node_dir import NodeDir as NodeDir
 from starling.tools.up.signals import signals_deferred
@@ -37,7 +38,7 @@ _fork_server_lock = Lock()
 
 def start(node_dir: NodeDir, options: Mapping[str, str], command: Sequence[str] = NODE_COMMAND) -> Process:
     """Starts a node in its directory and writes the pidfile. The node outlives us and ignores our Ctrl-C."""
-    node_dir.folder.mkdir(parents=True, exist_ok=True)
+    make_folder(node_dir.folder)
     args = [*command, *([str(node_dir.config)] if node_dir.config.exists() else [])]
     args += ["--port", str(node_dir.port), "--dir", str(node_dir.folder), "--cluster-enabled", "yes"]
     for name, value in options.items():

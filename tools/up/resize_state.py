@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from starling.tools.admin.client import AdminError
+from starling.tools.durable_files import delete_file, write_file
 from starling.tools.text_files import read_text
 from starling.tools.up.ports import LAST
 
@@ -40,9 +41,7 @@ class ResizeState:
         return [*shards, "--replicas", str(self.replicas)]
 
     def save(self, folder: Path) -> None:
-        new = (folder / _FILE).with_suffix(".new")
-        new.write_text(json.dumps(asdict(self), indent=2) + "\n")
-        new.replace(folder / _FILE)
+        write_file(folder / _FILE, json.dumps(asdict(self), indent=2).encode() + b"\n", 0o666)
 
 
 def read_resize_state(folder: Path) -> ResizeState | None:
@@ -61,4 +60,4 @@ def read_resize_state(folder: Path) -> ResizeState | None:
 
 
 def delete_resize_state(folder: Path) -> None:
-    (folder / _FILE).unlink(missing_ok=True)
+    delete_file(folder / _FILE)

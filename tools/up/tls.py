@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from starling.tools.admin.access import tls_context
+from starling.tools.durable_files import make_folder
 
 HOSTS = ("127.0.0.1", "::1", "localhost")
 _FOLDER = "tls"
@@ -60,10 +61,10 @@ def tls_files(cluster: Path) -> TlsFiles:
     """Returns the TLS files in a cluster's directory, generating them if they do not exist."""
     folder = cluster / _FOLDER
     found = TlsFiles(folder / "ca.crt", folder / "node.crt", folder / "node.key")
-    if not found.key.exists():
+    if not found.key.exists():  # It is written last.
         # Import here, so that only a cluster with TLS pays for loading `cryptography`.
         from starling.tools.up.certificates import CertificateAuthority
 
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        make_folder(folder, 0o700)
         CertificateAuthority(folder, datetime.now(UTC)).issue("node", HOSTS)
     return found
