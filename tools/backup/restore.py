@@ -21,6 +21,7 @@ from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.units import counted, first_few
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.migration import retry
+from starling.tools.admin.migration.saving import await_save
 from starling.tools.admin.nodes.preflight import require_commands, require_size
 from starling.tools.admin.settings.change import Changes
 from starling.tools.admin.settings.copying import copy_entries
@@ -209,6 +210,16 @@ class Restore:
         effect = ", overwriting keys of the same name" if held and self._options.replace else ""
         return f"Restore {what} into {show(self._nodes.entry)}, which has {counted(held, 'key')}{effect}?"
 
+    def _save(self) -> None:
+        """Has a cluster save now. Its next save point may come after the user has deleted the files."""
+        for primary in self._target.primaries() if self._nodes.is_cluster else ():
+            try:
+                await_save(primary, self._say, all_writes=True)
+            except AdminError as error:
+                if retry.is_transient(error):
+                    raise
+                self._say(f"warning: the keys may not be on the target's disks yet: {error}")
+
     def _write_and_verify(self, passes: Passes) -> int:
         """Returns the number of verified keys. A failover can lose writes that were not replicated yet, even
         after they were verified, so it causes another round.
@@ -224,6 +235,7 @@ class Restore:
             with self._stage("verifying") as stage:
                 found = passes.compare(stage)
             lacking = self._patiently(lambda: functions.missing(target.primaries(), libraries))
+            self._patiently(self._save)
             # A shard that was added meanwhile, or emptied into a spare, has lost nothing.
             after = self._patiently(partial(target.histories, with_spares=True))
             kinds = (("missing", found.missing), ("different", found.different))

@@ -26,6 +26,7 @@ from starling.tools.admin.common.refusals import hidden_cluster, sentinel_port
 from starling.tools.admin.common.units import counted
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.migration import retry
+from starling.tools.admin.migration.saving import await_save
 from starling.tools.admin.nodes.preflight import DeniedError, denials, require_commands, require_size
 from starling.tools.admin.nodes.replicas import shortage
 from starling.tools.admin.settings.state import DIRECTIVE, USER
@@ -103,11 +104,16 @@ class Import:
             if not self._source.is_fenced:
                 self._source.sentinels.rearm(self._say)
         self._has_ended = True
+        primary = self._nodes.client(self._shard().primary)
         if self._settings.pending:
-            self._settings.finish(self._shard().primary)
+            self._settings.finish(primary.address)
         self._say("The target accepts writes, and the source refuses them. Point the clients at the target.")
         if count := len(self._source.sentinels.found):
             self._say(f"The quorum of {counted(count, 'Sentinel')} stays raised by {QUORUM_RAISE}.")
+        try:
+            await_save(primary, self._say)
+        except AdminError as error:
+            self._say(f"warning: the keys may not be on the target's disks yet: {error}")
         self._await_way_back()
 
     def _say(self, line: str) -> None:
@@ -222,6 +228,7 @@ class Import:
         is_first = "import_stage" not in info(writer.client, "cluster")
         self._start(writer)
         try:
+            await_save(writer.client, self._say)
             yield
         except BaseException as error:
             if is_first and not (isinstance(error, AdminError) and retry.is_transient(error)):

@@ -35,6 +35,8 @@ def cluster_import(ctx: Context, *args: bytes) -> Reply:
             stage.importer = ctx.session.id, server.replication.id
             stage.publish(COPYING)
             _apply(ctx, 0, _DISCARD)
+            # A cluster that restarted empty and without this stage would let the source sync, and empty it.
+            server.runner.after_request(server.slot_state.keys_arrived)
         case [b"ABORT"]:
             _require_importer(ctx)
             _apply(ctx, 0, _DISCARD)
@@ -47,7 +49,7 @@ def cluster_import(ctx: Context, *args: bytes) -> Reply:
         case [b"END"] if stage.name == COPYING:
             raise CommandError("ERR The import is not complete")
         case [b"END"] | [b"END", b"FORCE"]:
-            stage.publish("")
+            _end(server)
         case _:
             raise CommandError(SYNTAX)
     ctx.session.write_offset = server.replication.offset
@@ -73,6 +75,7 @@ def cluster_importapply(ctx: Context, database: bytes, *args: bytes) -> Reply:
 
 def _end(server: Server) -> None:
     server.import_stage.publish("")
+    server.slot_state.keys_arrived()
     server.refresh()
 
 

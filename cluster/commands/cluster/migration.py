@@ -64,7 +64,7 @@ def _listed(ctx: Context, ended_max: int) -> list[MigrationTask]:
     "subcommand={import={IMPORT {start-slot:integer end-slot:integer}+"
     " [MAXBANDWIDTH bytes-per-second:integer]}"
     " | cancel={CANCEL {ID task-id | ALL}} | status={STATUS {ID task-id | ALL}}"
-    " | save={SAVE {ID save-id:integer | ALL}}}",
+    " | save={SAVE {ID save-id:integer | ALL | DATASET}}}",
     arity=-4,
     group="cluster",
     since="8.4.0",
@@ -80,6 +80,9 @@ def cluster_migration(ctx: Context, action: bytes, *args: bytes) -> Reply:
     if action not in (b"STATUS", b"CANCEL", b"SAVE"):
         raise CommandError(_UNKNOWN_ARGUMENT)
     selector = args[0].upper()
+    if (action, selector, len(args)) == (b"SAVE", b"DATASET", 1):
+        ctx.server.slot_state.keys_arrived()  # Those of `starling restore` look like any other writes.
+        selector = b"ALL"
     if selector not in (b"ID", b"ALL"):
         raise CommandError(_UNKNOWN_ARGUMENT)
     if len(args) != (2 if selector == b"ID" else 1):
