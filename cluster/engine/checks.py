@@ -313,10 +313,13 @@ def check_disk_errors(server: Server, request: Request) -> Reply:
 
 def check_min_replicas(server: Server, request: Request) -> Reply:
     options = server.options
-    if server.lacks_in_sync_replicas and request.any("write") and not is_unused(server):
-        if server.awaits_in_sync_replicas:
+    if server.lacks_in_sync_replicas and not is_unused(server):
+        # A script cannot wait at its first write, and if it got stuck, no replica could sync any more.
+        may_write = request.any("write") or (request.any("runs_scripts") and request.any("may_replicate"))
+        if may_write and server.awaits_in_sync_replicas:
             return LATER
-        return ErrorReply(b"NOREPLICAS Not enough good replicas to write.")
+        if request.any("write"):
+            return ErrorReply(b"NOREPLICAS Not enough good replicas to write.")
     if (
         not options.min_replicas_to_write
         or not options.min_replicas_max_lag

@@ -102,3 +102,11 @@ def test_a_transaction_is_not_applied_without_its_stuck_script():
         client.send(*request)
     cluster.run(2000)
     assert_no_trace(cluster)
+
+
+def test_with_write_acks_no_script_writes_to_the_only_copy():
+    cluster = Shard(cluster_write_acks="1", **SETTINGS)
+    cluster.primary.crash()
+    cluster.until(lambda: cluster.replica.node.core.serving[0], 10_000)
+    assert cluster.replica.call(*ENDLESS).startswith(b"NOREPLICAS")
+    assert not is_running(cluster.replica)
