@@ -30,6 +30,10 @@ READ_ONLY: Final = ErrorReply(b"READONLY You can't write against a read only rep
 
 IMPORTING: Final = ErrorReply(b"READONLY You can't write until `starling import` has finished.")
 
+NO_USABLE_DATA: Final = ErrorReply(
+    b"MASTERDOWN This replica has no usable data until its full sync is complete."
+)
+
 HAND_OVER_STUCK: Final = ErrorReply(b"CLUSTERDOWN A slot migration is waiting for a shard that is down")
 
 QUEUE_BYTES_WHEN_FULL: Final = 4 << 20
@@ -380,11 +384,16 @@ def check_loading(server: Server, request: Request) -> Reply:
 
 def check_data_usable(server: Server, request: Request) -> Reply:
     """Keeps clients from taking dropped data for an empty data set, and from seeing half of a script."""
-    if not server.replication.data_discarded:
+    replication = server.replication
+    if replication.data_discarded:
+        uses_data = request.any("readonly") or request.any("write") or request.any("runs_scripts")
+        return NO_USABLE_DATA if uses_data else PASS
+    core = server.core
+    if core is None or replication.primary is None or replication.link_up or not core.me.is_loading:
         return PASS
-    if request.any("readonly") or request.any("write") or request.any("runs_scripts"):
-        return ErrorReply(b"MASTERDOWN This replica has no usable data until its full sync is complete.")
-    return PASS
+    # This replica is new or has restarted empty, and would deny keys that exist.
+    reads_keys = not request.any("pubsub") and keys_of(request.entry, request.argv, request.queued)
+    return NO_USABLE_DATA if reads_keys and not server.stored_count() else PASS
 
 
 def check_busy_script(server: Server, request: Request) -> Reply:
