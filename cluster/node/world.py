@@ -42,6 +42,12 @@ REFUSED: Final = "Connection refused"
 """The close reason if nothing listens at the address."""
 
 
+Wait = Callable[[int | None], None]
+"""Blocks the event loop until background work has ended, for at most so many milliseconds (None: no limit).
+The work's `done` callback still comes later.
+"""
+
+
 class TlsError(Exception):
     """The tls-* directives cannot be applied. The message names the problem."""
 
@@ -137,6 +143,10 @@ class AppendFile(Protocol):
     @property
     def size_bytes(self) -> int: ...
 
+    @property
+    def is_syncing(self) -> bool:
+        """Whether the fsync of a sync_soon() has yet to return. A busy event loop calls `done` later."""
+
     def write(self, data: bytes | bytearray) -> None:
         """Appends data, which survives kill -9 but maybe not a power cut. On OSError, none of it remains."""
 
@@ -167,12 +177,23 @@ class Files(Protocol):
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
         """Replaces a file's contents atomically, and fsyncs it only if `durable` is set.
 
-        Without the fsync, the write survives a killed process, but a power cut may leave the file unreadable.
-        The last fsynced version is therefore kept as `<name>.synced`. On OSError the old file remains.
+        Without the fsync, the write survives a killed process, but a power cut may leave the file missing,
+        empty, torn or older. On OSError the old file remains.
         """
 
     def sync_soon(self, name: str) -> None:
         """Fsyncs a file in the background. A failure is logged as a background error, not raised."""
+
+    def sync(self, name: str) -> None:
+        """Fsyncs a file or directory, and the directory that holds it. Raises OSError."""
+
+    def sync_folder(self, name: str) -> None:
+        """Fsyncs a directory, so that the names in it survive a power cut. Raises OSError."""
+
+    def synced_bytes(self, name: str) -> int | None:
+        """Returns how much of an appended file was fsynced; a power cut may make it too low. Returns None if
+        that is unknown, as for a copy or on a file system without extended attributes.
+        """
 
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         """Reads a file in chunks of `part_bytes`. Raises OSError, including FileNotFoundError."""
@@ -183,14 +204,14 @@ class Files(Protocol):
     def truncate(self, name: str, size_bytes: int) -> None:
         """Truncates a file and fsyncs it. Raises OSError."""
 
-    def rename(self, old: str, new: str) -> None:
-        """Renames a file durably, replacing any file named `new`. Raises OSError."""
+    def rename(self, old: str, new: str, *, durable: bool = True) -> None:
+        """Renames a file, replacing any file named `new`. `durable` fsyncs both names. Raises OSError."""
 
-    def make_folder(self, name: str) -> None:
-        """Creates a directory unless it exists. Raises OSError."""
+    def make_folder(self, name: str, *, durable: bool = True) -> None:
+        """Creates a directory unless it exists. `durable` fsyncs its name. Raises OSError."""
 
     def remove(self, name: str) -> None:
-        """Removes a file if it exists. Raises OSError."""
+        """Removes a file if it exists. A power cut may bring it back. Raises OSError."""
 
     def enter(self, folder: str) -> str:
         """Changes the working directory and returns its absolute path. Raises OSError."""
@@ -349,10 +370,10 @@ class World(Protocol):
         fork fails.
         """
 
-    def open_append(self, name: str) -> AppendFile:
-        """Opens a file for appending, and creates it durably if it does not exist. Raises OSError."""
+    def open_append(self, name: str, *, durable: bool = True) -> AppendFile:
+        """Opens a file for appending, or creates it. `durable` fsyncs a new file's name. Raises OSError."""
 
-    def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> None:
+    def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> Wait:
         """Runs blocking file work on a thread. Later, the event loop calls `done` with the exception that
         `work` raised, or None.
 

@@ -1,39 +1,42 @@
-"""Append-only files on the operating system, used for the AOF and for received RDB files."""
+"""Append-only files, used for the AOF and for received RDB files."""
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import os
 import threading
 from collections.abc import Callable
-from pathlib import Path
 
-from starling.cluster.node.os.descriptors import open_file
-from starling.cluster.node.os.files import run_in_thread, sync_folder
-from starling.cluster.node.os.system import sync_data
+from starling.cluster.node.os.files import OsFiles, folder_of
 from starling.cluster.node.runtime.errors import error_text
+
+InBackground = Callable[[Callable[[], None], Callable[[Exception | None], None]], object]
 
 
 class OsAppendFile:
-    """The real `AppendFile` of node/world.py: an open file with appends and background fsync."""
+    """The `AppendFile` of node/world.py: an open file with appends and background fsync.
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, name: str) -> None:
+    Each fsync records the size that it has covered. A restart can then tell what a power cut may have left
+    unwritten from damage to durable data.
+    """
+
+    def __init__(self, files: OsFiles, in_background: InBackground, name: str, *, durable: bool) -> None:
         """Opens the file, creating it if needed. Raises OSError."""
-        path = Path(name)
-        is_new = not path.exists()
-        self._loop = loop
-        self._descriptor = open_file(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
+        self._calls = calls = files.calls
+        self._in_background = in_background
+        self._descriptor = calls.open(name, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
         self._is_torn = False
-        self._users = 1
-        """A reference count for the file descriptor: one for this object until close(), plus one per running
-        fsync thread. The descriptor is closed when it reaches 0.
-        """
-        self._users_lock = threading.Lock()
+        self._is_closed = False
+        self._syncs = 0
+        """The background fsyncs in progress. They share the descriptor, as dup() could fail with EMFILE."""
+        self._lock = threading.Lock()
         try:
-            self.size_bytes = os.fstat(self._descriptor).st_size
-            if is_new:
-                sync_folder(path.parent)
+            self.size_bytes = calls.stat(self._descriptor).st_size
+            synced_bytes = calls.synced_size(name)
+            if synced_bytes is None or synced_bytes > self.size_bytes:
+                calls.set_synced_size(self._descriptor, self.size_bytes)
+            if durable and not self.size_bytes:
+                files.sync_folder(folder_of(name))
         except BaseException:
             self.close()
             raise
@@ -45,7 +48,9 @@ class OsAppendFile:
         written = 0
         try:
             while written < len(data):
-                written += os.write(self._descriptor, memoryview(data)[written:] if written else data)
+                written += self._calls.write(
+                    self._descriptor, memoryview(data)[written:] if written else data
+                )
         except (OSError, MemoryError):
             if written:
                 self._is_torn = True
@@ -54,36 +59,44 @@ class OsAppendFile:
         self.size_bytes += written
 
     def _truncate(self) -> None:
-        os.ftruncate(self._descriptor, self.size_bytes)
+        self._calls.ftruncate(self._descriptor, self.size_bytes)
         self._is_torn = False
 
     def sync(self) -> None:
-        sync_data(self._descriptor)
+        size_bytes = self.size_bytes
+        self._calls.fdatasync(self._descriptor)
+        self._calls.set_synced_size(self._descriptor, size_bytes)
+
+    @property
+    def is_syncing(self) -> bool:
+        return self._syncs > 0
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
-        """Fsyncs on a thread. The thread shares the descriptor, because dup() could fail with EMFILE."""
-        with self._users_lock:
-            self._users += 1
-
         def work() -> None:
-            reason = ""
             try:
                 self.sync()
-            except (OSError, MemoryError) as error:
-                reason = os.strerror(error.errno or 0) if isinstance(error, OSError) else error_text(error)
-            self.close()
-            # If the loop has been closed in the meantime, nothing is waiting for the result.
-            with contextlib.suppress(RuntimeError):
-                self._loop.call_soon_threadsafe(done, reason)
+            finally:
+                self._end_sync()
 
-        run_in_thread(work)
+        with self._lock:
+            self._syncs += 1
+        self._in_background(work, lambda error: done(error_text(error) if error else ""))
+
+    def _end_sync(self) -> None:
+        with self._lock:
+            self._syncs -= 1
+            is_unused = self._is_closed and not self._syncs
+        if is_unused:
+            self._release()
 
     def close(self) -> None:
-        with self._users_lock:
-            self._users -= 1
-            if self._users:
-                return
-        # Ignore errors: the descriptor is released even if close() fails, and only fsync guarantees
-        # durability.
+        with self._lock:
+            is_unused = not self._is_closed and not self._syncs
+            self._is_closed = True
+        if is_unused:
+            self._release()
+
+    def _release(self) -> None:
+        # The descriptor is released even if close() fails, and only fsync guarantees durability.
         with contextlib.suppress(OSError):
-            os.close(self._descriptor)
+            self._calls.close(self._descriptor)

@@ -1,4 +1,4 @@
-"""File operations on the operating system.
+"""File operations, built from the system calls of file_calls.py.
 
 Files are replaced atomically, so that a crash leaves either the old or the new version.
 """
@@ -7,240 +7,230 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import fcntl
 import os
+import posixpath
 import stat
-import threading
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from pathlib import Path
 
-from starling.cluster.node.os.descriptors import open_file, read_file
-from starling.cluster.node.os.system import swap_names, sync_file
-from starling.cluster.node.world import SYNCED
+from starling.cluster.node.os.file_calls import FileCalls, OsFileCalls
 
-_WRITE_OR_CREATE = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC
+_WRITE_OR_CREATE = os.O_WRONLY | os.O_CREAT
 _LARGE_FILE_BYTES = 1 << 20
+_PART_BYTES = 1 << 15
 
 
 class OsFiles:
-    """The real `Files` of node/world.py, which reads and writes in the working directory."""
+    """The `Files` of node/world.py, which reads and writes in the working directory."""
 
-    def __init__(self) -> None:
-        self._locks: list[int] = []
-        self._syncing = threading.Lock()
+    def __init__(self, calls: FileCalls | None = None) -> None:
+        self.calls: FileCalls = calls or OsFileCalls()
         self._queued: set[str] = set()
         self.on_sync_error: Callable[[Exception], None] = lambda _error: None
-        """A callback that receives the exception when a background fsync fails. It may be called on any
-        thread.
-        """
 
     def read(self, name: str) -> bytes | None:
         try:
-            return read_file(name)
+            return b"".join(self._parts(name, _PART_BYTES))
         except FileNotFoundError:
             return None
 
+    def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
+        return self._parts(name, part_bytes)
+
+    def size_bytes(self, name: str) -> int | None:
+        status = self._status(name)
+        return None if status is None else status.st_size
+
+    def synced_bytes(self, name: str) -> int | None:
+        return self.calls.synced_size(name)
+
+    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = False) -> None:
+        if not name:
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
+        # Threads share the pid, but no two of them write the same file.
+        temporary = (
+            temporary_name(name, self.calls.getpid()) if self.calls.is_main_thread() else f"{name}.tmp"
+        )
+        parts = [chunks] if isinstance(chunks, bytes) else _batched(chunks)
+        self._rename_in(temporary, name, parts, private=private)
+
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
-        """Replaces a file's contents atomically, and fsyncs the file only if `durable` is set.
+        """Without `durable`, the data is written into a reusable file, `<name>.spare`, which then swaps names
+        with `name`. Creating a new file and renaming it would take milliseconds on a busy disk, because ext4
+        allocates and starts writing the file's blocks during the rename.
 
-        Without `durable`, the data is written into a reusable file, `<name>.spare`, which then swaps names
-        with `name`. That takes 20 us. Creating a new file and renaming it would take milliseconds on a busy
-        disk, because ext4 allocates and starts writing the file's blocks during the rename.
-
-        On a full disk, the blocks of `<name>.reserve` are used in the same way, so that the node can vote.
+        With `durable`, the blocks of `<name>.reserve` are used in the same way on a full disk, so that the
+        node can vote.
         """
-        spare, reserve = f"{name}.spare", f"{name}.reserve"
+        if not durable:
+            self._swap_in(f"{name}.spare", name, data, durable=False)
+            return
+        reserve = f"{name}.reserve"
         try:
-            if not durable:
-                _swap_in(spare, name, data, durable=False)
-                return
-            self.write_atomically(name, data)
-            with contextlib.suppress(OSError):
-                if (self.size_bytes(reserve) or 0) < len(data):
-                    Path(reserve).unlink(missing_ok=True)
-                    Path(reserve).write_bytes(bytes(2 * len(data)))
+            self._rename_in(f"{name}.tmp", name, [data], private=False)
         except OSError as error:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                 raise
-            with contextlib.suppress(OSError):
-                if Path(reserve).samefile(name + SYNCED):  # A background fsync has overlapped the last swap.
-                    Path(name + SYNCED).unlink()
-            _swap_in(reserve, name, data, durable=True)
-        # Remove the older version, so that a power cut cannot bring it back.
-        Path(spare).unlink(missing_ok=True)
+            # Until the previous swap is durable, a power cut can make the reserve the current file again.
+            self.sync_folder(folder_of(name))
+            self._swap_in(reserve, name, data, durable=True)
+            return
         with contextlib.suppress(OSError):
-            _relink(name, f"{name}.kept")
-            Path(f"{name}.kept").rename(name + SYNCED)
-
-    def write_atomically(self, name: str, chunks: bytes | Iterable[bytes], *, private: bool = False) -> None:
-        path = _file(name)
-        temporary = temporary_path(path, os.getpid())
-        if threading.current_thread() is not threading.main_thread():
-            temporary = path.with_name(f"temp-{os.getpid()}-{path.name}")
-        try:
-            if private:
-                # A mode that is set later would not shut out a reader that has opened the file by then.
-                os.close(open_file(temporary, _WRITE_OR_CREATE, 0o600))
-            with open(temporary, "wb", opener=open_file) as file:
-                with contextlib.suppress(FileNotFoundError):
-                    # Keep the old file's permissions, because it may contain passwords.
-                    os.fchmod(file.fileno(), 0o600 if private else stat.S_IMODE(path.stat().st_mode))
-                if isinstance(chunks, bytes):
-                    file.write(chunks)
-                else:
-                    file.writelines(chunks)
-                file.flush()
-                sync_file(file.fileno())
-            temporary.rename(path)
-        except BaseException:
-            temporary.unlink(missing_ok=True)
-            raise
-        sync_folder(path.parent)
+            status = self._status(reserve)
+            if status is None or status.st_size < len(data):
+                with self._created(reserve, 0o644) as descriptor:
+                    self._write(descriptor, bytes(2 * len(data)))
 
     def sync_soon(self, name: str) -> None:
         def work() -> None:
             try:
-                with self._syncing:
-                    self._queued.discard(name)
-                    _sync(name)
+                self.sync(name)
             except (OSError, MemoryError) as error:
                 self.on_sync_error(error)
+            self._queued.discard(name)
 
-        # One queued fsync covers all changes until it starts, so threads do not pile up on a hanging disk.
         if name not in self._queued:
             self._queued.add(name)
-            run_in_thread(work)
+            self.calls.start_thread(work)
 
-    def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
-        with open(_file(name), "rb", opener=open_file) as file:
-            while part := file.read(part_bytes):
-                yield part
+    def sync(self, name: str) -> None:
+        with self._opened(name, os.O_RDONLY) as descriptor:
+            self.calls.fsync(descriptor)
+        self.sync_folder(folder_of(name))
 
-    def size_bytes(self, name: str) -> int | None:
+    def sync_folder(self, name: str) -> None:
+        with self._opened(name, os.O_RDONLY | os.O_DIRECTORY) as descriptor:
+            self.calls.fsync(descriptor)
+
+    def truncate(self, name: str, size_bytes: int) -> None:
+        with self._opened(name, os.O_WRONLY) as descriptor:
+            self.calls.ftruncate(descriptor, size_bytes)
+            self.calls.fsync(descriptor)
+
+    def rename(self, old: str, new: str, *, durable: bool = True) -> None:
+        with self._freed_in_thread(new):
+            self.calls.rename(old, new)
+        if durable:
+            for folder in dict.fromkeys((folder_of(new), folder_of(old))):
+                self.sync_folder(folder)
+
+    def make_folder(self, name: str, *, durable: bool = True) -> None:
+        status = self._status(name)
+        if status is None or not stat.S_ISDIR(status.st_mode):
+            self.calls.mkdir(name)
+        if durable:  # An earlier call may have failed, or been killed, before its fsync.
+            self.sync_folder(folder_of(name))
+
+    def remove(self, name: str) -> None:
+        with contextlib.suppress(FileNotFoundError), self._freed_in_thread(name):
+            self.calls.unlink(name)
+
+    def enter(self, folder: str) -> str:
+        return self.calls.chdir(folder)
+
+    def lock(self, name: str) -> bool:
+        return self.calls.lock(name)
+
+    def _rename_in(self, temporary: str, name: str, parts: Iterable[bytes], *, private: bool) -> None:
+        """Writes the file `temporary`, and renames it durably to `name`."""
+        # Keep the old file's permissions, because it may contain passwords. A mode that is set only later
+        # would not shut out a reader that has opened the file by then.
+        old = None if private else self._status(name)
         try:
-            return _file(name).stat().st_size
+            with self._created(temporary, 0o600 if private or old else 0o666) as descriptor:
+                if old:
+                    self.calls.fchmod(descriptor, stat.S_IMODE(old.st_mode))
+                for part in parts:
+                    self._write(descriptor, part)
+                self.calls.fsync(descriptor)
+            self.calls.rename(temporary, name)
+        except BaseException:
+            with contextlib.suppress(OSError):
+                self.calls.unlink(temporary)
+            raise
+        self.sync_folder(folder_of(name))
+
+    def _swap_in(self, spare: str, name: str, data: bytes, *, durable: bool) -> None:
+        """Overwrites the file `spare`, and makes it swap names with the file `name`."""
+        status = self._status(spare)
+        if status and status.st_nlink > 1:
+            self.calls.unlink(spare)  # It is hard-linked to a backup, which must not be overwritten.
+        with self._opened(spare, _WRITE_OR_CREATE, 0o644) as descriptor:
+            self._write(descriptor, data)
+            if status and status.st_size > len(data):
+                self.calls.ftruncate(descriptor, len(data))
+            if durable:
+                self.calls.fsync(descriptor)
+        if not self.calls.swap(spare, name):
+            self.calls.rename(spare, name)
+        if durable:
+            self.sync_folder(folder_of(name))
+
+    def _status(self, name: str) -> os.stat_result | None:
+        try:
+            return self.calls.stat(name)
         except FileNotFoundError:
             return None
 
-    def truncate(self, name: str, size_bytes: int) -> None:
-        with open(name, "r+b", opener=open_file) as file:
-            file.truncate(size_bytes)
-            sync_file(file.fileno())
+    def _parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
+        with self._opened(name, os.O_RDONLY) as descriptor:
+            try:
+                while part := self.calls.read(descriptor, part_bytes):
+                    yield part
+            except OSError as error:
+                error.filename = name
+                raise
 
-    def rename(self, old: str, new: str) -> None:
-        with _freed_in_thread(new):
-            Path(old).rename(new)
-        sync_folder(Path(new).parent)
-
-    def make_folder(self, name: str) -> None:
-        path = Path(name)
-        if not path.is_dir():
-            path.mkdir()
-            sync_folder(path.parent)
-
-    def remove(self, name: str) -> None:
-        with contextlib.suppress(FileNotFoundError), _freed_in_thread(name):
-            _file(name).unlink()
-
-    def enter(self, folder: str) -> str:
-        os.chdir(folder)
-        return str(Path.cwd())
-
-    def lock(self, name: str) -> bool:
-        handle = open_file(name, os.O_CREAT | os.O_RDWR, 0o644)
-        try:
-            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            os.close(handle)
-            return False
-        self._locks.append(handle)
-        return True
-
-
-@contextlib.contextmanager
-def _freed_in_thread(name: str) -> Iterator[None]:
-    """Keeps a large file open while it is deleted or replaced, and then closes it on a thread. The last
-    reference frees a file's blocks and cached pages, which takes long for an AOF or RDB file.
-    """
-    with contextlib.ExitStack() as stack:
-        with contextlib.suppress(OSError):
-            if _file(name).stat().st_size >= _LARGE_FILE_BYTES:
-                stack.callback(run_in_thread, partial(os.close, os.open(name, os.O_RDONLY)))
-        yield
-
-
-def _swap_in(spare: str, name: str, data: bytes, *, durable: bool) -> None:
-    """Overwrites the file `spare`, and makes it swap names with the file `name`."""
-    descriptor = open_file(spare, _WRITE_OR_CREATE, 0o644)
-    status = os.fstat(descriptor)
-    if status.st_nlink > 1:
-        # The spare is hard-linked to our last fsynced version or to a backup, so it must not be overwritten.
-        os.close(descriptor)
-        Path(spare).unlink()
-        descriptor = open_file(spare, _WRITE_OR_CREATE, 0o644)
-    try:
-        left = data
+    def _write(self, descriptor: int, data: bytes) -> None:
+        left = memoryview(data)
         while left:
-            left = left[os.write(descriptor, left) :]
-        if status.st_size > len(data):
-            os.ftruncate(descriptor, len(data))
-        if durable:
-            sync_file(descriptor)
-    finally:
-        os.close(descriptor)
-    if not swap_names(spare, name):
-        Path(spare).rename(name)
-    if durable:
-        sync_folder(Path(name).parent)
+            left = left[self.calls.write(descriptor, left) :]
+
+    @contextlib.contextmanager
+    def _opened(self, name: str, flags: int, mode: int = 0o666) -> Iterator[int]:
+        descriptor = self.calls.open(name, flags, mode)
+        try:
+            yield descriptor
+        finally:
+            self.calls.close(descriptor)
+
+    def _created(self, name: str, mode: int) -> contextlib.AbstractContextManager[int]:
+        """Opens a new file. One that a crash has left may have other permissions, or a second name."""
+        with contextlib.suppress(FileNotFoundError):
+            self.calls.unlink(name)
+        return self._opened(name, _WRITE_OR_CREATE | os.O_EXCL, mode)
+
+    @contextlib.contextmanager
+    def _freed_in_thread(self, name: str) -> Iterator[None]:
+        """Keeps a large file open while it is deleted or replaced, and then closes it on a thread. The last
+        reference frees a file's blocks and cached pages, which takes long for an AOF or RDB file.
+        """
+        calls = self.calls
+        with contextlib.ExitStack() as stack:
+            with contextlib.suppress(OSError):
+                if calls.stat(name).st_size >= _LARGE_FILE_BYTES:
+                    stack.callback(calls.start_thread, partial(calls.close, calls.open(name, os.O_RDONLY)))
+            yield
 
 
-def _file(name: str) -> Path:
-    """Converts a name to a Path. Raises FileNotFoundError for "", which Path() takes for a directory."""
-    if not name:
-        raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
-    return Path(name)
+def folder_of(name: str) -> str:
+    return posixpath.dirname(name) or "."
 
 
-def temporary_path(path: Path, pid: int) -> Path:
-    """Returns Redis's temporary name for `path`. It has the pid, as two processes may write at once."""
-    return path.with_name(f"temp-{pid}{path.suffix}")
+def temporary_name(name: str, pid: int) -> str:
+    """Returns Redis's temporary name for a file. It has the pid, as two processes may write at once."""
+    return posixpath.join(posixpath.dirname(name), f"temp-{pid}{posixpath.splitext(name)[1]}")
 
 
-def run_in_thread(work: Callable[[], None]) -> None:
-    """Runs file I/O on a thread, or inline if none can start: a pause is better than a skipped fsync."""
-    try:
-        threading.Thread(target=work, name="fsync", daemon=True).start()
-    except (RuntimeError, MemoryError):
-        work()
-
-
-def _sync(name: str) -> None:
-    """Fsyncs a file, and keeps that version as `<name>.synced` for recovery after a power cut. A temporary
-    hard link stops replace() from overwriting the file in the meantime.
-    """
-    linked = f"{name}.syncing"
-    try:
-        _relink(name, linked)
-    except OSError:  # This file system has no hard links.
-        linked = name
-    with open(linked, "rb", opener=open_file) as file:
-        sync_file(file.fileno())
-    sync_folder(Path(name).parent)
-    if linked != name:
-        Path(linked).rename(name + SYNCED)
-        Path(linked).unlink(missing_ok=True)  # rename() keeps both names if they are links to one file.
-
-
-def _relink(name: str, linked: str) -> None:
-    Path(linked).unlink(missing_ok=True)
-    os.link(name, linked)
-
-
-def sync_folder(folder: Path) -> None:
-    """Fsyncs a directory, so that a rename in it survives a power cut. Raises OSError."""
-    handle = open_file(folder, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        sync_file(handle)
-    finally:
-        os.close(handle)
+def _batched(chunks: Iterable[bytes]) -> Iterator[bytes]:
+    """Joins small chunks to save system calls. Large ones are not copied."""
+    batch = bytearray()
+    for chunk in chunks:
+        if len(batch) + len(chunk) >= _PART_BYTES:
+            yield bytes(batch)
+            batch.clear()
+        if len(chunk) >= _PART_BYTES:
+            yield chunk
+        else:
+            batch += chunk
+    yield bytes(batch)

@@ -14,6 +14,7 @@ import asyncio
 import contextlib
 import gc
 import os
+import select
 import signal
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -23,7 +24,7 @@ from struct import Struct
 from typing import NoReturn
 
 from starling.cluster.node.os.descriptors import RESERVE
-from starling.cluster.node.os.files import OsFiles, temporary_path
+from starling.cluster.node.os.files import OsFiles, temporary_name
 from starling.cluster.node.os.system import (
     grow_pipe,
     open_descriptors,
@@ -38,6 +39,7 @@ _PIPE_BYTES = 1 << 20
 _REPORT = Struct("<QQ")
 _REPORT_EVERY_S = 1.0
 _PARENT_CHECK_EVERY_S = 0.01
+_KILL_WAIT_MS = 50
 _HEAD_START_S = 0.003
 """How long a new child sleeps. If it starts on the parent's core, the clients that have waited for the fork
 would otherwise wait for the child's whole time slice too.
@@ -117,7 +119,14 @@ class ForkedChild:
             # SIGCONT makes sure that a stopped child receives the signal too.
             for number in (signal.SIGUSR1, signal.SIGCONT):
                 os.kill(self.pid, number)
-            self._wait()
+            # A child in an fsync dies only when that returns. It runs no more code, so it is reaped later.
+            exited = select.poll()
+            exited.register(self._failure, select.POLLHUP)
+            if exited.poll(_KILL_WAIT_MS):
+                self._wait()
+            else:
+                with contextlib.suppress(OSError):
+                    self._clean(self.pid)
             self.resume_reading()
 
     def _wait(self) -> int:
@@ -273,4 +282,4 @@ def into_file(files: OsFiles, name: str) -> Write:
 def partial_file_remover(name: str) -> Callable[[int], None]:
     """Returns a cleanup function that removes a killed child's temporary file."""
     path = Path(name).absolute()  # CONFIG SET dir may change the working directory meanwhile.
-    return lambda pid: temporary_path(path, pid).unlink(missing_ok=True) if name else None
+    return lambda pid: Path(temporary_name(str(path), pid)).unlink(missing_ok=True) if name else None

@@ -14,6 +14,7 @@ import secrets
 import signal
 import socket
 import sys
+import threading
 import time
 import traceback
 from collections.abc import Callable, Coroutine, Iterable
@@ -28,7 +29,7 @@ from starling.cluster.node.os import slabs
 from starling.cluster.node.os.acceptor import Acceptor
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.descriptors import RESERVE
-from starling.cluster.node.os.files import OsFiles, run_in_thread
+from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, partial_file_remover
 from starling.cluster.node.os.memory import OsMemory, ResidentMemory
 from starling.cluster.node.os.oom_score import OomScore
@@ -53,7 +54,7 @@ from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.os.tls_listener import TlsListener
 from starling.cluster.node.os.tls_store import TlsStore
 from starling.cluster.node.runtime.errors import error_text
-from starling.cluster.node.world import Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind
+from starling.cluster.node.world import Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind, Wait
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
@@ -474,20 +475,27 @@ class OsWorld:
         self._record_latency("fork", child.fork_us * 1000)
         return child
 
-    def open_append(self, name: str) -> OsAppendFile:
-        return OsAppendFile(self.loop, name)
+    def open_append(self, name: str, *, durable: bool = True) -> OsAppendFile:
+        return OsAppendFile(self.files, self.in_background, name, durable=durable)
 
-    def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> None:
+    def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> Wait:
+        ended = threading.Event()
+
         def run() -> None:
             failure = None
             try:
                 work()
             except Exception as error:
                 failure = error
+            ended.set()
             with contextlib.suppress(RuntimeError):  # The loop may have been closed.
                 self.loop.call_soon_threadsafe(done, failure)
 
-        run_in_thread(run)
+        def wait(timeout_ms: int | None) -> None:
+            ended.wait(None if timeout_ms is None else timeout_ms / 1000)
+
+        self.files.calls.start_thread(run)
+        return wait
 
     def log(self, line: str) -> None:
         # A node must keep running, and be able to shut down, even if the log's disk is full or its pipe is

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
+import math
 import random
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -12,7 +14,7 @@ from typing import Any, NoReturn
 from greenlet import getcurrent, greenlet
 
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
-from starling.cluster.node.world import STOPPED, Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind
+from starling.cluster.node.world import STOPPED, Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind, Wait
 from starling.cluster.scripting.time_slices import SLICE_NS, TimeSlicer
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import Usage
@@ -20,7 +22,8 @@ from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.tls_change import TlsChange
 from starling.cluster.spec.options import ServerOptions
 from starling.tools.sim.clock import ScheduledEvent, Simulation
-from starling.tools.sim.nodes.disk import SimAppendFile, SimDisk, SimFiles
+from starling.tools.sim.nodes.disk import DiskCall, SimDisk
+from starling.tools.sim.nodes.files import SimAppendFile, SimFiles
 from starling.tools.sim.nodes.injection import is_injected
 from starling.tools.sim.nodes.network import Network, SimLink
 
@@ -177,7 +180,7 @@ class SimChild:
             self._done(self._failure)
             return
         late_ms = (self._world.simulation.now_us - self._ready_us) // 1000
-        if late_ms < 0 or (self._writes_file and self._world.disk.delays("files.write_atomically", late_ms)):
+        if late_ms < 0 or (self._writes_file and self._world.disk.delays("sync", late_ms)):
             self._world.later(_SLOW_CHILD_US, "child", self._step)  # In steps, so that kill() ends it soon.
             return
         try:
@@ -200,6 +203,10 @@ class ProcessEnded(BaseException):
 class _Thread(greenlet):
     """A simulated thread, which waits for the disk without blocking its node."""
 
+    call: tuple[DiskCall, int] | None = None
+    """The system call in progress, and when it began."""
+    next_step: ScheduledEvent
+
 
 class SimWorld:
     """The simulated operating system of one node process: its clock, sockets, files and forks.
@@ -220,7 +227,6 @@ class SimWorld:
         self.host = host
         self.links: list[SimLink] = []
         self.random = random.Random(f"{simulation.seed} {host} {run}")
-        self.files = SimFiles(simulation, host, disk)
         self.errors = disk.errors
         self.on_error: Callable[[str, Exception], None] = lambda _where, _error: None
         self.expendable: list[dict[Any, None]] = []
@@ -230,7 +236,7 @@ class SimWorld:
         self.lines: list[str] = []
         self.disk = disk
         disk.power_fails = self._lose_power
-        disk.block = self._block
+        self.files = SimFiles(self)
         self._blockable: greenlet | None = None
         """The callback in progress, if it began while the disk had a fault."""
         self.is_blocked = False
@@ -299,53 +305,84 @@ class SimWorld:
             # A script's greenlet has returned to the one that created it, instead of to this callback.
             result = callback.switch(result)
 
-    def _block(self, call: str) -> None:
+    def is_main_thread(self) -> bool:
+        return not isinstance(getcurrent(), _Thread)
+
+    def use_disk(self, call: DiskCall) -> None:
+        """Blocks the caller for as long as a system call takes, and raises its error if it fails."""
+        if not self.alive:
+            raise ProcessEnded  # The cleanup code of a dead process must not reach the disk.
+        began_ms = self.now_ms()
+        if isinstance(thread := getcurrent(), _Thread):
+            # Even on a healthy disk, other events can come between a thread's system calls.
+            thread.call = (call, began_ms)
+            self._step_later(thread, _THREAD_STEP_US)
+            assert thread.parent is not None
+            thread.parent.switch()
+            if not self.alive:
+                raise ProcessEnded
+        elif self.disk.delays(call):
+            self._block(lambda: self.disk.delays(call, self.now_ms() - began_ms))
+        if error := self.disk.fault_error(call):
+            raise error
+
+    def _block(self, is_waiting: Callable[[], bool]) -> None:
         """Suspends the running callback in a system call, while the rest of the simulation continues."""
         blocked, callback, simulation = getcurrent(), self._blockable, self.simulation
-        if isinstance(blocked, _Thread):
-            self._block_thread(blocked, call)
-            return
-        if not callback or callback.parent is None or not self.disk.delays(call):
+        if not callback or callback.parent is None:
             return
 
         def wake() -> None:
             self._continue(blocked)
             self._run_held()
 
-        began_ms = self.now_ms()
         self.is_blocked = True
-        while self.alive and (self._paused or self.disk.delays(call, self.now_ms() - began_ms)):
+        while self.alive and (self._paused or is_waiting()):
             simulation.at(simulation.now_us + _DISK_US, self.host, "disk", wake)
             callback.parent.switch()
         self.is_blocked = False
         if not self.alive:
             raise ProcessEnded
 
-    def _block_thread(self, thread: _Thread, call: str) -> None:
-        """Suspends a thread in a system call. Even on a healthy disk, other events can come in between."""
-        began_ms, delay_us = self.now_ms(), _THREAD_STEP_US
-        while self.alive:
-            self._wake_later(thread, delay_us)
-            assert thread.parent is not None
-            thread.parent.switch()
-            if self.alive and not (self._paused or self.disk.delays(call, self.now_ms() - began_ms)):
-                return
-            delay_us = _DISK_US
-        raise ProcessEnded
+    def _is_delayed(self, thread: _Thread) -> bool:
+        return thread.call is not None and self.disk.delays(thread.call[0], self.now_ms() - thread.call[1])
 
-    def _wake_later(self, thread: _Thread, delay_us: int) -> None:
-        def wake() -> None:
-            thread.parent = getcurrent()
-            thread.switch()
+    def _step(self, thread: _Thread) -> None:
+        """Completes a thread's system call, and runs the thread until its next one."""
+        thread.call, thread.parent = None, getcurrent()
+        thread.switch()
 
-        self.simulation.at(self.simulation.now_us + delay_us, self.host, "thread", wake)
+    def _step_later(self, thread: _Thread, delay_us: int) -> None:
+        def step() -> None:
+            if self.alive and (self._paused or self._is_delayed(thread)):
+                self._step_later(thread, _DISK_US)
+            else:
+                self._step(thread)
 
-    def _in_background(self, call: str, end: Callable[[], None], waited_us: int = 0) -> None:
-        """Calls `end` once the disk has completed another thread's system call."""
-        if waited_us and not self.disk.delays(call, waited_us // 1000):
-            end()
+        thread.next_step = self.simulation.at(self.simulation.now_us + delay_us, self.host, "thread", step)
+
+    def _wait_for(self, thread: _Thread, timeout_ms: int | None) -> None:
+        end_ms = math.inf if timeout_ms is None else self.now_ms() + timeout_ms
+        while not thread.dead:
+            if self._is_delayed(thread):
+                self._block(lambda: self._is_delayed(thread) and self.now_ms() < end_ms)
+                if thread.dead or (timeout_ms is not None and self._is_delayed(thread)):
+                    break
+            thread.next_step.cancel()
+            self._step(thread)
+        if not self.alive:
+            raise ProcessEnded
+
+    def after_sync(self, end: Callable[[], None], waited_us: int = 0) -> None:
+        """Calls `end` once the disk has completed another thread's fsync, even if the node is blocked."""
+        if not self.alive:
+            return
+        if waited_us and not self.disk.delays("sync", waited_us // 1000):
+            with contextlib.suppress(ProcessEnded):
+                end()
         else:
-            self.later(_DISK_US, "fsync", partial(self._in_background, call, end, waited_us + _DISK_US))
+            again = partial(self.after_sync, end, waited_us + _DISK_US)
+            self.simulation.at(self.simulation.now_us + _DISK_US, self.host, "fsync", again)
 
     def _write_in_child(self, name: str, data: bytes) -> None:
         """Writes a file without blocking the node: the child has already waited for the disk."""
@@ -510,10 +547,10 @@ class SimWorld:
         delay_ms = self.disk.rewrite_ms if "aof" in name else 0
         return SimChild(self, [data], write, done, writes_file=True, delay_ms=delay_ms)
 
-    def open_append(self, name: str) -> SimAppendFile:
-        return SimAppendFile(self._in_background, self.disk, name)
+    def open_append(self, name: str, *, durable: bool = True) -> SimAppendFile:
+        return SimAppendFile(self, name, durable=durable)
 
-    def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> None:
+    def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> Wait:
         def run() -> None:
             failure = None
             try:
@@ -527,7 +564,9 @@ class SimWorld:
                 failure = error
             self.later(0, "thread done", partial(done, failure))
 
-        self._wake_later(_Thread(run), _THREAD_STEP_US)
+        thread = _Thread(run)
+        self._step_later(thread, _THREAD_STEP_US)
+        return partial(self._wait_for, thread)
 
     def log(self, line: str) -> None:
         self.simulation.note(self.host, line)

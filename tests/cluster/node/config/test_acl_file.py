@@ -10,20 +10,19 @@ from starling.cluster.node.config.acl_file import load_users
 from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import ServerOptions
 from starling.tools.admin.common.waiting import wait_until
-from starling.tools.sim.clock import Simulation
-from starling.tools.sim.nodes.disk import SimDisk, SimFiles
 from tests.support.oracle import Connection
 from tests.support.process import Start, ready
+from tests.tools.sim.nodes.test_disk import new_world
 
 
 def loaded(text: str | None, **settings: object) -> list[str]:
-    disk = SimDisk()
+    world = new_world()
     if text is not None:
-        disk.contents["users.acl"] = text.encode()
+        world.disk.contents["users.acl"] = text.encode()
     users, options = Users(), ServerOptions()
     for name, value in settings.items():
         setattr(options, name, value)
-    load_users(users, SimFiles(Simulation(1), "host", disk), options)
+    load_users(users, world.files, options)
     return [line.split(" ")[0] for line in users.lines()]
 
 

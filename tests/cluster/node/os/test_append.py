@@ -9,20 +9,20 @@ from pathlib import Path
 
 import pytest
 
-from starling.cluster.node.os.append import OsAppendFile
+from starling.cluster.node.os.world import OsWorld
 
 
 @pytest.fixture
-def loop() -> Iterator[asyncio.AbstractEventLoop]:
-    made = asyncio.new_event_loop()
+def world() -> Iterator[OsWorld]:
+    made = OsWorld()
     yield made
     made.close()
 
 
-def test_a_reopened_file_is_appended_to(tmp_path: Path, loop: asyncio.AbstractEventLoop) -> None:
+def test_a_reopened_file_is_appended_to(tmp_path: Path, world: OsWorld) -> None:
     name = str(tmp_path / "file")
     for number in range(3):
-        file = OsAppendFile(loop, name)
+        file = world.open_append(name)
         assert file.size_bytes == number
         file.write(b"x")
         file.sync()
@@ -30,35 +30,33 @@ def test_a_reopened_file_is_appended_to(tmp_path: Path, loop: asyncio.AbstractEv
     assert (tmp_path / "file").read_bytes() == b"xxx"
 
 
-def test_a_background_fsync_completes_even_if_the_file_is_closed(
-    tmp_path: Path, loop: asyncio.AbstractEventLoop
-) -> None:
-    file = OsAppendFile(loop, str(tmp_path / "file"))
+def test_a_background_fsync_completes_even_if_the_file_is_closed(tmp_path: Path, world: OsWorld) -> None:
+    file = world.open_append(str(tmp_path / "file"))
     file.write(b"x")
-    done: asyncio.Future[str] = loop.create_future()
+    done: asyncio.Future[str] = world.loop.create_future()
     file.sync_soon(done.set_result)
     file.close()
-    assert loop.run_until_complete(done) == ""
+    assert world.loop.run_until_complete(done) == ""
 
 
 def test_a_failed_background_fsync_is_reported(
-    tmp_path: Path, loop: asyncio.AbstractEventLoop, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, world: OsWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(_: int) -> None:
-        raise OSError(errno.EIO, "broken")
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
 
-    monkeypatch.setattr("starling.cluster.node.os.append.sync_data", fail)
-    file = OsAppendFile(loop, str(tmp_path / "file"))
-    done: asyncio.Future[str] = loop.create_future()
+    monkeypatch.setattr("starling.cluster.node.os.file_calls.sync_data", fail)
+    file = world.open_append(str(tmp_path / "file"))
+    done: asyncio.Future[str] = world.loop.create_future()
     file.sync_soon(done.set_result)
-    assert loop.run_until_complete(done) == os.strerror(errno.EIO)
+    assert world.loop.run_until_complete(done) == os.strerror(errno.EIO)
     file.close()
 
 
 def test_a_partial_write_is_truncated(
-    tmp_path: Path, loop: asyncio.AbstractEventLoop, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, world: OsWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    file = OsAppendFile(loop, str(tmp_path / "file"))
+    file = world.open_append(str(tmp_path / "file"))
     file.write(b"first")
     write = os.write
     free_bytes = [3]
@@ -78,18 +76,18 @@ def test_a_partial_write_is_truncated(
     file.close()
 
 
-def test_an_fsync_needs_neither_a_descriptor_nor_a_thread(tmp_path, loop, monkeypatch) -> None:
+def test_an_fsync_needs_neither_a_descriptor_nor_a_thread(tmp_path, world, monkeypatch) -> None:
     def no_thread(_):
         raise RuntimeError("can't start new thread")
 
-    file = OsAppendFile(loop, str(tmp_path / "file"))
-    synced, done = [], loop.create_future()
+    file = world.open_append(str(tmp_path / "file"))
+    synced, done = [], world.loop.create_future()
     with monkeypatch.context() as patch:
         patch.delattr(os, "dup")
-        patch.setattr("starling.cluster.node.os.append.sync_data", synced.append)
+        patch.setattr("starling.cluster.node.os.file_calls.sync_data", synced.append)
         patch.setattr(threading.Thread, "start", no_thread)
         file.sync_soon(done.set_result)
-    assert loop.run_until_complete(done) == ""
+    assert world.loop.run_until_complete(done) == ""
     assert len(synced) == 1
     file.close()
     with pytest.raises(OSError, match="Bad file descriptor"):

@@ -4,7 +4,6 @@ import os
 import shutil
 import stat
 import subprocess
-import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -47,40 +46,21 @@ def test_a_hard_linked_backup_is_not_overwritten(tmp_path: Path) -> None:
     assert backup.read_bytes() == b"one"
 
 
-def test_the_last_fsynced_version_is_never_overwritten(tmp_path: Path) -> None:
-    files, path, synced = OsFiles(), tmp_path / "nodes.conf", tmp_path / "nodes.conf.synced"
-    files.replace(str(path), b"before", durable=False)
-    files.replace(str(path), b"later", durable=False)
-    files.replace(str(path), b"a vote", durable=True)
-    assert not (tmp_path / "nodes.conf.spare").exists()  # A power cut could bring it back.
-    for text in (b"two", b"three", b"four"):
-        files.replace(str(path), text, durable=False)
-        assert synced.read_bytes() == b"a vote"
-    files.sync_soon(str(path))
-    for thread in threading.enumerate():
-        if thread.name == "fsync":
-            thread.join()
-    assert synced.read_bytes() == b"four"
-
-
 def test_replacing_a_file_in_a_missing_directory_raises(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="No such file"):
         OsFiles().replace(str(tmp_path / "none" / "file"), b"", durable=False)
 
 
-def test_sync_soon_fsyncs_the_file_and_its_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    synced, done = [], threading.Event()
+def test_sync_fsyncs_the_file_and_its_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    synced = []
 
     def fsync(descriptor: int) -> None:
         synced.append(os.fstat(descriptor).st_ino)
-        if len(synced) == 2:
-            done.set()
 
     files, path = OsFiles(), tmp_path / "file"
     files.write_atomically(str(path), b"one")
-    monkeypatch.setattr("starling.cluster.node.os.files.sync_file", fsync)
-    files.sync_soon(str(path))
-    assert done.wait(10)
+    monkeypatch.setattr("starling.cluster.node.os.file_calls.sync_file", fsync)
+    files.sync(str(path))
     assert synced == [path.stat().st_ino, tmp_path.stat().st_ino]
 
 
@@ -129,25 +109,11 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 def test_a_file_can_be_replaced_on_a_disk_that_stays_full(small_disk: Path) -> None:
     files, path = OsFiles(), small_disk / "nodes.conf"
     files.replace(str(path), b"first", durable=True)
-    for number, durable in enumerate((True, False, True, True, False, False, True)):
+    for number in range(5):
         with pytest.raises(OSError, match="No space"):
             (small_disk / f"filler-{number}").write_bytes(bytes(100_000))
-        files.replace(str(path), b"vote %d" % number, durable=durable)
+        files.replace(str(path), b"vote %d" % number, durable=True)
         assert path.read_bytes() == b"vote %d" % number
-
-
-def test_a_background_fsync_of_a_synced_file_does_not_use_up_the_reserve(
-    small_disk: Path, monkeypatch
-) -> None:
-    monkeypatch.setattr("starling.cluster.node.os.files.run_in_thread", lambda fsync: fsync())
-    files, name = OsFiles(), str(small_disk / "nodes.conf")
-    files.replace(name, b"first", durable=True)
-    files.sync_soon(name)
-    for text in (b"second", b"third", b"fourth"):
-        with pytest.raises(OSError, match="No space"), (small_disk / "filler").open("ab") as filler:
-            filler.write(bytes(1 << 22))
-        files.replace(name, text, durable=True)
-        assert files.read(name) == text
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])
@@ -155,7 +121,7 @@ def test_a_large_file_is_freed_on_a_thread(tmp_path: Path, monkeypatch, is_repla
     large, small, jobs = tmp_path / "large", tmp_path / "small", []
     large.write_bytes(bytes(2 << 20))
     small.touch()
-    monkeypatch.setattr("starling.cluster.node.os.files.run_in_thread", jobs.append)
+    monkeypatch.setattr("starling.cluster.node.os.file_calls.OsFileCalls.start_thread", jobs.append)
     if is_replaced:
         OsFiles().rename(str(small), str(large))
     OsFiles().remove(str(large))

@@ -92,14 +92,10 @@ def test_datagrams_to_a_name_do_not_block(world, dns, monkeypatch):
     port.close()
 
 
-def test_a_hanging_fsync_delays_no_connection_and_takes_two_threads(world, dns, monkeypatch):
-    monkeypatch.setattr("starling.cluster.node.os.files._sync", lambda _name: dns.released.wait())
-    before = set(threading.enumerate())
+def test_hanging_file_work_delays_no_connection(world, dns):
+    ended = []
     for _ in range(20):
-        world.files.sync_soon("nodes.conf")
-    threads = set(threading.enumerate()) - before
+        world.in_background(dns.released.wait, ended.append)
     assert connect(world, "a.test") == ""
     dns.released.set()
-    for thread in threads:
-        thread.join()
-    assert len(threads) <= 2
+    run_until(world, lambda: len(ended) == 20)

@@ -53,14 +53,9 @@ def test_a_save_point_starts_a_background_save() -> None:
     assert single.node.server.dirty == 0
 
 
-class FullDisk(dict[str, bytes]):
-    def __setitem__(self, name: str, data: bytes) -> None:
-        raise OSError(28, "No space left on device")
-
-
 def test_a_full_disk_is_reported_and_nothing_is_lost() -> None:
     single = filled()
-    single.disk.contents = FullDisk()
+    single.disk.fault = "full"
     assert single.connect().send(b"SAVE\r\n").startswith(b"-ERR")
     fields = single.node.engine_host.info_fields("persistence")
     assert fields["rdb_last_bgsave_status"] == "ok"

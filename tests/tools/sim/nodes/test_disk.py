@@ -9,24 +9,51 @@ from starling.tools.sim.nodes.world import ProcessEnded, SimWorld
 from tests.tools.sim.nodes.test_network import Pair
 
 
-def test_power_cut_can_lose_only_unsynced_data() -> None:
-    sizes, replaced = set(), set()
-    for seed in range(40):
-        pair = Pair()
-        disk = SimDisk()
-        world = SimWorld(pair.simulation, pair.network, "10.0.0.9", disk, 0)
-        file = world.open_append("log")
-        file.write(b"synced")
-        file.sync()
-        file.write(b"more")
-        world.files.write_atomically("config", b"old")
-        world.files.replace("config", b"new", durable=False)
-        disk.cut_power(random.Random(seed))
-        assert b"syncedmore".startswith(disk.contents["log"])
-        sizes.add(len(disk.contents["log"]))
-        replaced.add(disk.contents["config"])
-    assert sizes == set(range(6, 11))
-    assert replaced == {b"old", b"new"}
+def new_world() -> SimWorld:
+    pair = Pair()
+    return SimWorld(pair.simulation, pair.network, "10.0.0.9", SimDisk(), 0)
+
+
+def outcomes(change, *names: str, **before: bytes) -> set[tuple[bytes | None, ...]]:
+    """Returns what the named files may hold if the power fails after `change(world)`."""
+    found = set()
+    for seed in range(300):
+        world = new_world()
+        world.disk.contents = before
+        change(world)
+        world.disk.cut_power(random.Random(seed))
+        found.add(tuple(map(world.disk.contents.get, names)))
+    return found
+
+
+def test_an_unsynced_append_may_be_short_or_zeros() -> None:
+    found = outcomes(lambda world: world.open_append("log").write(b"bc"), "log", log=b"a")
+    assert found == {(b"a",), (b"ab",), (b"abc",), (b"a\0",), (b"a\0\0",), (b"ab\0",)}
+
+
+def test_sectors_reach_the_disk_in_any_order() -> None:
+    found = outcomes(lambda world: world.open_append("log").write(b"x" * 1000), "log", log=b"a")
+    assert (b"a" + bytes(511) + b"x" * 489,) in found
+    assert all(data.startswith(b"a") for (data,) in found)
+
+
+def test_unsynced_names_are_kept_or_lost_independently() -> None:
+    def change(world: SimWorld) -> None:
+        world.files.remove("a")
+        world.files.rename("b", "c", durable=False)
+        world.open_append("d", durable=False).sync()
+
+    renames = ((b"2", None), (None, b"2"))
+    expected = {(a, *renamed, d) for a in (b"1", None) for renamed in renames for d in (b"", None)}
+    assert outcomes(change, *"abcd", a=b"1", b=b"2") == expected
+
+
+def test_a_durable_file_is_lost_with_its_unsynced_directory() -> None:
+    def change(world: SimWorld) -> None:
+        world.files.make_folder("folder", durable=False)
+        world.files.write_atomically("folder/a", b"1")
+
+    assert outcomes(change, "folder/a") == {(None,), (b"1",)}
 
 
 def test_background_fsync_covers_only_earlier_writes() -> None:
@@ -44,39 +71,13 @@ def test_background_fsync_covers_only_earlier_writes() -> None:
     assert file.size_bytes == 11
 
 
-def test_power_cut_can_undo_a_removal_unless_the_file_was_recreated() -> None:
-    found = set()
-    for seed in range(10):
-        pair = Pair()
-        disk = SimDisk()
-        world = SimWorld(pair.simulation, pair.network, "10.0.0.9", disk, 0)
-        for name in ("gone", "again"):
-            world.files.write_atomically(name, b"old")
-            world.files.remove(name)
-        world.open_append("again")
-        disk.cut_power(random.Random(seed))
-        assert disk.contents["again"] == b""
-        found.add(disk.contents.get("gone"))
-    assert found == {None, b"old"}
-
-
-def test_power_can_fail_in_the_middle_of_a_change() -> None:
-    left = set()
-    for seed in range(20):
-        pair = Pair()
-        disk = SimDisk()
-        world = SimWorld(pair.simulation, pair.network, "10.0.0.9", disk, 0)
-        world.files.write_atomically("config", b"old")
-        disk.changes_left = 1
-        world.files.write_atomically("other", b"whole")
-        with pytest.raises(ProcessEnded):
-            world.files.write_atomically("config", b"older")
-        assert not world.alive
-        disk.changes_left = None
-        disk.cut_power(random.Random(seed))
-        assert disk.contents["other"] == b"whole"
-        left.add(disk.contents["config"])
-    assert left == {b"old", b"older"}
+def test_a_process_that_has_lost_power_does_not_clean_up() -> None:
+    world = new_world()
+    world.disk.changes_left = 1
+    with pytest.raises(ProcessEnded):
+        world.files.write_atomically("config", b"new")
+    assert not world.alive
+    assert world.disk.contents == {"temp-1": b"new"}
 
 
 def test_writing_to_a_removed_file_does_not_bring_it_back() -> None:
@@ -93,6 +94,7 @@ def test_a_folder_is_renamed_with_its_files() -> None:
     pair, disk = Pair(), SimDisk()
     files = SimWorld(pair.simulation, pair.network, "10.0.0.9", disk, 0).files
     disk.contents.update({"aof/1": b"a", "aof/2": b"b", "aof2": b"c"})
+    files.make_folder("old")
     files.rename("aof", "old/aof")
     assert disk.contents == {"old/aof/1": b"a", "old/aof/2": b"b", "aof2": b"c"}
     with pytest.raises(FileNotFoundError):

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.sim.nodes.disk import SimAppendFile
+from starling.tools.sim.nodes.files import SimAppendFile
 from starling.tools.sim.nodes.power_cuts import POLICIES, try_power_cuts
 
 

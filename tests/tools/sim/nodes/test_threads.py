@@ -41,3 +41,22 @@ def test_a_kill_ends_the_work_midway(world):
     world.kill()
     world.simulation.run_for(100)
     assert (events, world.disk.contents) == ([], {"a": b"1"})
+
+
+@pytest.mark.parametrize(
+    ("fault", "timeout_ms", "waited_ms", "data"),
+    [(None, None, 0, b"1"), ("slow", None, 1000, b"1"), ("hanging", 100, 100, None)],
+)
+def test_the_event_loop_can_wait_for_the_work(world, fault, timeout_ms, waited_ms, data):
+    events, began_ms = [], world.now_ms()
+
+    def callback():
+        world.in_background(lambda: world.files.write_atomically("a", b"1"), events.append)(timeout_ms)
+        events.append((world.now_ms() - began_ms, world.disk.durable("a")))
+
+    world.disk.fault = fault
+    world.run(callback)
+    world.simulation.run_for(2000)
+    world.disk.fault = None
+    world.simulation.run_for(100)
+    assert events == [(waited_ms, data), None]

@@ -1,0 +1,170 @@
+"""The system calls on files. The simulator replaces only these, and so runs the real code above them."""
+
+# ruff: noqa: PTH102, PTH104, PTH108, PTH109, PTH116, PTH118
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import threading
+from collections.abc import Callable
+from typing import Protocol
+
+from starling.cluster.node.os.descriptors import open_file
+from starling.cluster.node.os.system import swap_names, sync_data, sync_file
+
+_SYNCED_SIZE = "user.starling.synced"
+
+
+class FileCalls(Protocol):
+    """Each method is the system call of its name, and raises OSError. Only an fsync makes a change durable:
+    that of a file for its data, and that of a directory for its names.
+    """
+
+    def open(self, name: str, flags: int, mode: int = 0o666, /) -> int: ...
+
+    def close(self, descriptor: int, /) -> None: ...
+
+    def read(self, descriptor: int, size_bytes: int, /) -> bytes: ...
+
+    def write(self, descriptor: int, data: bytes | bytearray | memoryview, /) -> int: ...
+
+    def ftruncate(self, descriptor: int, size_bytes: int, /) -> None: ...
+
+    def fchmod(self, descriptor: int, mode: int, /) -> None: ...
+
+    def fsync(self, descriptor: int, /) -> None: ...
+
+    def fdatasync(self, descriptor: int, /) -> None: ...
+
+    def stat(self, file: str | int, /) -> os.stat_result: ...
+
+    def rename(self, old: str, new: str, /) -> None: ...
+
+    def swap(self, one: str, other: str, /) -> bool:
+        """Swaps the names of two files atomically. Returns False if that fails or is not supported."""
+
+    def unlink(self, name: str, /) -> None: ...
+
+    def mkdir(self, name: str, /) -> None: ...
+
+    def chdir(self, folder: str, /) -> str:
+        """Returns the new absolute path."""
+
+    def lock(self, name: str, /) -> bool:
+        """Locks a file until exit, or returns False if another process holds the lock."""
+
+    def set_synced_size(self, descriptor: int, size_bytes: int, /) -> None:
+        """Stores the size in an extended attribute of the file, if that is possible. Never raises."""
+
+    def synced_size(self, name: str, /) -> int | None:
+        """Returns what set_synced_size() has stored, or None. Never raises."""
+
+    def getpid(self) -> int: ...
+
+    def is_main_thread(self) -> bool: ...
+
+    def start_thread(self, work: Callable[[], None], /) -> None:
+        """Runs `work` on a thread, whose relative names are not affected by a later chdir()."""
+
+
+class _ThreadState(threading.local):
+    folder = ""
+    """The working directory at the thread's start, or "" on the main thread."""
+
+
+class OsFileCalls:
+    """The `FileCalls` of the operating system."""
+
+    def __init__(self) -> None:
+        self._thread = _ThreadState()
+
+    def _path(self, name: str) -> str:
+        return os.path.join(self._thread.folder, name) if name else name
+
+    def open(self, name: str, flags: int, mode: int = 0o666) -> int:
+        return open_file(self._path(name), flags, mode)
+
+    def close(self, descriptor: int) -> None:
+        os.close(descriptor)
+
+    def read(self, descriptor: int, size_bytes: int) -> bytes:
+        return os.read(descriptor, size_bytes)
+
+    def write(self, descriptor: int, data: bytes | bytearray | memoryview) -> int:
+        return os.write(descriptor, data)
+
+    def ftruncate(self, descriptor: int, size_bytes: int) -> None:
+        os.ftruncate(descriptor, size_bytes)
+
+    def fchmod(self, descriptor: int, mode: int) -> None:
+        os.fchmod(descriptor, mode)
+
+    def fsync(self, descriptor: int) -> None:
+        sync_file(descriptor)
+
+    def fdatasync(self, descriptor: int) -> None:
+        sync_data(descriptor)
+
+    def stat(self, file: str | int) -> os.stat_result:
+        return os.stat(self._path(file) if isinstance(file, str) else file)
+
+    def rename(self, old: str, new: str) -> None:
+        os.rename(self._path(old), self._path(new))
+
+    def swap(self, one: str, other: str) -> bool:
+        return swap_names(self._path(one), self._path(other))
+
+    def unlink(self, name: str) -> None:
+        os.unlink(self._path(name))
+
+    def mkdir(self, name: str) -> None:
+        os.mkdir(self._path(name))
+
+    def chdir(self, folder: str) -> str:
+        os.chdir(folder)
+        return os.getcwd()
+
+    def lock(self, name: str) -> bool:
+        descriptor = self.open(name, os.O_CREAT | os.O_RDWR, 0o644)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            os.close(descriptor)
+            return False
+        return True
+
+    def set_synced_size(self, descriptor: int, size_bytes: int) -> None:
+        if hasattr(os, "setxattr"):
+            with contextlib.suppress(OSError):
+                # With a fixed width, an update needs no further space on a full disk.
+                os.setxattr(descriptor, _SYNCED_SIZE, b"%016d" % size_bytes)
+
+    def synced_size(self, name: str) -> int | None:
+        if hasattr(os, "getxattr"):
+            with contextlib.suppress(OSError, ValueError):
+                return int(os.getxattr(self._path(name), _SYNCED_SIZE))
+        return None
+
+    def getpid(self) -> int:
+        return os.getpid()
+
+    def is_main_thread(self) -> bool:
+        return threading.current_thread() is threading.main_thread()
+
+    def start_thread(self, work: Callable[[], None]) -> None:
+        try:
+            folder = os.getcwd()
+        except OSError:  # The directory has been deleted.
+            folder = ""
+
+        def run() -> None:
+            # A process may lack the permission to reach its own directory by the absolute path.
+            self._thread.folder = folder if os.access(folder, os.X_OK) else ""
+            work()
+
+        try:
+            threading.Thread(target=run, name="fsync", daemon=True).start()
+        except (RuntimeError, MemoryError):
+            work()  # A pause is better than a skipped fsync.
