@@ -104,6 +104,9 @@ class AofReader:
         line = self._line(self._at, ANNOTATION_BYTES_MAX)
         if line is None:
             return None
+        if 0 in line:
+            # Zeros from a power cut would otherwise join this line to a later one, and hide the gap.
+            raise self._corrupt(self._at, "Expected an annotation without zero bytes")
         self._at += len(line) + 2
         if line.startswith(_POSITION):
             return Annotation(None, line.removeprefix(_POSITION))

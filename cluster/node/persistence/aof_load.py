@@ -1,12 +1,13 @@
 """Loads the AOF by replaying its base file and incremental files.
 
-A crash can leave a partial command or transaction at the end of the last file. That part was never
-acknowledged as durable, so it is truncated (aof-load-truncated). On any other corruption the node refuses to
-start and leaves the files untouched.
+A crash can leave a partial command or transaction at the end of the last file, and a power cut can leave
+zeros in place of any data that was not fsynced. That part was never acknowledged as durable, so it is truncated
+(aof-load-truncated). On any other corruption the node refuses to start and leaves the files untouched.
 """
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Generator, Iterable, Iterator
 from itertools import chain, pairwise
 
@@ -19,7 +20,7 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.store import dump
-from starling.protocol.aof import Annotation, AofReader, CorruptAof
+from starling.protocol.aof import ANNOTATION_BYTES_MAX, Annotation, AofReader, CorruptAof
 from starling.protocol.aof_manifest import AofFile
 from starling.protocol.integers import parse_integer
 from starling.protocol.position import AUX_FIELD, Position, parse_position
@@ -29,14 +30,16 @@ from starling.protocol.rdb.versions import MAGICS
 
 PART_BYTES = 256 * 1024
 COMMANDS_PER_STEP = 32
+_SECTOR_BYTES = 512
 _DATABASE_COMMANDS = frozenset(("select", "move", "swapdb", "copy"))
 
 
 class Truncated(Exception):
     """A file ends inside a command or transaction. `offset` is where the incomplete part starts."""
 
-    def __init__(self, offset: int, reason: str) -> None:
+    def __init__(self, offset: int, reason: str, *, has_later_data: bool = False) -> None:
         super().__init__(reason)
+        self.has_later_data = has_later_data
         self.offset = offset
 
 
@@ -84,6 +87,10 @@ class AofLoader:
             ) from error
         if not files:
             return
+        # A killed process may have left writes or a manifest unsynced, and from now on they count as durable.
+        with contextlib.suppress(OSError):
+            self._files.sync(self._folder.path(files[-1].name))
+            self._files.sync_folder(".")
         self.has_loaded = True
         self._server.dirty = 0
         seconds = (self._world.now_ms() - started_ms) / 1000
@@ -162,7 +169,12 @@ class AofLoader:
             reader.feed(part)
             while True:
                 start = reader.position
-                record = reader.next()
+                try:
+                    record = reader.next()
+                except CorruptAof as error:
+                    raise self._classify(
+                        file, error, start if multi_offset is None else multi_offset
+                    ) from None
                 if record is None:
                     break
                 if isinstance(record, Annotation):
@@ -183,6 +195,30 @@ class AofLoader:
             raise Truncated(multi_offset, "MULTI without EXEC")
         if reader.position < size:
             raise Truncated(reader.position, "incomplete command")
+
+    def _classify(self, file: AofFile, error: CorruptAof, intact_bytes: int) -> CorruptAof | Truncated:
+        """Returns Truncated if a power cut explains the invalid bytes, and otherwise `error`."""
+        path = self._folder.path(file.name)
+        synced_bytes = self._files.synced_bytes(path)
+        if file is self._folder.manifest.base and file.name != self._folder.prefix:
+            return error  # A rewrite fsyncs the whole file.
+        parts = self._parts_from(path, error.offset)
+        head = next(parts, b"") + next(parts, b"")
+        zeros_at = head[:ANNOTATION_BYTES_MAX].partition(b"\r\n")[0].find(0)
+        if zeros_at < 0 or error.offset + zeros_at < (synced_bytes or 0):
+            return error
+        has_later_data = any(part.strip(b"\0") for part in chain([head[zeros_at:]], parts))
+        # Sectors reach the disk in any order. But without a known fsynced size, a hole may be anywhere.
+        to_sector_end = _SECTOR_BYTES - (error.offset + zeros_at) % _SECTOR_BYTES
+        if has_later_data and (synced_bytes is None or any(head[zeros_at : zeros_at + to_sector_end])):
+            return error
+        return Truncated(intact_bytes, "zeros in place of unsynced data", has_later_data=has_later_data)
+
+    def _parts_from(self, path: str, offset: int) -> Iterator[bytes]:
+        for part in self._files.read_parts(path, PART_BYTES):
+            if offset < len(part):
+                yield part[max(0, offset) :]
+            offset -= len(part)
 
     def _note_position(self, text: bytes) -> None:
         if text.isdigit():
@@ -246,5 +282,9 @@ class AofLoader:
             )
         self._log("warning", f"!!! Warning: short read while loading the AOF file {file.name}!!!")
         self._log("warning", f"Truncating the AOF {file.name} at offset {error.offset}")
-        self._files.truncate(self._folder.path(file.name), error.offset)
+        path = self._folder.path(file.name)
+        if error.has_later_data:
+            self._files.write_atomically(f"{path}.cut", self._parts_from(path, error.offset))
+            self._log("warning", f"The AOF has {error}. The rest of the file is kept as {file.name}.cut")
+        self._files.truncate(path, error.offset)
         self._log("warning", f"AOF {file.name} loaded anyway because aof-load-truncated is enabled")
