@@ -33,6 +33,7 @@ from starling.cluster.core.failover.saved_data import SavedData
 from starling.cluster.core.migration.atomic.commands import MigrationCommand
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import (
+    ConfigSaved,
     ConnectionRefused,
     DataLoaded,
     DataSaved,
@@ -229,6 +230,8 @@ class Dispatch(Components):
                 self._epochs.assign(command.epoch)
             case SaveConfig():
                 self.save(durable=True)
+            case ConfigSaved():
+                self._config_saved()
             case ProposeInSync():
                 self._in_sync.propose(command.members, command.replication_id)
             case ConnectionRefused():
@@ -253,6 +256,10 @@ class Dispatch(Components):
         self._restored.data_loaded(report.verified)
         self._restart.data_loaded(report.data)
         self._roles.set_loading(report.data.content is not Content.KEYS and not self.has_proven_data)
+
+    def _config_saved(self) -> None:
+        self.is_durable = True
+        self._in_sync.config_saved()
 
     def _data_saved(self, saved: SavedData | None) -> None:
         if saved != self.saved_data:

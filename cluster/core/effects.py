@@ -38,10 +38,9 @@ class Send:
 class Persist:
     """Write nodes.conf before carrying out any later output, so that the change survives a process crash.
 
-    With `durable`, the file must also be fsynced first, to survive a power loss. This is required for values
-    that must never be reused: votes, epochs and SWIM incarnation numbers. Other writes are fsynced in the
-    background. The `render` callback produces the text, and must be called before the cluster state changes
-    again.
+    With `durable`, the messages that rely on the change (durability.py) must also wait for its fsync. This is
+    required for values that must never be reused: votes, epochs and SWIM incarnation numbers. The `render`
+    callback produces the text, and must be called before the cluster state changes again.
     """
 
     render: Callable[[], str]

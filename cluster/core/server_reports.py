@@ -51,6 +51,11 @@ class DataLoaded:
 
 
 @value
+class ConfigSaved:
+    """Every durable change of nodes.conf so far is on disk."""
+
+
+@value
 class DataSaved:
     """Reports a change in what this node's files hold."""
 
@@ -142,6 +147,7 @@ ServerReport: TypeAlias = (
     ReplicationStatus
     | DataLoaded
     | DataSaved
+    | ConfigSaved
     | ReplicaReported
     | MarksChanged
     | MarksLoaded

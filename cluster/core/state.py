@@ -43,6 +43,8 @@ SAVE_DELAY_MS = 20
 
 A reshard changes the view thousands of times.
 """
+SAVE_MAX_MS = 30_000
+"""A disk that has hung for longer does not extend timeouts any further."""
 
 
 class State:
@@ -111,6 +113,11 @@ class State:
     """
 
     voters: VoterSet
+    saves_in_background = False
+    is_durable = True
+    """With `saves_in_background`, this is False from a durable change until the server's ConfigSaved."""
+    save_ms = 0
+    """How long a save of nodes.conf currently takes on this node."""
 
     def __init__(
         self, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: SharedView | None = None
@@ -338,14 +345,20 @@ class State:
         """Schedules a write of nodes.conf, by default within `delay_ms`.
 
         With `now`, the file is written before the messages that result from the current event are sent, so
-        the change survives a process crash. With `durable`, it is also fsynced first, to survive a power
-        loss.
+        the change survives a process crash. With `durable`, the messages that rely on it (durability.py) also
+        wait for its fsync.
         """
         if now or durable:
             self.save_now = True
             self.save_durable = self.save_durable or durable
+            self.is_durable &= not (durable and self.saves_in_background)
         elif self.save_due_ms is None or self.save_due_ms > self.now_ms + delay_ms:
             self.save_due_ms = self.now_ms + delay_ms
+
+    @property
+    def disk_allowance_ms(self) -> int:
+        """What slow disks add to a request to the voters. Each side may have to finish two saves."""
+        return 4 * min(self.save_ms, SAVE_MAX_MS)
 
     def rehash(self, peer: Peer) -> None:
         """Updates the view hash. Call it after a member's address, slots or FAIL state has changed."""

@@ -13,6 +13,7 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.config import file as config_file
 from starling.cluster.node.config.acl_file import read_text
 from starling.cluster.node.config.changes import ConfigChanges
+from starling.cluster.node.core.driver import CoreDriver
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.atomic import handshake
 from starling.cluster.node.migration.atomic.manager import Migrations
@@ -87,6 +88,7 @@ class NodeEngineHost:
         shutdown: Shutdown,
         config_changes: ConfigChanges,
         info: NodeInfo,
+        driver: CoreDriver | None,
         bus: Bus | None,
         open_slots: OpenSlots | None,
         migrations: Migrations | None,
@@ -105,6 +107,7 @@ class NodeEngineHost:
         self._shutdown = shutdown
         self._config_changes = config_changes
         self._info = info
+        self._driver = driver
         self._bus = bus
         self._open_slots = open_slots
         self._migrations = migrations
@@ -214,6 +217,12 @@ class NodeEngineHost:
     def change_cluster_config(self, change: Change, done: Callable[[str, int], None]) -> None:
         assert self._autopilot is not None
         self._autopilot.change(change, done)
+
+    def when_config_saved(self, done: Callable[[str], None]) -> None:
+        driver = self._driver
+        assert driver is not None
+        # The core's effects must not run in the middle of a request.
+        self._world.call_at(self._world.now_ms(), lambda: driver.when_saved(lambda: done(driver.save_error)))
 
     def setslot_done(self, session: Session, slot: int, wait_ms: int | None) -> Reply:
         assert self._open_slots is not None

@@ -69,6 +69,9 @@ from starling.protocol.position import AUX_FIELD
 if TYPE_CHECKING:
     from starling.cluster.node.monitoring.http import MetricsServer
 
+FINAL_SAVE_MS = 3000
+"""How long a shutdown waits for a save of nodes.conf. A restart finds the rest in `nodes.conf.recent`."""
+
 
 class ServerNode:
     """One running server. It creates and owns the databases, client connections, persistence, replication and
@@ -99,7 +102,7 @@ class ServerNode:
         self.log.role = "M"
         self.errors = ErrorLog(self.log, world.now_ms)
         world.on_error = self.errors.report
-        self.clock = Clock(world.unix_ms(), world.stopwatch_ns, world.unix_ms)
+        self.clock = Clock(world.unix_ms(), world.stopwatch_ns, world.unix_ms, world.now_ms)
         self.background = Background(world, self.clock, self.after_requests)
         self.engine_host = NodeEngineHost(world, self.log, options, self.background, process)
         self.replication = Replication(options, world.random)
@@ -275,6 +278,7 @@ class ServerNode:
             shutdown=self.shutdown_manager,
             config_changes=self.config_changes,
             info=info,
+            driver=self.driver,
             bus=self.bus,
             open_slots=self.open_slots,
             migrations=self.migrations,
@@ -376,7 +380,7 @@ class ServerNode:
             self.driver.data_loaded()
             self.core_host.serving_changed()
             try:
-                self.data_proof.apply_settings()
+                self.data_proof.start()
             except OSError as failure:
                 self.fatal(f"Fatal: {failure}")
                 return
@@ -430,9 +434,14 @@ class ServerNode:
         if self.server.aof_buffer.pending:
             if self.replication.primary is not None and self.driver is not None:
                 self.driver.settle()  # Slot claims from the stream are saved before the writes behind them.
-            self.aof.flush()
-            if self.options.appendfsync == "always":
+            if self.options.appendfsync == "always" and self.driver is not None:
+                # These writes block for the disk anyway, and a restart must know whose they are.
+                self.driver.wait_for_data_layout()
+                self.aof.flush()
                 self._update_data_proof()
+                self.driver.wait_for_data_layout()
+            else:
+                self.aof.flush()
 
     def _update_data_proof(self) -> None:
         if self.data_proof is not None:
@@ -526,7 +535,7 @@ class ServerNode:
     # Role changes
 
     def pause_writes(self, until_ms: int) -> None:
-        """Pauses writes for a failover until the Unix time `until_ms`. 0 resumes them."""
+        """Pauses writes for a failover until the monotonic time `until_ms`. 0 resumes them."""
         if until_ms:
             # With cluster-write-acks, reads are paused too, because they could be stale once the replica
             # takes over.
@@ -600,7 +609,7 @@ class ServerNode:
         self.replicas.flush()
         if self.core is not None and self.driver is not None and exit_code == 0:
             self.core.execute(self.world.now_ms(), SaveConfig())
-            self.driver.settle()
+            self.driver.wait_until_saved(FINAL_SAVE_MS)
         if self.driver is not None:
             self.driver.stop()
         self.loading.stop()

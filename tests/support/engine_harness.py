@@ -111,6 +111,9 @@ class RecordingHost:
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
         return self.refuses or None
 
+    def when_config_saved(self, done) -> None:
+        done("")
+
     def setslot_done(self, _session: Session, _slot: int, _wait_ms: int | None) -> Reply:
         return OK
 

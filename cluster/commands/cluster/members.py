@@ -6,11 +6,12 @@ applies or rejects it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
+from starling.cluster.commands.sharing import await_agreement
 from starling.cluster.core.admin_commands import (
     AdminCommand,
     BumpEpoch,
@@ -28,7 +29,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.spec.options import BUS_PORT_OFFSET
-from starling.protocol.resp.types import Reply, Status
+from starling.protocol.resp.types import ErrorReply, Reply, Status
 
 ADMIN = "ADMIN STALE NO_ASYNC_LOADING"
 
@@ -181,4 +182,14 @@ def cluster_saveconfig(ctx: Context) -> Reply:
     core_of(ctx)
     if ctx.server.host.info_fields("cluster").get("cluster_config_save_status") == "err":
         raise CommandError("ERR error saving the cluster node config: the last write has failed")
-    return run_admin_command(ctx, SaveConfig())
+    reply = run_admin_command(ctx, SaveConfig())
+
+    def submit(done: Callable[[Reply], None]) -> None:
+        def saved(error: str) -> None:
+            done(
+                ErrorReply(f"ERR error saving the cluster node config: {error}".encode()) if error else reply
+            )
+
+        ctx.server.host.when_config_saved(saved)
+
+    return reply if ctx.server.runner.is_nested() else await_agreement(ctx, submit)

@@ -63,7 +63,7 @@ class CoordinatorElection:
         if not self._term:
             self._term = max(state.autopilot_saved.term, self._highest_term) + 1
             self._replies.clear()
-            self._ends_ms = state.now_ms + CAMPAIGN_MS
+            self._ends_ms = state.now_ms + CAMPAIGN_MS + state.disk_allowance_ms
             self._earliest_ms = self._ends_ms + state.rng.randint(0, CAMPAIGN_MS)
         request = TermRequest(state.me.node_id, state.current_epoch, self._term)
         for node_id in state.voters.ids:

@@ -23,6 +23,7 @@ cluster-fast-failover, the best replica does not wait at all.
 
 from __future__ import annotations
 
+from collections import deque
 from dataclasses import dataclass
 
 from starling.cluster.core.effects import ClusterEvent
@@ -40,7 +41,7 @@ from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import State
+from starling.cluster.core.state import SAVE_MAX_MS, State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     ElectionEnded,
@@ -110,6 +111,10 @@ class Candidate:
         """Whether the election is decided, and this replica only waits to be listed as a voter."""
         self._start_ms: int | None = None
         self._epoch: int | None = None
+        self._recent: deque[tuple[int, int]] = deque(maxlen=8)
+        """The epochs of the last elections, and when each began."""
+        self._late_vote_ms = 0
+        """What the election timeout gains because voters with slow disks have missed it."""
         self._rank = 0
         self._is_fast = False
         self._request: QuorumRequest[Vote] = QuorumRequest(state)
@@ -203,7 +208,13 @@ class Candidate:
         if self._is_in_progress():
             due_ms = min(self._start_ms, self._request.due_ms) if self._backoffs else self._due_ms()
             return max(due_ms, self._state.now_ms)
-        return self._start_ms + 2 * self._state.settings.election_ms
+        return self._start_ms + self._retry_ms()
+
+    def _timeout_ms(self) -> int:
+        return self._state.settings.election_ms + max(self._state.disk_allowance_ms, self._late_vote_ms)
+
+    def _retry_ms(self) -> int:
+        return self._timeout_ms() + self._state.settings.election_ms
 
     def _eligible_to_replace(self) -> Peer | None:
         """Returns our primary if this replica should run an election to replace it now, otherwise None."""
@@ -241,7 +252,7 @@ class Candidate:
     def tick(self) -> None:
         primary = self._eligible_to_replace()
         if primary is None:
-            self._is_left_out, self._disputed_since_ms = False, None
+            self._is_left_out, self._disputed_since_ms, self._late_vote_ms = False, None, 0
             if self._start_ms is not None:
                 self.abandon()
             return
@@ -249,7 +260,7 @@ class Candidate:
             self._give_up()
             return
         now_ms = self._state.now_ms
-        if self._start_ms is None or now_ms - self._start_ms >= 2 * self._state.settings.election_ms:
+        if self._start_ms is None or now_ms - self._start_ms >= self._retry_ms():
             self._schedule(primary)
         if not self._is_in_progress():
             self._give_up()
@@ -289,7 +300,7 @@ class Candidate:
 
     def _is_in_progress(self) -> bool:
         state = self._state
-        return self._start_ms is not None and state.now_ms - self._start_ms <= state.settings.election_ms
+        return self._start_ms is not None and state.now_ms - self._start_ms <= self._timeout_ms()
 
     def _schedule(self, primary: Peer) -> None:
         state = self._state
@@ -325,9 +336,11 @@ class Candidate:
     def _due_ms(self) -> int:
         """Returns when to request votes."""
         assert self._start_ms is not None
-        if not self._is_fast or self._backoffs or self._manual.can_start:
+        if self._backoffs or self._manual.can_start:
             return self._start_ms
-        return self._start_ms + ranking.strict_rank(self._state) * FAST_RANK_DELAY_MS
+        # The request of a better replica waits for its disk, which may be as slow as ours.
+        delay_ms = self._state.disk_allowance_ms + FAST_RANK_DELAY_MS * self._is_fast
+        return self._start_ms + (delay_ms and ranking.strict_rank(self._state) * delay_ms)
 
     def _take_epoch(self, primary: Peer, *, skip: int = 0) -> None:
         state = self._state
@@ -335,6 +348,7 @@ class Candidate:
         if not self._manual.can_start:
             skip += sum(node_id < primary.node_id for node_id in failed_ids)
         self._epoch, self._primary_id = state.new_epoch(skip=skip), primary.node_id
+        self._recent.append((self._epoch, state.now_ms))
         self._request.restart()
         self._refusals.clear()
         self._rivals.clear()
@@ -456,6 +470,9 @@ class Candidate:
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         state = self._state
+        waited_ms = state.now_ms - dict(self._recent).get(message.election_epoch, state.now_ms)
+        if waited_ms > self._timeout_ms():
+            self._late_vote_ms = 2 * min(waited_ms, 2 * SAVE_MAX_MS)
         if message.election_epoch != self._epoch or source.node_id not in state.voters or self._has_majority:
             return
         self._votes[source.node_id] = message
@@ -504,6 +521,7 @@ class Candidate:
         self._give_up()
         wait_ms = BACKOFF_MS << min(self._backoffs, 4)
         self._start_ms = self._state.now_ms + wait_ms + self._state.rng.randint(0, wait_ms)
+        self._start_ms += self._state.disk_allowance_ms
         self._backoffs += 1
 
     def _must_back_off(self, primary: Peer, votes: dict[str, tuple[str, ...]]) -> bool:
@@ -533,7 +551,7 @@ class Candidate:
         primary = self._eligible_to_replace()
         lost = self._refusals.union(self._rivals, self._absent_voters(primary) - self._votes.keys())
         is_in_reach = len(lost) <= len(state.voters.ids) - state.voters.quorum
-        is_in_reach &= state.now_ms - self._first_refusal_ms < ANSWER_MS
+        is_in_reach &= state.now_ms - self._first_refusal_ms < ANSWER_MS + state.disk_allowance_ms
         if primary is None or is_in_reach or not self._is_in_progress():
             return
         if any(rival_id < state.me.node_id for rival_id in self._rivals.values()):

@@ -94,7 +94,7 @@ class EpochGrants:
             self._epoch = state.new_epoch()
             self._request.restart()
             self._request.answers[state.me.node_id] = ()
-            self._expires_ms = state.now_ms + state.settings.election_ms
+            self._expires_ms = state.now_ms + state.settings.election_ms + state.disk_allowance_ms
             # Asking twice for one epoch after a crash is harmless, because it is saved when it is taken.
             state.save()
         self._sent_version = state.me.claim_version

@@ -161,7 +161,10 @@ class InSyncSets:
             node_id: doubts for node_id, (at_ms, doubts) in self._request.answers.items() if at_ms > since_ms
         }
         replaced = state.voters.replaced({*self._records.doubted()}.union(*stored_by.values()))
-        if self._records.counts_own_vote(may_skip_lease=self._old_leases_ended or self._is_sole):
+        is_on_disk = state.is_durable or bool(stored_by)  # The request has waited for our fsync.
+        if is_on_disk and self._records.counts_own_vote(
+            may_skip_lease=self._old_leases_ended or self._is_sole
+        ):
             stored_by[state.me.node_id] = ()
         if self._record is None or not state.voters.is_majority(
             dict.fromkeys(stored_by.keys() - replaced, ())
@@ -175,6 +178,12 @@ class InSyncSets:
                 state.last_in_sync = self.agreed or ()
             state.trace("notice", f"Agreed in-sync set: {', '.join(self.agreed or ()) or 'none'}")
             state.emit(InSyncChanged())
+
+    def config_saved(self) -> None:
+        if self.is_proposing():
+            self._count()
+        if self._state.settings.write_acks:
+            self._state.emit(InSyncChanged())
 
     def voters_changed(self) -> None:
         self._request.restart()

@@ -71,7 +71,7 @@ class Reelection:
     def _request_votes(self) -> None:
         state = self._state
         if state.now_ms >= self._ends_ms:
-            self._ends_ms = state.now_ms + state.settings.election_ms
+            self._ends_ms = state.now_ms + state.settings.election_ms + state.disk_allowance_ms
             state.raise_epoch(self.fenced_at)
             self._epoch = state.new_epoch()
             self._request.restart()

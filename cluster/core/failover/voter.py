@@ -101,7 +101,8 @@ class Voter:
         A silent replica may return and win, so it yields only to a candidate, whose epoch will be higher.
         """
         state, votes = self._state, self._state.granted_votes
-        holder_id = votes.rival(primary, candidate_id, state.now_ms - 2 * state.settings.node_timeout_ms)
+        hold_ms = 2 * state.settings.node_timeout_ms + state.disk_allowance_ms
+        holder_id = votes.rival(primary, candidate_id, state.now_ms - hold_ms)
         if holder_id in ("", state.me.node_id):
             return holder_id
         holder, since_ms = state.member(holder_id), state.now_ms - state.settings.candidate_silence_ms

@@ -223,7 +223,7 @@ class VoterAgreement:
     def _back_off(self) -> None:
         """Leaves another proposer time to finish, and more after each collision."""
         self._refusals += self._round is not None
-        wait_ms = REPEAT_MS << min(self._refusals, 5)
+        wait_ms = (REPEAT_MS << min(self._refusals, 5)) + 2 * self._state.disk_allowance_ms
         self._round = None
         self._due_ms = self._state.now_ms + self._delay_ms() + self._state.rng.randint(wait_ms // 2, wait_ms)
 
@@ -250,7 +250,7 @@ class VoterAgreement:
             return
         if self._round is None or state.now_ms >= self._round.ends_ms:
             ballot = max(state.voter_list.ballot, self._highest_ballot) + 1
-            self._round = _Round(ballot, state.now_ms + state.settings.election_ms)
+            self._round = _Round(ballot, state.now_ms + state.settings.election_ms + state.disk_allowance_ms)
             self._promise(state.me, ballot)
         self._send(self._round)
 
@@ -296,7 +296,7 @@ class VoterAgreement:
             round_.promised[source.node_id] = message.accepted
             if self._is_quorum(round_.promised) and (chosen := self._choose(round_)) is not None:
                 round_.proposed, round_.repeat_ms = replace(chosen, term=round_.ballot), REPEAT_MS
-                round_.ends_ms = state.now_ms + state.settings.election_ms
+                round_.ends_ms = state.now_ms + state.settings.election_ms + state.disk_allowance_ms
                 self._send(round_)
 
     def _choose(self, round_: _Round) -> VoterList | None:

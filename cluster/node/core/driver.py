@@ -4,14 +4,12 @@ timer ticks, and executes its effects (requests to send, save or change role) in
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from typing import Protocol, get_args
 
 from starling.cluster.core.admin_commands import SaveConfig
-from starling.cluster.core.autopilot.io import AutopilotEffect
+from starling.cluster.core.autopilot.io import AutopilotEffect, DeleteData
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import (
     Address,
@@ -34,6 +32,7 @@ from starling.cluster.core.effects import (
     Trace,
 )
 from starling.cluster.core.server_reports import (
+    ConfigSaved,
     ConnectionRefused,
     HostnameResolved,
     ReplicationStatus,
@@ -42,32 +41,19 @@ from starling.cluster.core.server_reports import (
 )
 from starling.cluster.core.shared.io import SaveShared, SharedEffect, SharedSaved
 from starling.cluster.node.bus.bus import Bus
-from starling.cluster.node.core.nodes_conf import SHARED_SUFFIX
-from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, is_shortage, run_guarded
+from starling.cluster.node.core.state_files import FailureLog, StateFiles
+from starling.cluster.node.runtime.errors import run_guarded
 from starling.cluster.node.world import Timer, World
 from starling.protocol.gossip.messages import (
     Ack,
-    DiskCheckRequest,
     IndirectAck,
     Message,
-    PausedOffset,
     Probe,
     ProbeRequest,
-    TakeOverRequest,
 )
 
-SYNC_DELAY_MS = 1000
-"""The delay before nodes.conf is fsynced after a change that need not be durable at once. Resharding changes
-the file hundreds of times, and an fsync is slow.
-"""
-
 RETRY_MS = 100
-"""The delay before retrying after a failure in a cluster timer, a role change or a write of nodes.conf."""
-
-HELD_MESSAGES_MAX = 4096
-"""While nodes.conf cannot be written, outgoing bus messages are held back, up to this many. Beyond it the
-oldest are dropped, as on a congested network.
-"""
+"""The delay before retrying after a failure in a cluster timer or a role change."""
 
 DEFERRED_MESSAGES_MAX = 16384
 """While a slow command blocks the event loop, most incoming bus messages are queued until it ends. Once this
@@ -78,15 +64,15 @@ _MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck)
 """The types of bus messages that are answered even while a slow command blocks the event loop: failure
 detection probes and their acks. All others, such as votes, wait until the command ends.
 """
-_MESSAGES_WHILE_UNSAVED = (Probe, DiskCheckRequest, TakeOverRequest, PausedOffset)
-"""What a sick primary needs to hand over. These messages promise nothing that nodes.conf must remember."""
+_EFFECTS_THAT_DELETE_FILES = (DataDiscarded, DeleteData, SetDataAside)
+"""These block until nodes.conf says that the node has left its shard, or it could return there empty."""
 _EFFECTS_WHILE_BUSY = (Send, Persist, Trace, ClusterEvent)
 """The actions of the gossip state machine that may run in the middle of a slow command: sending, saving
 nodes.conf and logging. They touch neither the data nor the clients.
 """
 
 
-class CoreHost(Protocol):
+class CoreHost(FailureLog, Protocol):
     """The callbacks that apply the core's decisions, such as role changes and lost slots, to the node."""
 
     def replication_status(self) -> ReplicationStatus: ...
@@ -115,11 +101,6 @@ class CoreHost(Protocol):
 
     def published(self, delivery: Deliver) -> None: ...
 
-    def fatal(self, text: str) -> None:
-        """Logs the message and stops the process."""
-
-    def log(self, level: str, text: str) -> None: ...
-
     def cluster_event(self, epoch: int, event: ClusterEvent) -> None: ...
 
 
@@ -133,7 +114,7 @@ class CoreDriver:
         self._core = core
         self._bus = bus
         self._host = host
-        self._config_file = config_file
+        self._files = StateFiles(world, core, bus, host, config_file, self._saved)
         bus.identify(core.me.node_id)
         bus.on_refused = lambda to: self._report(ConnectionRefused(to.host, to.port))
         self._timer: Timer | None = None
@@ -142,21 +123,12 @@ class CoreDriver:
         self._role: RoleChanged | None = None
         self._settling = False
         self._stopped = False
-        self._will_sync = False
-        self._unsaved: Persist | None = None
-        """A write of nodes.conf that failed and is being retried, or None. Outgoing bus messages are held
-        back until it succeeds.
-        """
-        self._held: deque[Send] = deque(maxlen=HELD_MESSAGES_MAX)
-        self.save_error = ""
-        """Why nodes.conf cannot be written, or ""."""
-        self._will_retry_save = self._has_saved = False
         self._is_busy = self._has_deferred = self._is_loading = False
         self._deferred_messages: list[tuple[Address, Message]] = []
         self._deferred_effects: list[Effect] = []
         self._handlers: dict[type[Effect], Callable[..., None]] = {
-            Send: self._send,
-            Persist: self._persist,
+            Send: self._files.send,
+            Persist: self._files.persist,
             RoleChanged: self._role_changed,
             SlotsChanged: self._slots_changed,
             DataDiscarded: lambda _: host.data_discarded(),
@@ -170,7 +142,7 @@ class CoreDriver:
             SetDataAside: lambda effect: host.set_data_aside(effect.node_id),
             Trace: self._trace,
             ClusterEvent: self._event,
-            SaveShared: self._save_shared,
+            SaveShared: self._files.save_shared,
             **dict.fromkeys(get_args(SharedEffect), lambda effect: host.shared_effect(effect)),
             Deliver: host.published,
             **dict.fromkeys(get_args(AutopilotEffect), lambda effect: host.autopilot_effect(effect)),
@@ -179,7 +151,37 @@ class CoreDriver:
     @property
     def is_config_saved(self) -> bool:
         """False while nodes.conf is out of date because it could not be written."""
-        return self._unsaved is None
+        return not self._files.error
+
+    @property
+    def save_error(self) -> str:
+        """Why nodes.conf cannot be written, or ""."""
+        return self._files.error
+
+    @property
+    def save_pending_ms(self) -> int:
+        """How long the save of nodes.conf in progress has taken, without the time of slow commands."""
+        return self._files.writer.pending_ms
+
+    def when_saved(self, action: Callable[[], None]) -> None:
+        """Calls `action` once the durable changes so far are on disk, or `save_error` is set."""
+        self.settle()
+        self._files.when_saved(action)
+
+    def wait_until_saved(self, timeout_ms: int | None = None) -> None:
+        """Blocks the event loop until nodes.conf is up to date, or a save fails or takes too long."""
+        self.settle()
+        self._files.wait(timeout_ms)
+
+    def wait_for_data_layout(self) -> None:
+        """Blocks until this node's own role, slots and proof are durable. Votes do not matter here."""
+        if not (self._files.is_data_layout_saved or self._files.error):
+            self._files.writer.wait()
+
+    def _saved(self, report: ConfigSaved | SharedSaved) -> None:
+        self.settle()  # A Persist that is still queued is not covered by this save.
+        if isinstance(report, SharedSaved) or (self._files.writer.is_durable and not self._core.is_durable):
+            self._report(report)
 
     def wait_for_data(self) -> None:
         """Stops the timers and postpones role changes until data_loaded() is called, at startup.
@@ -252,6 +254,7 @@ class CoreDriver:
     def tick(self) -> None:
         """Runs the core's due timers, and carries out the resulting effects."""
         now_ms = self._world.now_ms()
+        self._core.save_ms = max(self._files.writer.last_ms, self._files.writer.pending_ms)
         try:
             # The core ranks election candidates by replication status, so refresh it first.
             self._core.execute(now_ms, self._host.replication_status())
@@ -299,6 +302,7 @@ class CoreDriver:
     def stop(self) -> None:
         """Stops all gossip and failover activity at shutdown: no further message is handled or sent."""
         self._stopped = True
+        self._files.writer.stop()
         if self._timer is not None:
             self._timer.cancel()
 
@@ -307,7 +311,10 @@ class CoreDriver:
             self._deferred_effects.append(effect)
         elif not self._stopped:  # A failed Persist stops the node, and a Send after it must not go out.
             try:
-                self._handlers[type(effect)](effect)
+                if isinstance(effect, _EFFECTS_THAT_DELETE_FILES):
+                    self.wait_for_data_layout()
+                if not self._stopped:
+                    self._handlers[type(effect)](effect)
             except Exception as error:
                 # The core emits each effect only once, so the rest of the batch must still run.
                 self._world.report_error(f"a cluster effect ({type(effect).__name__})", error)
@@ -329,80 +336,6 @@ class CoreDriver:
         self._timer = None
         if not run_guarded(self._world, "the cluster timer", self.tick) and not self._stopped:
             self._wake_at(self._world.now_ms() + RETRY_MS)
-
-    def _send(self, effect: Send) -> None:
-        if self._unsaved is None or (
-            self._core.settings.sick_failover and isinstance(effect.message, _MESSAGES_WHILE_UNSAVED)
-        ):
-            self._bus.send(effect.to, effect.message, reliable=effect.reliable, receiver=effect.receiver)
-        else:
-            self._held.append(effect)
-
-    def _persist(self, effect: Persist) -> None:
-        """Writes nodes.conf synchronously, so that it is saved before any later bus message is sent.
-
-        A vote that was sent but not saved could be cast again in the same epoch after a crash, and two
-        replicas could win. A node that cannot write the file must therefore stop voting. After a disk error
-        it exits and is failed over like any dead node. A shortage of descriptors or memory is temporary, so
-        in that case it only stops sending until a retry succeeds. With cluster-sick-failover it does so
-        after a disk error too, so that it can hand over, report the cause and recover.
-        """
-        if self._unsaved is not None and self._unsaved.durable:
-            effect = replace(effect, durable=True)
-        try:
-            self._world.files.replace(self._config_file, effect.text.encode(), durable=effect.durable)
-        except Exception as error:
-            self._persist_failed(effect, error)
-            return
-        self._has_saved, self.save_error = True, ""
-        if not effect.durable:
-            self._sync_later()
-        if self._unsaved is not None:
-            self._unsaved = None
-            self._host.log("warning", f"{self._config_file} is saved again; resuming cluster bus traffic.")
-            while self._held:
-                self._execute(self._held.popleft())
-
-    def _persist_failed(self, effect: Persist, error: Exception) -> None:
-        is_first, self._unsaved = self._unsaved is None, effect
-        self.save_error = error_text(error)
-        text = f"Could not write {self._config_file}: {self.save_error}"
-        may_recover = self._has_saved and isinstance(error, OSError) and self._core.settings.sick_failover
-        if not (may_recover or is_shortage(error)):
-            self._host.log("warning", text)
-            self._host.fatal("Fatal: can't update cluster config file.")
-            if not isinstance(error, RESOURCE_ERRORS):
-                raise error
-            return
-        if is_first:
-            self._host.log("warning", f"{text}. Holding back cluster bus traffic until it can be written.")
-        if not self._will_retry_save:
-            self._will_retry_save = True
-            self._world.call_at(self._world.now_ms() + RETRY_MS, self._retry_save)
-
-    def _retry_save(self) -> None:
-        self._will_retry_save = False
-        if self._unsaved is not None:
-            self._execute(self._unsaved)
-
-    def _sync_later(self) -> None:
-        if not self._will_sync:
-            self._will_sync = True
-            self._world.call_at(self._world.now_ms() + SYNC_DELAY_MS, self._sync)
-
-    def _sync(self) -> None:
-        self._will_sync = False
-        sync = partial(self._world.files.sync_soon, self._config_file)
-        if not self._stopped and not run_guarded(self._world, "the fsync of the cluster config file", sync):
-            self._sync_later()
-
-    def _save_shared(self, effect: SaveShared) -> None:
-        name, problem = self._config_file + SHARED_SUFFIX, ""
-        try:
-            self._world.files.write_atomically(name, effect.data, private=True)
-        except RESOURCE_ERRORS as error:
-            problem = f"could not write {name}: {error_text(error)}"
-        self._report(SharedSaved(problem))
 
     def _role_changed(self, effect: RoleChanged) -> None:
         self._role = effect

@@ -29,9 +29,12 @@ RETRY_MS = 5000
 class NodesConfWriter(Protocol):
     """The part of CoreDriver that saves nodes.conf."""
 
-    save_error: str
+    @property
+    def save_error(self) -> str: ...
 
     def settle(self) -> None: ...
+
+    def wait_until_saved(self) -> None: ...
 
 
 class DataProof:
@@ -58,7 +61,7 @@ class DataProof:
         self._acks = AckLog(world, server.options.cluster_config_file)
         self._is_running = False
         self._may_have_proof = False
-        """Whether the last version of nodes.conf that was written may call the files complete."""
+        """Whether the version of nodes.conf that is on disk may call the files complete."""
         self._retry_ms = 0
         aof.on_base_installed = self.update
 
@@ -89,15 +92,21 @@ class DataProof:
         self.update()
         self._acks.tick()
 
+    def start(self) -> None:
+        """Raises OSError if the files would become outdated while nodes.conf still calls them complete."""
+        self.update()
+        self._await_save(is_kept_true=self._options.appendonly and self._aof.syncs_every_write)
+
     def apply_settings(self, *, leaves_folder: bool = False) -> None:
-        """Called at startup, and before a changed setting takes effect. Raises OSError if the files would
-        become outdated while nodes.conf still calls them complete.
-        """
-        if leaves_folder:
-            self._save(None)
-        else:
+        """Called before a changed setting takes effect. With `leaves_folder`, raises OSError like start()."""
+        if not leaves_folder:
             self.update()
-        is_kept_true = self._options.appendonly and self._aof.syncs_every_write and not leaves_folder
+        elif self._may_have_proof:
+            self._save(None)
+            self._await_save(is_kept_true=False)
+
+    def _await_save(self, *, is_kept_true: bool) -> None:
+        self._writer.wait_until_saved()
         if self._may_have_proof and self._writer.save_error and not is_kept_true:
             raise OSError(f"can't update cluster config file: {self._writer.save_error}")
 
@@ -178,4 +187,5 @@ class DataProof:
             self._writer.settle()
             if self._may_have_proof and not is_complete:
                 self._acks.remove()
-        self._may_have_proof = is_complete or (self._may_have_proof and bool(self._writer.save_error))
+        self._may_have_proof = is_complete or (self._may_have_proof and not self._core.is_durable)
+        self._replication.has_outdated_proof = self._may_have_proof and not is_complete

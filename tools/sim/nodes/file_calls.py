@@ -131,8 +131,6 @@ class SimFileCalls:
             self._link({self._tree.entry(old): None, self._tree.entry(new): inode})
 
     def swap(self, one: str, other: str) -> bool:
-        if isinstance(file := self._find(one), File):  # nodes.conf does not survive a torn swap yet.
-            file.sync(file.data, file.version)
         try:
             self._world.use_disk("change")
             links: Links = {

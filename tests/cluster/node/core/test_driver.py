@@ -10,7 +10,6 @@ from starling.cluster.core.effects import (
     Effect,
     InSyncChanged,
     PauseWrites,
-    Persist,
     Resolve,
     RoleChanged,
     Send,
@@ -21,7 +20,7 @@ from starling.cluster.core.effects import (
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import HostnameResolved, ReplicationStatus
 from starling.cluster.node.bus.bus import Bus
-from starling.cluster.node.core.driver import SYNC_DELAY_MS, CoreDriver
+from starling.cluster.node.core.driver import CoreDriver
 from starling.protocol.gossip.messages import Message, PauseRequest, Probe
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.network import Network
@@ -141,35 +140,6 @@ def test_a_tick_reports_replication_status_first_and_runs_effects_in_order() -> 
     ]
 
 
-def test_a_vote_is_on_the_disk_before_it_is_sent() -> None:
-    script = Script(
-        [
-            Send(TO, MESSAGE),
-            Persist(lambda: "epoch 5", True),
-            Send(TO, MESSAGE),
-            Persist(lambda: "epoch 6", False),
-        ]
-    )
-    script.driver.tick()
-    assert script.events[2:] == [("send", None), ("send", b"epoch 5")]
-    assert script.disk.contents["nodes.conf"] == b"epoch 6"
-
-
-class FullDisk(dict[str, bytes]):
-    def __setitem__(self, name: str, data: bytes) -> None:
-        raise OSError(28, "No space left on device")
-
-
-def test_a_vote_that_cannot_be_saved_is_not_sent() -> None:
-    script = Script([Persist(lambda: "epoch 5", True), Send(TO, MESSAGE)])
-    script.disk.contents = FullDisk()
-    script.driver.tick()
-    assert script.events[-1] == ("fatal", "Fatal: can't update cluster config file.")
-    assert not any(isinstance(event, tuple) and event[0] == "send" for event in script.events)
-    script.driver.receive(TO, MESSAGE)
-    assert script.events[-1] == ("fatal", "Fatal: can't update cluster config file.")
-
-
 def test_a_single_timer_tracks_the_cores_next_deadline() -> None:
     script = Script()
     start_ms = script.simulation.now_ms
@@ -192,15 +162,6 @@ def test_resolved_addresses_are_passed_to_the_core() -> None:
     script.simulation.run_for(10)
     assert HostnameResolved("a" * 40, ("10.0.0.7",)) in script.events
     assert HostnameResolved("b" * 40, ()) in script.events
-
-
-def test_non_durable_writes_are_fsynced_after_a_delay() -> None:
-    script = Script([Persist(lambda: "epoch 5", False)], [Persist(lambda: "epoch 6", False)])
-    script.driver.tick()
-    script.driver.tick()
-    assert "nodes.conf" in script.disk.unsynced
-    script.simulation.run_for(SYNC_DELAY_MS)
-    assert script.disk.unsynced == {}
 
 
 def test_a_settled_core_is_not_polled_for_effects() -> None:

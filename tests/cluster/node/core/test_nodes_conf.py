@@ -28,10 +28,64 @@ def test_a_node_keeps_its_id_and_refuses_a_truncated_nodes_conf() -> None:
             single.start()
         single.world.kill()
         assert single.disk.contents["nodes.conf"] == saved[:at]
-    single.disk.contents["nodes.conf.synced"] = saved
-    with pytest.raises(StartError, match="corrupted cluster config file"):
+
+
+def killed_node(*commands: str, **settings: str) -> tuple[SingleNode, str]:
+    """Returns a node that was killed before it could fsync the outcome of the commands, and its id."""
+    single = SingleNode(cluster_enabled="yes", **settings)
+    single.disk.fault = "hanging-fsync"
+    for command in commands:
+        assert single.connect().send(f"{command}\r\n".encode()) == b"+OK\r\n"
+    single.world.kill()
+    single.disk.fault = None
+    return single, single.node.core.me.node_id
+
+
+@pytest.mark.parametrize("tear", [lambda _: b"", lambda data: data[:50], lambda data: bytes(len(data))])
+def test_a_torn_file_of_an_earlier_release_is_replaced_by_its_fsynced_copy(tear) -> None:
+    single, node_id = killed_node()
+    files = single.disk.contents
+    files["nodes.conf.synced"], files["nodes.conf"] = files["nodes.conf"], tear(files["nodes.conf"])
+    single.start()
+    assert single.node.core.me.node_id == node_id
+    assert "nodes.conf.synced" not in files
+
+
+def test_a_mistake_in_an_edit_is_reported_despite_a_copy() -> None:
+    single, _ = killed_node()
+    files = single.disk.contents
+    files["nodes.conf.synced"] = files["nodes.conf"]
+    files["nodes.conf"] = files["nodes.conf"].replace(b"master", b"mister")
+    with pytest.raises(StartError, match="corrupted"):
         single.start()
-    assert single.logged("copy nodes.conf.synced (the last fsynced version)")
+
+
+def test_an_empty_file_beside_data_makes_a_new_node_only_once_it_is_deleted() -> None:
+    single, node_id = killed_node("CLUSTER ADDSLOTS 0", appendonly="yes")
+    single.disk.contents["nodes.conf"] = b""
+    with pytest.raises(StartError, match="corrupted"):
+        single.start()
+    assert single.logged("this node is not new")
+    single.world.kill()
+    del single.disk.contents["nodes.conf"]
+    single.start()
+    assert single.node.core.me.node_id != node_id
+
+
+@pytest.mark.parametrize(
+    ("name", "change", "slots"),
+    [
+        ("nodes.conf", lambda data: data, 0b1),
+        ("nodes.conf", lambda data: data.replace(b"connected", b"connected 1"), 0b10),
+        ("nodes.conf.recent", lambda data: data.replace(b"connected 0", b"connected 2"), 0),
+        ("nodes.conf.recent", lambda _: b"", 0),
+    ],
+)
+def test_an_answered_command_survives_a_kill_unless_a_file_is_edited_or_torn(name, change, slots) -> None:
+    single, node_id = killed_node("CLUSTER ADDSLOTS 0")
+    single.disk.contents[name] = change(single.disk.contents[name])
+    single.start()
+    assert (single.node.core.me.node_id, single.node.core.me.owned) == (node_id, slots)
 
 
 def test_an_empty_nodes_conf_is_treated_as_missing() -> None:
