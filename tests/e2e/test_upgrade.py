@@ -1,4 +1,4 @@
-"""Tests rolling upgrades from 41037ec, e662a7c9 and ffe939d4, as docs/upgrading.md describes them."""
+"""Tests rolling upgrades from release 0.2 and later ones, as docs/upgrading.md describes them."""
 
 from __future__ import annotations
 
@@ -135,8 +135,9 @@ class MixedSeededCluster(MixedCluster, SeededCluster):
     def _values(self, name):
         return {config(self.client(port), name) for port in self.ports}
 
-    def check_change_beside_old_nodes(self):
-        assert "will not inherit" in self._set(min(self.upgraded), "slowlog-max-len", "77")
+    def check_change_beside_old_nodes(self, release):
+        outcome = "whole cluster" if release == releases.FIRST_SHARING else "will not inherit"
+        assert outcome in self._set(min(self.upgraded), "slowlog-max-len", "77")
         assert self._values("slowlog-max-len") == {"77"}
 
     def check_shared_change(self):
@@ -155,7 +156,7 @@ class MixedSeededCluster(MixedCluster, SeededCluster):
 
 
 class MixedUnshardedCluster(MixedSeededCluster, UnshardedCluster):
-    """An unsharded cluster that nodes of release ffe939d4 found."""
+    """An unsharded cluster that nodes of release ffe939d4 or later found."""
 
 
 @pytest.fixture(scope="module")
@@ -224,7 +225,7 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
             writer.wait_for_writes()
             cluster.replace(promoted, upgrade=True)
             cluster.replace(new_replica, upgrade=True)
-            cluster.check_change_beside_old_nodes()
+            cluster.check_change_beside_old_nodes(release)
             # Old voters elect a new node after a crash.
             cluster.kill(old_primary)
             until("the election", lambda: bool(cluster.myself(promoted).slots), 60)
@@ -256,8 +257,9 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
 
 
 @pytest.mark.timeout(900)
-def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_path, by_tls):
-    command = releases.node_command(releases.FIRST_UNSHARDED, tmp_path)
+@pytest.mark.parametrize("release", releases.UNSHARDED, ids=lambda commit: commit[:8])
+def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_path, by_tls, release):
+    command = releases.node_command(release, tmp_path)
     options = {"cluster-write-acks": "1", "appendfsync": "always"}
     with MixedUnshardedCluster(tmp_path / "cluster", command, tls=by_tls, **options) as cluster:
         primary, (first, second) = cluster.wait_for_roles()
@@ -276,7 +278,7 @@ def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_
             check_service()
             cluster.fail_over_to(first)
             check_service()
-            cluster.check_change_beside_old_nodes()
+            cluster.check_change_beside_old_nodes(release)
             # Two old voters replace a new primary after a crash.
             cluster.kill(first)
             until("the election", lambda: any(cluster.myself(port).slots for port in (primary, second)), 60)

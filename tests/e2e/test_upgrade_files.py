@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
+import signal
 import subprocess
 from types import SimpleNamespace
 
 import pytest
 
 from starling.tools.admin.autopilot.status import read_status
+from starling.tools.admin.client import config
 from starling.tools.admin.members.form import view
 from starling.tools.cli import main
 from starling.tools.up.processes import NODE_COMMAND
@@ -89,7 +92,7 @@ def leave_a_hand_over_undecided(cluster, source, target):
 @pytest.mark.parametrize(
     ("release", "appendonly"),
     [(releases.FIRST_SELF_MANAGING, "no"), *((each, "yes") for each in releases.SELF_MANAGING)],
-    ids=["e662a7c9-rdb", "e662a7c9-aof", "ffe939d4-aof"],
+    ids=["e662a7c9-rdb", "e662a7c9-aof", "ffe939d4-aof", "d83a5a97-aof"],
 )
 def test_the_files_and_the_backup_of_a_cluster_open_whole(tmp_path, tmp_path_factory, release, appendonly):
     old_command = releases.node_command(release, tmp_path_factory.mktemp("release"))
@@ -145,9 +148,17 @@ def all_databases(port):
     return content(SimpleNamespace(port=port), databases=16)
 
 
-@pytest.mark.parametrize(("appendonly", "stage"), [("no", "copying"), ("yes", "complete")])
-def test_the_files_and_the_backup_of_an_unsharded_cluster_open_whole(tmp_path, appendonly, stage):
-    old_command = releases.node_command(releases.FIRST_UNSHARDED, tmp_path)
+@pytest.mark.parametrize(
+    ("release", "appendonly", "stage"),
+    [
+        (releases.FIRST_UNSHARDED, "no", "copying"),
+        (releases.FIRST_UNSHARDED, "yes", "complete"),
+        (releases.FIRST_SHARING, "no", "complete"),
+    ],
+    ids=lambda value: value[:8],
+)
+def test_the_files_and_the_backup_of_an_unsharded_cluster_open_whole(tmp_path, release, appendonly, stage):
+    old_command = releases.node_command(release, tmp_path)
     options = {"cluster-node-timeout": "5000", **persistence(appendonly)}
     with UnshardedCluster(tmp_path / "nodes", command=old_command, **options) as cluster:
         primary, replicas = cluster.wait_for_roles()
@@ -183,3 +194,38 @@ def test_the_files_and_the_backup_of_an_unsharded_cluster_open_whole(tmp_path, a
         client.call_all(FLUSHES)
         assert main(["restore", cluster.address, str(tmp_path / "backup"), "--yes"]) == 0
         assert all_databases(primary) == backed_up
+
+
+def test_two_crashed_nodes_of_1_0_serve_with_their_shared_state_and_complete_files(tmp_path):
+    old_command = releases.node_command(releases.FIRST_SHARING, tmp_path)
+    options = {"cluster-node-timeout": "3000", "appendfsync": "always"}
+    with UnshardedCluster(tmp_path / "nodes", command=old_command, **options) as cluster:
+        primary, replicas = cluster.wait_for_roles()
+        client = cluster.client(primary)
+        client.call("CLUSTER", "SHARED", "ACL", "SETUSER", "app", "on", ">password", "~app:*", "+get")
+        client.call("CLUSTER", "SHARED", "CONFIG", "SET", "slowlog-max-len", "77")
+        client.call("CLUSTER", "SHARED", "FUNCTION", "LOAD", LIBRARY)
+        client.call_all([command.split() for command in (*EVERY_TYPE, *FIELD_EXPIRY, *STREAM_STATE)])
+        expected, users = all_databases(primary), client.call("ACL", "LIST")
+        subprocess.run([*old_command[:-1], "backup", cluster.address, "backup"], cwd=tmp_path, check=True)
+        os.kill(cluster.node_dir(primary).pid(), signal.SIGSTOP)  # It must not shrink the in-sync set.
+        for port in (*replicas, primary):
+            cluster.kill(port)
+
+        cluster.local._command = NODE_COMMAND
+        for port in replicas:
+            cluster.restart(port)
+        write = [("SET", "probe", ""), ("DEL", "probe")]
+        [elected] = until(
+            "writes",
+            lambda: [port for port in replicas if cluster.client(port).pipeline(write) == [b"OK", 1]],
+        )
+        client = cluster.client(elected)
+        assert all_databases(elected) == expected
+        assert (client.call("ACL", "LIST"), config(client, "slowlog-max-len")) == (users, "77")
+
+        cluster.restart(primary)
+        client = cluster.client(cluster.wait_for_roles()[0])
+        client.call("CLUSTER", "SHARED", "ACL", "DELUSER", "app")
+        assert main(["restore", cluster.address, str(tmp_path / "backup"), "--with-settings", "--yes"]) == 0
+        assert client.call("ACL", "LIST") == users

@@ -20,7 +20,10 @@ FIRST_SELF_MANAGING = "e662a7c92508dfa2ee9b0f05e9072c9f8c0fff7f"
 """The commit of the first release with atomic slot migration, the autopilot and the Helm chart."""
 FIRST_UNSHARDED = "ffe939d45c1fb43b37f206c9f84b9fee8adbcdbf"
 """The commit of the first release with unsharded clusters, their voter lists and `starling import`."""
-SELF_MANAGING = (FIRST_SELF_MANAGING, FIRST_UNSHARDED)
+FIRST_SHARING = "d83a5a9774978c04419cebf05528d9f9ca9c43ba"
+"""The commit of release 1.0, the first with shared users, settings and functions."""
+UNSHARDED = (FIRST_UNSHARDED, FIRST_SHARING)
+SELF_MANAGING = (FIRST_SELF_MANAGING, *UNSHARDED)
 
 _ROOT = Path(__file__).parents[2]
 _PACKAGES = ("starling", "cluster", "protocol", "tools")
