@@ -45,8 +45,11 @@ _TIMEOUT_S = 60.0
 """How long a node may take to reply. A hundred nodes that start on a few CPUs slow each other down."""
 _FAILOVER_TIMEOUTS = 3
 """How many node timeouts `up` waits for a replica to take over from a primary that it cannot start."""
-_NODE_FILES = ("nodes.conf", "nodes.conf.synced", "dump.rdb", "appendonlydir", "redis.conf")
-_NODES_CONF_SUFFIXES = ("", ".lock", ".reserve", ".synced", ".syncing", ".acked", ".shared", ".own")
+_NODE_FILES = ("nodes.conf", "dump.rdb", "appendonlydir", "redis.conf")
+_NODES_CONF_SUFFIXES = (
+    *("", ".lock", ".reserve", ".tmp", ".recent", ".recent.spare", ".acked", ".shared", ".own"),
+    *(".synced", ".syncing", ".spare"),  # Releases up to 1.0 wrote these.
+)
 _NAMED_FILES = ("dbfilename", "appenddirname", "aclfile")
 """The directives that give a node's own files other names."""
 _SHAPE = ("cluster-shards", "cluster-replicas")

@@ -8,6 +8,7 @@ cluster. The primaries that own slots are asked instead, since such a node canno
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -93,9 +94,15 @@ def _next_relative(found: Mapping[NodeDir, SavedView], views: Mapping[NodeDir, S
 def _read(node_dir: NodeDir, nodes_conf: Callable[[NodeDir], Path]) -> SavedView | None:
     # Import here, so that the other subcommands do not pay for loading the cluster core.
     from starling.cluster.core.nodes_format import CorruptNodesConf, parse
+    from starling.cluster.node.core.config_versions import RECENT_SUFFIX, newest
 
     try:
-        return parse(decode_text(nodes_conf(node_dir).read_bytes()))
+        path = nodes_conf(node_dir)
+        # Up to release 1.0, a power cut could empty the file. The node then loads this copy too.
+        saved = path.read_bytes() or Path(f"{path}.synced").read_bytes()
+        with suppress(OSError):
+            saved = newest(saved, Path(f"{path}{RECENT_SUFFIX}").read_bytes())
+        return parse(decode_text(saved))
     except (OSError, AdminError, CorruptNodesConf):
         return None
 
