@@ -255,6 +255,11 @@ class Components(Queries):
             case bus.MemberFact():
                 return self._membership.merge(fact)
             case bus.ClaimFact():
+                if self._candidate.has_lost_promotion(fact):
+                    primary = self.peers[fact.node_id]
+                    if not primary.claim_version and source is not primary:
+                        return False  # After our own restart, we cannot tell it from an old claim.
+                    self._candidate.take_back(primary, fact)
                 return self._merge_claim(fact)
             case bus.SuspectFact():
                 return self._suspicion.merge_suspicion(fact)

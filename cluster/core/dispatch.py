@@ -322,7 +322,7 @@ class Dispatch(Components):
             self.save(durable=True)
         elif command.claim is not None and self.saved_data is not None:
             # The AOF omits the claim, and after a restart we must take over the slots that have arrived.
-            self.save(now=True, durable=self.saved_data.is_complete)
+            self.save(durable=True)
 
     def _replicate(self, command: Replicate) -> None:
         primary = self.peers.get(command.node_id)

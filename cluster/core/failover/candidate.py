@@ -44,6 +44,7 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import SAVE_MAX_MS, State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
+    ClaimFact,
     ElectionEnded,
     InSync,
     SyncRecord,
@@ -582,6 +583,22 @@ class Candidate:
         self._roles.abandon_failover()
         self._roles.promote(slots, config_epoch)
         self._slots.take_over(slots)
-        if self._state.sync_records:
-            # As a voter, this node must remember the in-sync records that came with the votes.
-            self._state.save(durable=True)
+        self._state.save(durable=True)
+
+    def has_lost_promotion(self, claim: ClaimFact) -> bool:
+        """Returns whether our successor says that it is our replica again, at its old epoch. Without
+        cluster-write-acks, a promotion is announced before its fsync, so a power cut can cause that.
+        """
+        state, primary = self._state, self._state.primary()
+        if primary is None or (claim.node_id, claim.primary_id) != (primary.node_id, state.me.node_id):
+            return False
+        is_rolled_back = claim.version > primary.claim_version and claim.config_epoch < primary.config_epoch
+        return is_rolled_back and bool(primary.owned) and not state.settings.write_acks
+
+    def take_back(self, primary: Peer, claim: ClaimFact) -> None:
+        """Takes over in the epoch of a lost promotion, so that the winner of any later election prevails."""
+        state = self._state
+        if not state.me.is_loading or all(each.is_loading for each in ranking.siblings(state)):
+            state.trace("warning", f"Taking over again: {primary.node_id} has lost its promotion.")
+            epoch, primary.config_epoch = primary.config_epoch, claim.config_epoch
+            self.take_over(primary, epoch)

@@ -218,12 +218,12 @@ class VoterAgreement:
         rank = state.primary_index(state.me.node_id)
         if rank is None:
             rank = len(state.primary_ids)
-        return (rank + 2 * bool(state.voter_list.stated_version)) * REPEAT_MS
+        return (rank + 2 * bool(state.voter_list.stated_version)) * (REPEAT_MS + state.disk_allowance_ms)
 
     def _back_off(self) -> None:
         """Leaves another proposer time to finish, and more after each collision."""
         self._refusals += self._round is not None
-        wait_ms = (REPEAT_MS << min(self._refusals, 5)) + 2 * self._state.disk_allowance_ms
+        wait_ms = (REPEAT_MS << min(self._refusals, 5)) + self._state.disk_allowance_ms
         self._round = None
         self._due_ms = self._state.now_ms + self._delay_ms() + self._state.rng.randint(wait_ms // 2, wait_ms)
 
@@ -291,7 +291,9 @@ class VoterAgreement:
             self._back_off()
         elif not message.is_granted and round_.proposed is None:
             # Another proposer has picked the same ballot, and neither may get a majority.
-            round_.ends_ms = self._due_ms = state.now_ms + state.rng.randint(DELAY_MS, REPEAT_MS)
+            round_.ends_ms = self._due_ms = state.now_ms + state.rng.randint(
+                DELAY_MS, REPEAT_MS + 2 * state.disk_allowance_ms
+            )
         elif round_.proposed is None:
             round_.promised[source.node_id] = message.accepted
             if self._is_quorum(round_.promised) and (chosen := self._choose(round_)) is not None:

@@ -154,6 +154,12 @@ class CoreDriver:
         return not self._files.error
 
     @property
+    def is_durable(self) -> bool:
+        """Whether every durable change so far is on disk."""
+        has_no_effects = self._core.is_settled and not self._settling
+        return self._core.is_durable or (has_no_effects and self._files.writer.is_durable)
+
+    @property
     def save_error(self) -> str:
         """Why nodes.conf cannot be written, or ""."""
         return self._files.error

@@ -24,6 +24,8 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.position import Content, DataReport, Position, Relation, relation
 
 RETRY_MS = 5000
+WITHDRAWAL_WAIT_MS = 50
+"""How long CONFIG SET waits to learn whether a proof can be withdrawn. On a slower disk, only acks wait."""
 
 
 class NodesConfWriter(Protocol):
@@ -32,9 +34,12 @@ class NodesConfWriter(Protocol):
     @property
     def save_error(self) -> str: ...
 
+    @property
+    def is_durable(self) -> bool: ...
+
     def settle(self) -> None: ...
 
-    def wait_until_saved(self) -> None: ...
+    def wait_until_saved(self, timeout_ms: int | None = None) -> None: ...
 
 
 class DataProof:
@@ -59,7 +64,7 @@ class DataProof:
         self._rewriter = rewriter
         self._writer = writer
         self._acks = AckLog(world, server.options.cluster_config_file)
-        self._is_running = False
+        self._is_running = self._was_kept_true = False
         self._may_have_proof = False
         """Whether the version of nodes.conf that is on disk may call the files complete."""
         self._retry_ms = 0
@@ -95,20 +100,31 @@ class DataProof:
     def start(self) -> None:
         """Raises OSError if the files would become outdated while nodes.conf still calls them complete."""
         self.update()
-        self._await_save(is_kept_true=self._options.appendonly and self._aof.syncs_every_write)
+        self._was_kept_true = self._is_kept_true()
+        self._await_save(is_kept_true=self._was_kept_true)
 
     def apply_settings(self, *, leaves_folder: bool = False) -> None:
-        """Called before a changed setting takes effect. With `leaves_folder`, raises OSError like start()."""
-        if not leaves_folder:
-            self.update()
-        elif self._may_have_proof:
+        """Called before a changed setting takes effect. Raises OSError like start(), if the node would leave
+        the proof behind, or could acknowledge no write because of it.
+        """
+        if leaves_folder and self._may_have_proof:
             self._save(None)
             self._await_save(is_kept_true=False)
+            return
+        self.update()
+        was_kept_true, is_kept_true = self._was_kept_true, self._is_kept_true()
+        if was_kept_true and self._replication.has_outdated_proof and self._options.cluster_write_acks:
+            self._await_save(WITHDRAWAL_WAIT_MS, is_kept_true=is_kept_true)
+        self._was_kept_true = is_kept_true
 
-    def _await_save(self, *, is_kept_true: bool) -> None:
-        self._writer.wait_until_saved()
+    def _is_kept_true(self) -> bool:
+        return self._options.appendonly and self._aof.syncs_every_write
+
+    def _await_save(self, timeout_ms: int | None = None, *, is_kept_true: bool) -> None:
+        self._writer.wait_until_saved(timeout_ms)
         if self._may_have_proof and self._writer.save_error and not is_kept_true:
             raise OSError(f"can't update cluster config file: {self._writer.save_error}")
+        self._save(self._core.saved_data)
 
     def stop(self) -> None:
         """Records the last position at a clean shutdown, which a final save or fsync has reached."""
@@ -187,5 +203,5 @@ class DataProof:
             self._writer.settle()
             if self._may_have_proof and not is_complete:
                 self._acks.remove()
-        self._may_have_proof = is_complete or (self._may_have_proof and not self._core.is_durable)
+        self._may_have_proof = is_complete or (self._may_have_proof and not self._writer.is_durable)
         self._replication.has_outdated_proof = self._may_have_proof and not is_complete
