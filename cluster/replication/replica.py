@@ -177,6 +177,7 @@ class PrimaryLink:
         self._options = options
         self._effects: list[Effect] = []
         self._phase = ""
+        self._awaits_sync = False
         self._lines = bytearray()
         self._pending_requests: list[str] = []
         self._full_resync: FullResync | None = None
@@ -271,6 +272,11 @@ class PrimaryLink:
         elif self._phase != _CLOSED:
             self._link.error = f"{LINK_FAILED} for SYNC: {reason or 'connection closed'}"
             self._log("warning", self._link.error)
+        if self._awaits_sync:
+            self._awaits_sync = False
+            self._link.failed_syncs += 1
+            if self._link.failed_syncs > 1:
+                self._link.error = f"The last {self._link.failed_syncs} full syncs failed: {self._link.error}"
         if self._link.state == states.CONNECTED or not self._link.down_since_ms:
             self._link.down_since_ms = now_ms
         self._link.state = states.CONNECT
@@ -414,7 +420,9 @@ class PrimaryLink:
                 raise PsyncError(f"MASTER refused the RDB channel: {text}")
             self._log("notice", f"(Non critical) Master does not understand {request}: {text}")
         if not self._pending_requests:
-            self._phase, self._link.error = _ANSWER, ""
+            self._phase, self._awaits_sync = _ANSWER, True
+            if self._link.failed_syncs <= 1:
+                self._link.error = ""
             replication_id, offset = self._replication.id, self._replication.offset + 1
             is_forced = self._link.wants_full_sync or bool(self._main_client_id)
             self._link.wants_full_sync = False
@@ -443,6 +451,7 @@ class PrimaryLink:
 
     def _on_answer(self, line: bytes) -> None:
         self._link.is_comparing = line[1:] == COMPARING_DATA
+        self._awaits_sync = not line.startswith(b"-")
         is_failover = self._replication.failover_state == states.FAILING_OVER
         if is_failover:
             self._effects.append(
@@ -503,7 +512,8 @@ class PrimaryLink:
         return rest
 
     def _go_online(self) -> None:
-        self._phase = _STREAM
+        self._phase, self._awaits_sync = _STREAM, False
+        self._link.error, self._link.failed_syncs = "", 0
         self._link.state = states.CONNECTED
         self._link.was_up = True
         self._link.down_since_ms = self._link.retry_delay_ms = 0

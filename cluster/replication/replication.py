@@ -66,7 +66,8 @@ class LinkStatus:
     - `is_comparing` is true if the primary rejected our last PSYNC because it has restarted and is still
       checking whether a replica has newer data.
     - `sync_error` is why the last full sync could not be loaded, and `retry_delay_ms` the wait after it.
-    - `error` is why the last connection failed. It is cleared once the primary accepts a handshake.
+    - `error` is why the last connection failed. It is cleared once the primary accepts a handshake, unless
+      `failed_syncs`, the full syncs in a row that broke off, is above 1.
     - `wants_full_sync` makes the next PSYNC ask for a full sync. It applies once, so that the replica resumes
       with its old data if that sync fails.
     - `primary_offset` is the primary's offset when it accepted a partial resync, or -1.
@@ -84,6 +85,7 @@ class LinkStatus:
     is_comparing: bool = False
     sync_error: str = ""
     error: str = ""
+    failed_syncs: int = 0
     retry_delay_ms: int = 0
     wants_full_sync: bool = False
     primary_offset: int = -1

@@ -74,6 +74,18 @@ def only(effects: list[Effect], kind: type[_E]) -> list[_E]:
     return [each for each in effects if isinstance(each, kind)]
 
 
+def test_the_error_of_repeated_full_syncs_stays_until_one_succeeds() -> None:
+    link, shown = Link(), []
+    for _ in range(3):
+        link.receive(b"+PONG\r\n+OK\r\n+OK\r\n")
+        shown.append(link.replication.link.error.partition(":")[0])
+        link.machine.closed(1000, "")
+        link.machine = PrimaryLink(link.replication, link.options, 1000)
+        link.machine.connected(1000)
+    assert shown == ["", "", "The last 2 full syncs failed"]
+    assert not link.online().replication.link.error
+
+
 def test_the_handshake_advances_one_reply_line_at_a_time() -> None:
     link = Link(port=7001)
     assert link.written() == [encode_command([b"PING"])]
