@@ -121,6 +121,7 @@ class OpenSlots:
             self._state.written()
             self._write_acks.update(self._world.now_ms())
         confirm_ms = max(CONFIRMATION_WAIT_MS, self._server.options.cluster_write_acks_timeout_ms)
+        confirm_ms += core.disk_allowance_ms
         until_ms = self._world.now_ms() + (
             wait_ms or (confirm_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
         )
@@ -170,6 +171,8 @@ class OpenSlots:
         return UNCONFIRMED if self._write_acks.is_on or request.has_timeout else OK
 
     def _is_done(self, request: Setslot) -> bool:
+        if self._write_acks.is_on and not self._core.is_durable:
+            return False
         if request.is_claim:
             return slotset.contains(self._core.me.claims, request.slot)
         return self._replicas.have_marks(request.offset)
