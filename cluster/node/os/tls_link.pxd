@@ -8,10 +8,10 @@ cdef Py_ssize_t _ENCRYPTED_RECORD_BYTES, _PIECE_BYTES, _RECORD_BYTES
 
 cdef class TlsLink(SocketLink):
     cdef public object on_settled
-    cdef public bint has_timed_out
+    cdef public bint has_timed_out, is_connected
     cdef object _incoming, _outgoing, _tls, _failure, _timer
     cdef object _read_plain, _write_plain, _write_incoming, _read_outgoing
-    cdef bint _is_connected, _has_peer_closed
+    cdef bint _has_peer_closed
     cdef bytes _encrypted
     cdef Py_ssize_t _encrypted_of_bytes
 

@@ -55,7 +55,7 @@ class TlsLink(SocketLink):
         self._write_incoming, self._read_outgoing = self._incoming.write, self._outgoing.read
         # This registers the link with the poller, so it comes after the calls that can fail.
         SocketLink.__init__(self, poller, sock, peer_name, endpoint, reads_max)
-        self._is_connected = self._has_peer_closed = self.has_timed_out = False
+        self.is_connected = self._has_peer_closed = self.has_timed_out = False
         self._failure = ""
         self._encrypted = b""
         self._encrypted_of_bytes = 0
@@ -84,7 +84,7 @@ class TlsLink(SocketLink):
         if self._is_ending:
             if not data:
                 self._end("")
-        elif not data and self._is_connected:
+        elif not data and self.is_connected:
             self._peer_closed()
         elif not data:
             self.close()
@@ -115,9 +115,9 @@ class TlsLink(SocketLink):
         """Passes input to OpenSSL, and appends the text of each record that it completes. Raises SSLError."""
         self._write_incoming(data)
         try:
-            if not self._is_connected:
+            if not self.is_connected:
                 self._tls.do_handshake()
-                self._is_connected = True
+                self.is_connected = True
                 self._settle()
                 SocketLink.begin(self)
             while self._incoming.pending and not (self._has_peer_closed or self._is_ending):
@@ -167,7 +167,7 @@ class TlsLink(SocketLink):
         """Sends close_notify and waits for the peer to close. Closing while the peer is still sending would
         reset the connection, and the peer could lose our last data.
         """
-        if self._is_connected and not self._failure:
+        if self.is_connected and not self._failure:
             # unwrap() raises because the peer's close_notify has not arrived.
             with contextlib.suppress(ssl.SSLError):
                 self._tls.unwrap()
@@ -180,7 +180,7 @@ class TlsLink(SocketLink):
 
     def _end(self, reason: str) -> None:
         reason = self._failure or reason
-        if not self._is_connected:
+        if not self.is_connected:
             host, port = self.peer_address
             reason = reason or "the connection was closed"
             reason += f" (addr={host}:{port})" if self._tls.server_side else ""

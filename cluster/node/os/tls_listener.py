@@ -5,11 +5,11 @@ Their number is therefore limited. Other connections wait, which costs little mo
 
 - A connection that has sent nothing needs no handshake yet.
 - Half of the handshakes go to the connections that have waited longest.
-- The other half go to the newest ones, at a rate at which they cannot run out before the first times out.
-  A new client thus passes any number of stalled ones.
+- The other half go to the newest ones, so that a client passes any number of stalled ones. These begin so
+  slowly that they last until the first times out, but each success lets one more begin.
 
-Handshakes are aborted to make room only after one has timed out. Until then they may belong to a busy client
-that is opening thousands of connections, as after a failover.
+Handshakes are aborted to make room only after many have timed out. Until then they may belong to a busy
+client that is opening thousands of connections, as after a failover.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from starling.cluster.node.os.poller import Poller
 from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.world import Endpoint, PortKind
 
-HANDSHAKE_S = 10.0
+HANDSHAKE_S = 30.0
 HANDSHAKES_MAX = 512
 STALLED_S = 1.0
 """While handshakes are timing out, one of this age is aborted for a connection that waits."""
@@ -34,6 +34,7 @@ WAITING_MAX = 1 << 15
 """Beyond this many waiting connections, the oldest is closed."""
 
 _ACCEPTED_AT_ONCE = 100
+_CREDITS_MAX = 32
 
 
 class _Waiting:
@@ -73,7 +74,11 @@ class TlsListener:
         self.queued: dict[_Waiting, None] = {}
         self.handshakes: dict[TlsLink, None] = {}
         self._began_s: dict[TlsLink, float] = {}
-        self._newest_due_s = self._aborts_until_s = 0.0
+        self._newest_due_s = self._stalls_seen_s = 0.0
+        self._credits = 0
+        """Successful handshakes that have not yet let another begin."""
+        self._timeouts = 0
+        """Handshakes that timed out since a whole HANDSHAKE_S passed without a stalled one."""
         self._timer: asyncio.Handle | None = None
         self._due_s = 0.0
         self._rejected = rejected
@@ -141,21 +146,32 @@ class TlsListener:
                 self._advance_within(left_s)
                 break
             self.drop(oldest)
-        if not self.queued:
-            return
-        spacing_s = 2 * HANDSHAKE_S / HANDSHAKES_MAX
-        self._advance_within(spacing_s)
-        if len(self.handshakes) < HANDSHAKES_MAX // 2:
-            self._begin(next(iter(self.queued)))
-        elif len(self.handshakes) < HANDSHAKES_MAX and now_s >= self._newest_due_s:
-            self._newest_due_s = now_s + spacing_s
-            self._begin(next(reversed(self.queued)))
-        elif now_s < self._aborts_until_s:
-            link, began_s = next(iter(self._began_s.items()))
-            if now_s - began_s >= STALLED_S:
-                self._aborts_until_s = now_s + HANDSHAKE_S
-                link.abort()
-                self._begin(next(reversed(self.queued)))
+        if self.queued:
+            self._advance_within(_spacing_s())
+            if len(self.handshakes) < HANDSHAKES_MAX // 2:
+                self._begin(next(iter(self.queued)))
+            elif self._make_room(newest := next(reversed(self.queued)), now_s):
+                self._begin(newest)
+
+    def _make_room(self, newest: _Waiting, now_s: float) -> bool:
+        """Returns whether the newest connection may pass the others now."""
+        oldest, began_s = next(iter(self._began_s.items()))
+        if len(self.handshakes) < HANDSHAKES_MAX:
+            if now_s >= self._newest_due_s:
+                self._newest_due_s = now_s + _spacing_s()
+                return True
+            # Connections that came with the stalled ones would waste the credits.
+            if self._credits and newest.since_s > began_s + STALLED_S:
+                self._credits -= 1
+                return True
+        if self._recent_timeouts(now_s) >= HANDSHAKES_MAX // 2 and now_s - began_s >= STALLED_S:
+            self._stalls_seen_s = now_s
+            oldest.abort()
+            return True
+        return False
+
+    def _recent_timeouts(self, now_s: float) -> int:
+        return self._timeouts if now_s - self._stalls_seen_s < HANDSHAKE_S else 0
 
     def _begin(self, waiting: _Waiting) -> None:
         del self.queued[waiting]
@@ -174,7 +190,14 @@ class TlsListener:
 
     def _settled(self, link: TlsLink) -> None:
         del self.handshakes[link], self._began_s[link]
+        if link.is_connected:
+            self._credits = min(self._credits + 1, _CREDITS_MAX)
+        elif link.has_timed_out and len(self.handshakes) + len(self.queued) >= HANDSHAKES_MAX // 2:
+            now_s = self._loop.time()
+            self._timeouts, self._stalls_seen_s = self._recent_timeouts(now_s) + 1, now_s
         if self.queued:
-            if link.has_timed_out:
-                self._aborts_until_s = self._loop.time() + HANDSHAKE_S
             self._advance_within(0)
+
+
+def _spacing_s() -> float:
+    return 2 * HANDSHAKE_S / HANDSHAKES_MAX

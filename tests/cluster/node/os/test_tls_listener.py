@@ -157,7 +157,7 @@ def test_a_client_passes_connections_that_make_no_progress(tls_world: OsWorld, s
         assert accepted.have_closed(0)
 
 
-def test_handshakes_are_aborted_for_others_once_one_has_timed_out(
+def test_handshakes_are_aborted_for_others_once_many_have_timed_out(
     tls_world: OsWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name, value in {"HANDSHAKES_MAX": 4, "HANDSHAKE_S": 0.2, "STALLED_S": 0}.items():
