@@ -278,8 +278,8 @@ class Directives:
     tls_session_caching = Boolean(default=True, shared=False)
     """Let clients resume TLS sessions."""
     tls_auto_reload_interval = Integer(0, shared=False)
-    """Seconds between reloads of the certificate, key and CA files. 0 means never. If a certificate has
-    changed, cluster bus peers must authenticate again."""
+    """Seconds between reloads of the certificate, key and CA files. 0 means never. Files that would not
+    work never replace ones that do."""
     tls_session_cache_size = Integer(20480, shared=False)
     tls_session_cache_timeout = Integer(300, shared=False)
 

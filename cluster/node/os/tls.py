@@ -10,13 +10,12 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/security/e
 
 from __future__ import annotations
 
-import hashlib
 import os
 import ssl
 from contextlib import suppress
 from pathlib import Path
 
-from starling.cluster.node.world import TLS_FAILED, TlsError, TlsPeerKind
+from starling.cluster.node.world import TLS_FAILED, TlsError
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.values import value
 
@@ -39,10 +38,6 @@ class TlsContexts:
     trusting_client: ssl.SSLContext
     trusting_server: ssl.SSLContext
     """These two are only for trial handshakes. They trust this node's certificates, whoever signed them."""
-
-    def of(self, peer_kind: TlsPeerKind) -> ssl.SSLContext:
-        """Returns the context for incoming connections from this kind of peer."""
-        return self.clients if peer_kind == "clients" else self.members
 
 
 def load_contexts(options: ServerOptions) -> TlsContexts:
@@ -87,19 +82,6 @@ def _trusting(
     with suppress(OSError):  # The trial then fails.
         context.load_verify_locations(trusted)
     return context
-
-
-def fingerprint(options: ServerOptions) -> bytes:
-    """Returns a hash of the files with this node's certificates and with those of the CAs that it trusts."""
-    paths = [options.tls_cert_file, options.tls_client_cert_file, options.tls_ca_cert_file]
-    if options.tls_ca_cert_dir:
-        with suppress(OSError):
-            paths += sorted(map(str, Path(options.tls_ca_cert_dir).iterdir()))
-    digest = hashlib.sha256()
-    for path in filter(os.path.isfile, paths):
-        with suppress(OSError):  # load_contexts() reports a file that it needs and cannot read.
-            digest.update(Path(path).read_bytes())
-    return digest.digest()
 
 
 def _context(

@@ -29,8 +29,8 @@ def options(certificates: Certificates, **changes: str) -> ServerOptions:
 def test_tls_auth_clients_affects_only_the_client_context(certificates: Certificates) -> None:
     for answer, mode in (("yes", "CERT_REQUIRED"), ("optional", "CERT_OPTIONAL"), ("no", "CERT_NONE")):
         contexts = load_contexts(options(certificates, tls_auth_clients=answer))
-        assert contexts.of("clients").verify_mode.name == mode
-        assert contexts.of("members").verify_mode.name == "CERT_REQUIRED"
+        assert contexts.clients.verify_mode.name == mode
+        assert contexts.members.verify_mode.name == "CERT_REQUIRED"
         assert contexts.outgoing.verify_mode.name == "CERT_REQUIRED"
 
 
