@@ -130,8 +130,7 @@ class Invariants:
 
     def _read_disk(self, machine: Machine, watched: _Watched) -> None:
         """Notes which record the node has fsynced."""
-        disk = machine.disk
-        text = disk.unsynced.get(_NODES_CONF, disk.contents.get(_NODES_CONF))
+        text = machine.disk.durable(_NODES_CONF)
         if text is not watched.nodes_conf:
             watched.nodes_conf = text
             if found := _SAVED_STATE.search(text or b""):

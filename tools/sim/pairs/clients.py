@@ -94,14 +94,16 @@ class ShardClients:
             state.note("CHECK", f"half a script at {host.host}: {values}")
 
     def start_scripts(self, lasts_ms: int) -> None:
-        """Sends the plan's script to each node that is or becomes the primary, again after every reply."""
+        """Sends the plan's script to each node that is or becomes the primary, again and again."""
         for host in self.hosts:
             work = partial(self._retry_script, host, self._simulation.now_ms + lasts_ms)
             self._processes.append(SimProcess(self._state.cluster, CLIENT_HOST, work))
 
     def _retry_script(self, host: SimHost, ends_ms: int, process: SimProcess) -> None:
         plan, note = self._plan, self._state.detail
-        takes_ms = _ENDLESS_MS if plan.kind == "endless-script" else plan.takes_ms
+        began_ms, takes_ms, period_ms = self._simulation.now_ms, _ENDLESS_MS, plan.retry_ms
+        if plan.kind == "long-script":
+            takes_ms, period_ms = plan.takes_ms, plan.takes_ms + plan.retry_ms + self._pause_ms
         client = Client((host.host, PORT), timeout_s=_ENDLESS_MS / 1000)
         while self._simulation.now_ms < ends_ms:
             if host in self.primaries():
@@ -112,7 +114,8 @@ class ShardClients:
                     reply = error
                     process.sleep(self._pause_ms / 1000)
                 note("FAULT", f"the script at {host.host} returns {reply}")
-            process.sleep(plan.retry_ms / 1000)
+            # At fixed times, or the run that ends a script sooner would get more of them.
+            process.sleep((period_ms - (self._simulation.now_ms - began_ms) % period_ms) / 1000)
 
     def read_list(self) -> SimProcess:
         """Starts a client that reads all that was appended, so that a lost write shows."""
