@@ -160,9 +160,6 @@ class AppendFile(Protocol):
         """Closes the file without an fsync. A background fsync that is in progress continues."""
 
 
-SYNCED: Final = ".synced"
-
-
 class Files(Protocol):
     """File operations. Relative names are resolved against the node's working directory."""
 
@@ -180,9 +177,6 @@ class Files(Protocol):
         Without the fsync, the write survives a killed process, but a power cut may leave the file missing,
         empty, torn or older. On OSError the old file remains.
         """
-
-    def sync_soon(self, name: str) -> None:
-        """Fsyncs a file in the background. A failure is logged as a background error, not raised."""
 
     def sync(self, name: str) -> None:
         """Fsyncs a file or directory, and the directory that holds it. Raises OSError."""

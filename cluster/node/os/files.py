@@ -10,7 +10,7 @@ import errno
 import os
 import posixpath
 import stat
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 
 from starling.cluster.node.os.file_calls import FileCalls, OsFileCalls
@@ -25,8 +25,6 @@ class OsFiles:
 
     def __init__(self, calls: FileCalls | None = None) -> None:
         self.calls: FileCalls = calls or OsFileCalls()
-        self._queued: set[str] = set()
-        self.on_sync_error: Callable[[Exception], None] = lambda _error: None
 
     def read(self, name: str) -> bytes | None:
         try:
@@ -80,18 +78,6 @@ class OsFiles:
             if status is None or status.st_size < len(data):
                 with self._created(reserve, 0o644) as descriptor:
                     self._write(descriptor, bytes(2 * len(data)))
-
-    def sync_soon(self, name: str) -> None:
-        def work() -> None:
-            try:
-                self.sync(name)
-            except (OSError, MemoryError) as error:
-                self.on_sync_error(error)
-            self._queued.discard(name)
-
-        if name not in self._queued:
-            self._queued.add(name)
-            self.calls.start_thread(work)
 
     def sync(self, name: str) -> None:
         with self._opened(name, os.O_RDONLY) as descriptor:

@@ -156,7 +156,6 @@ class OsWorld:
         self.on_listen: Callable[[socket.socket], None] = lambda _sock: None
         """Runs for each TCP or UDP socket that is opened for listening."""
         self.loop.set_exception_handler(self._loop_failed)
-        self.files.on_sync_error = self._sync_failed
 
     @property
     def keepalive_s(self) -> int:
@@ -172,10 +171,6 @@ class OsWorld:
         # Formatting a traceback needs memory, which may be the very thing that ran out.
         with contextlib.suppress(MemoryError):
             self.on_error(where, error)
-
-    def _sync_failed(self, error: Exception) -> None:
-        with contextlib.suppress(RuntimeError):  # The loop may have been closed.
-            self.loop.call_soon_threadsafe(self.report_error, "a background fsync", error)
 
     def _log_error(self, where: str, error: Exception) -> None:
         self.log(f"Unhandled error in {where}: {''.join(traceback.format_exception(error))}")

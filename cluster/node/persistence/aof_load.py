@@ -1,8 +1,8 @@
 """Loads the AOF by replaying its base file and incremental files.
 
 A crash can leave a partial command or transaction at the end of the last file, and a power cut can leave
-zeros in place of any data that was not fsynced. That part was never acknowledged as durable, so it is truncated
-(aof-load-truncated). On any other corruption the node refuses to start and leaves the files untouched.
+zeros in place of any data that was not fsynced. That part was never acknowledged as durable, so it is
+truncated (aof-load-truncated). On any other corruption the node refuses to start and changes no file.
 """
 
 from __future__ import annotations

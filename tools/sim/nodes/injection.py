@@ -17,7 +17,7 @@ _OPENS = frozenset(("files.read", "files.read_parts", "set_oom_score"))
 _CREATES = frozenset(
     (
         *("files.write_atomically", "files.replace", "files.truncate", "files.rename"),
-        *("files.make_folder", "files.lock", "files.sync_soon", "open_append"),
+        *("files.make_folder", "files.lock", "open_append"),
     )
 )
 _WRITES = frozenset(("file.write", "file.sync", "file.sync_soon", "files.sync_folder", "child"))

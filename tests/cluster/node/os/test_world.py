@@ -94,8 +94,8 @@ def test_a_failing_datagram_handler_does_not_drop_later_datagrams(world: OsWorld
     assert reported == [ValueError]
 
 
-def test_a_failed_background_fsync_of_a_file_is_reported(world: OsWorld, tmp_path) -> None:
-    reported = []
-    world.on_error = lambda where, _error: reported.append(where)
-    world.files.sync_soon(str(tmp_path / "missing"))
-    run_until(world, lambda: reported == ["a background fsync"])
+def test_the_error_of_background_work_reaches_its_callback(world: OsWorld, tmp_path) -> None:
+    errors = []
+    world.in_background(lambda: world.files.sync(str(tmp_path / "missing")), errors.append)
+    run_until(world, lambda: bool(errors))
+    assert isinstance(errors[0], FileNotFoundError)
