@@ -38,7 +38,7 @@ class SimDisk:
       completes no change. Such a call blocks the whole node, unless a thread or a child makes it.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, tree: FileSystem | None = None) -> None:
         self.errors = ErrorInjector()
         self.rewrite_ms = 0
         self.fault: DiskFault | None = None
@@ -46,7 +46,7 @@ class SimDisk:
         self.locks: set[str] = set()
         self.changes_left: int | None = None
         self.power_fails: Callable[[], None] = lambda: None
-        self._tree = FileSystem()
+        self._tree = FileSystem() if tree is None else tree
 
     @property
     def contents(self) -> FileSystem:

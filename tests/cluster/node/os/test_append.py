@@ -92,3 +92,31 @@ def test_an_fsync_needs_neither_a_descriptor_nor_a_thread(tmp_path, world, monke
     file.close()
     with pytest.raises(OSError, match="Bad file descriptor"):
         os.fstat(synced[0])
+
+
+def test_the_fsynced_size_is_recorded_with_the_file(tmp_path, world) -> None:
+    name = str(tmp_path / "file")
+    file = world.open_append(name)
+    file.write(b"synced")
+    file.sync()
+    file.write(b"more")
+    file.close()
+    if world.files.synced_bytes(name) is None:
+        pytest.skip("needs extended attributes")
+    assert world.files.synced_bytes(name) == 6
+    os.truncate(name, 2)
+    world.open_append(name).close()
+    assert world.files.synced_bytes(name) == 2
+
+
+def test_background_work_stays_in_its_directory(tmp_path, world, monkeypatch) -> None:
+    entered, done = threading.Event(), world.loop.create_future()
+    monkeypatch.chdir(tmp_path)
+    world.files.make_folder("other")
+    wait = world.in_background(lambda: entered.wait() and world.open_append("file").close(), done.set_result)
+    wait(1)
+    world.files.enter("other")
+    entered.set()
+    wait(None)
+    assert (tmp_path / "file").exists()
+    assert world.loop.run_until_complete(done) is None

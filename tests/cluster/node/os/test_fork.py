@@ -101,6 +101,25 @@ def test_a_killed_child_leaves_no_temporary_file(world: OsWorld, tmp_path: Path)
     assert list(tmp_path.iterdir()) == []
 
 
+def test_a_kill_does_not_wait_for_a_child_that_cannot_die_yet(world: OsWorld, tmp_path: Path) -> None:
+    done: list[str] = []
+
+    def stuck() -> Iterable[bytes]:
+        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1})  # An fsync delays the signal likewise.
+        (tmp_path / "stuck").touch()
+        while True:
+            signal.pause()
+            yield b""
+
+    child = world.fork_save(str(tmp_path / "dump.rdb"), stuck, done.append)
+    run_until(world, (tmp_path / "stuck").exists)
+    child.kill()
+    names = [path.name for path in tmp_path.iterdir()]
+    os.kill(child.pid, signal.SIGKILL)
+    run_until(world, lambda: bool(done))
+    assert names == ["stuck"]
+
+
 def test_a_child_reports_its_progress_before_it_finishes(world: OsWorld, tmp_path: Path) -> None:
     progress = Progress()
     done: list[str] = []

@@ -12,14 +12,6 @@ from starling.tools.sim.nodes.cluster import SimHost
 from tests.cluster.core.discovery.seeded import LIMIT_MS, Seeded, core, remove, restart
 
 
-class PowerCut(BaseException):
-    """Stops the node in the middle of its file operations."""
-
-
-def cut_power() -> None:
-    raise PowerCut
-
-
 def removed_replica() -> tuple[Seeded, SimHost]:
     """Returns a cluster, and a stopped node that it has removed and whose AOF and RDB file hold a key."""
     cluster = Seeded(cluster_settle_ms="0", appendonly="yes", appendfsync="always")
@@ -50,12 +42,12 @@ def test_the_files_are_kept_whenever_the_power_fails() -> None:
     for changes in itertools.count():
         disk.contents = dict(contents)
         host.start()
-        disk.changes_left, disk.power_fails = changes, cut_power
-        try:
-            cluster.until(lambda: core(host).me.node_id != old_id and not core(host).retired_id, LIMIT_MS)
-            was_cut = False
-        except PowerCut:
-            was_cut = True
+        disk.changes_left = changes
+        cluster.until(
+            lambda: not host.world.alive or (core(host).me.node_id != old_id and not core(host).retired_id),
+            LIMIT_MS,
+        )
+        was_cut = not host.world.alive
         disk.changes_left = None
         host.crash()
         disk.cut_power(random.Random(changes))
@@ -65,7 +57,6 @@ def test_the_files_are_kept_whenever_the_power_fails() -> None:
         assert host.call("DBSIZE") == 0
         assert files_with_key(host) == kept
         remove(cluster, host)
-        disk.unsynced.clear()
         if not was_cut:
             break
     assert changes > 5

@@ -94,7 +94,7 @@ def test_repeated_power_cuts_at_any_moment_of_the_recovery(seed):
         assert_serves(shard, 10_000)
 
 
-@pytest.mark.parametrize("changes", range(0, 16, 4))
+@pytest.mark.parametrize("changes", range(0, 40, 10))
 @pytest.mark.parametrize("work", ["rewrite", "full sync"])
 def test_a_power_cut_while_the_aof_is_replaced(work, changes):
     shard = Unsharded(**DURABLE)

@@ -37,6 +37,14 @@ def test_sectors_reach_the_disk_in_any_order() -> None:
     assert all(data.startswith(b"a") for (data,) in found)
 
 
+def test_a_file_that_is_swapped_in_without_fsync_may_be_empty_torn_or_stale() -> None:
+    def replace(*texts: bytes):
+        return lambda world: [world.files.replace("conf", text, durable=False) for text in texts]
+
+    assert outcomes(replace(b"22"), "conf", conf=b"11") >= {(b"",), (b"\0\0",), (b"2",), (b"11",), (b"22",)}
+    assert (b"31",) in outcomes(replace(b"22", b"33"), "conf", conf=b"11")
+
+
 def test_unsynced_names_are_kept_or_lost_independently() -> None:
     def change(world: SimWorld) -> None:
         world.files.remove("a")
