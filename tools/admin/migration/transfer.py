@@ -8,17 +8,17 @@ those keys.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 from contextlib import suppress
 
 from starling.tools.admin.client import AdminError, Arg, Client, ServerError, checked, info
 from starling.tools.admin.common.progress import MoveProgress
 from starling.tools.admin.common.refusals import Refusal
-from starling.tools.admin.common.waiting import clock_s, wait_until
+from starling.tools.admin.common.waiting import clock_s
 from starling.tools.admin.members.form import view
 from starling.tools.admin.migration.conflicts import Conflict, OnConflict, read_copy
-from starling.tools.admin.migration.retry import UnstableClusterError, is_transient, require_serving
+from starling.tools.admin.migration.retry import UnstableClusterError, require_serving
+from starling.tools.admin.migration.saving import await_save
 from starling.tools.admin.nodes.keyspace import count_in_slots, databases, in_database
 from starling.tools.admin.nodes.topology import Cluster, Member
 
@@ -103,7 +103,8 @@ class Transfer:
         blocked = {conflict.slot for conflict in self.conflicts.values()}
         if empty := [slot for slot in slots if slot not in blocked]:
             drained_s = clock_s()
-            self._await_save(target)
+            # Until the slots change owner, a source that restarts from a snapshot still serves the keys.
+            await_save(self._cluster.client(target))
             if clock_s() - drained_s > drained_s - started_s:
                 self.slots_at_once = min(2 * self.slots_at_once, SLOTS_AT_ONCE_MAX)
             self._confirm([slot for slot in empty if slot not in target.slots], source, target)
@@ -216,20 +217,6 @@ class Transfer:
             return False
         history = (source.id, _replication_id(self._cluster.client(source)))
         return self._clean_since.get(conflict.slot) == history
-
-    def _await_save(self, target: Member) -> None:
-        """Waits until the target's shard has the keys on disk. Until the slots change owner, a source that
-        restarts from an earlier snapshot still serves them.
-        """
-        client, save = self._cluster.client(target), ("CLUSTER", "MIGRATION", "SAVE")
-        [save_id] = client.pipeline([(*save, "ALL")])
-        if isinstance(save_id, ServerError) and is_transient(save_id):
-            raise save_id
-        if not isinstance(save_id, int):
-            return  # Only Starling has this command, and the user may lack the permission for it.
-        wait_until(
-            "the target's save", lambda: "" if client.call(*save, "ID", save_id) else "saving", math.inf
-        )
 
     def _confirm(self, slots: Sequence[int], source: Member, target: Member) -> None:
         """Raises UnstableClusterError unless both nodes report cluster_state:ok, and `source` still owns the
