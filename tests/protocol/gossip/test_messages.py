@@ -80,6 +80,7 @@ KIND_NAMES = {
     90: "chunk",
     91: "edit-req",
     92: "edit-ack",
+    100: "unstored",
     110: "disk-check",
     111: "disk-checked",
 }

@@ -1,5 +1,6 @@
 """A simulated unsharded cluster, with shortcuts for its shared state."""
 
+from starling.cluster.node.monitoring.readiness import why_not_ready
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.standalone.test_port import STANDALONE, Client
 
@@ -55,6 +56,7 @@ class Sharing(Unsharded):
             self.restart(host)
             self.settle()
             self.until(lambda host=host: host in self.voters() and None not in self.voters(), 60_000)
+            self.until(lambda host=host: not why_not_ready(host.node.server), 1000)
 
     def use_acl_file(self, text):
         for host in self.hosts:

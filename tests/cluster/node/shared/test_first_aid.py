@@ -1,0 +1,106 @@
+"""Tests that shared directives can be changed while the disks fail, on simulated nodes."""
+
+import pytest
+
+from tests.cluster.node.shared.cluster import OWN_PORT, Sharing, differences, user
+from tests.cluster.node.standalone.test_port import Client
+from tests.support.managed import stable_cluster
+
+pytestmark = pytest.mark.slow
+
+FAULTS = ["full", "read-only", "slow", "hanging-fsync"]
+
+
+def set_fault(hosts, fault):
+    for host in hosts:
+        host.disk.fault, host.disk.slow_ms = fault, 3000
+
+
+def timeouts(cluster):
+    return {host.node.options.timeout for host in cluster.alive()}
+
+
+def recover(cluster, timeout):
+    """Repairs the disks, and checks that `timeout` stays in force until it is stored and after a restart."""
+
+    def is_stored():
+        assert timeouts(cluster) == {timeout}
+        return not any(differences(host) or host.node.core.shared.store.is_saving for host in cluster.hosts)
+
+    set_fault(cluster.hosts, None)
+    cluster.until(is_stored, 30_000)
+    for host in cluster.hosts:
+        host.crash()
+        host.start()
+    assert timeouts(cluster) == {timeout}
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("is_sharded", [False, True])
+def test_the_last_change_applies_at_once_and_is_stored_later(fault, is_sharded):
+    cluster = stable_cluster(6, replicas=1) if is_sharded else Sharing()
+    set_fault(cluster.hosts, fault)
+    for host, timeout in zip(cluster.hosts, (700, 900, 800), strict=False):
+        client = Client(cluster, host, OWN_PORT).send(
+            "CLUSTER", "SHARED", "CONFIG", "SET", "timeout", timeout
+        )
+        cluster.simulation.run_for(1600)
+        assert (client.replies, timeouts(cluster)) == ([b"OK"], {timeout})
+    assert client.reply() and client.info()["cluster_unstored_settings"] == "timeout"
+    assert not cluster.simulation.run_until(lambda: timeouts(cluster) != {800}, 15_000)
+    recover(cluster, 800)
+
+
+def test_an_earlier_change_that_is_stored_late_does_not_undo_a_later_one(cluster):
+    client = cluster.standalone()
+    set_fault(cluster.hosts, "hanging-fsync")
+    assert client.call("CONFIG", "SET", "timeout", 700) == b"OK"
+    assert client.call("CONFIG", "SET", "timeout", 800) == b"OK"
+    recover(cluster, 800)
+
+
+def test_a_shared_value_can_be_unset(cluster):
+    cluster.share("CONFIG", "SET", "timeout", 700)
+    set_fault(cluster.hosts, "full")
+    assert cluster.share("CONFIG", "UNSET", "timeout") == b"OK"
+    recover(cluster, 0)
+
+
+def test_a_node_that_was_away_neither_misses_a_value_nor_brings_an_old_one_back(cluster):
+    away = cluster.replica
+    set_fault(cluster.hosts, "full")
+    away.world.pause()
+    assert cluster.share("CONFIG", "SET", "timeout", 700) == b"OK"
+    away.crash()
+    set_fault([away], None)
+    away.start()
+    cluster.until(lambda: timeouts(cluster) == {700}, 5000)
+    cluster.isolate(away)
+    set_fault(cluster.hosts, None)
+    assert cluster.share("CONFIG", "SET", "timeout", 800) == b"OK"
+    cluster.run(10_000)
+    cluster.network.heal()
+    cluster.until(lambda: timeouts(cluster) == {800}, 10_000)
+    recover(cluster, 800)
+
+
+def test_one_full_disk_does_not_fail_a_change(cluster):
+    set_fault([cluster.replica], "full")
+    assert cluster.share("CONFIG", "SET", "timeout", 700) == b"OK"
+    assert not differences(cluster.primary)
+
+
+@pytest.mark.parametrize(
+    "change",
+    ["ACL SETUSER app on", "CONFIG SET timeout 700 requirepass new", "CONFIG SET sentinel-require-auth yes"],
+)
+def test_a_change_of_access_still_needs_the_disks(cluster, change):
+    set_fault(cluster.hosts, "full")
+    assert cluster.share(*change.split()).startswith(b"CLUSTERDOWN")
+    assert (timeouts(cluster), user(cluster.primary, "app")) == ({0}, None)
+
+
+def test_on_healthy_disks_a_delayed_change_is_answered_only_once_it_is_stored(cluster):
+    cluster.primary.world.pause()
+    assert cluster.direct(cluster.replica).call("CLUSTER", "SHARED", "CONFIG", "SET", "timeout", 700) == b"OK"
+    assert cluster.replica.node.core.shared.content.get(0, b"timeout").value == b"700"
