@@ -267,6 +267,8 @@ def _families(server: Server) -> Iterator[MetricFamily]:
     context = Context(server, Session(0, "", "", lambda _: None, lambda: None, 0))
     yield _family("redis_up", "Always 1: the node answers", [({}, 1)])
     yield _instance(context)
+    is_refused = int(bool(server.tls_reload_error))
+    yield _family("starling_tls_reload_failed", "1 while new TLS files are refused", [({}, is_refused)])
     for section, rows in _FIELDS.items():
         fields = SECTIONS[section][1](context)
         if section == "cluster" and server.core is not None:
@@ -274,6 +276,8 @@ def _families(server: Server) -> Iterator[MetricFamily]:
             yield from _gossip(fields)
             causes = [({"cause": each.label}, int(each is server.health)) for each in _SICKNESSES]
             yield _family("starling_node_sick", "1 while this node is sick for this cause", causes)
+            unstored = len(server.core.shared.unstored.entries)
+            yield _family("starling_unstored_settings", "Shared directives not stored yet", [({}, unstored)])
             yield from starmap(_family, autopilot_metrics(server.core, fields))
         primary = {name: fields[name] for name in fields if name in ("master_host", "master_port")}
         for field, (name, text) in rows.items():
