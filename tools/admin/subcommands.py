@@ -18,6 +18,7 @@ from starling.tools.admin.autopilot.manual_changes import AutopilotInfo, require
 from starling.tools.admin.checks.advice import slow_failover, too_few_replicas
 from starling.tools.admin.checks.check import Health
 from starling.tools.admin.checks.check import check as check_cluster
+from starling.tools.admin.checks.links import unsynced_replicas
 from starling.tools.admin.checks.settings import differences
 from starling.tools.admin.client import (
     Access,
@@ -152,9 +153,10 @@ def check(
 ) -> None:
     """Check that the nodes agree on the slots, and that all slots are covered and none is open.
 
-    Exits with code 1 if any of these fails, or if a primary is sick or needs an operator. A sick replica or a
-    node that is marked as failed causes only a warning, and so does a setting, user or function library
-    that differs between nodes. Running atomic migrations are listed, and are no error.
+    Exits with code 1 if any of these fails, if a primary is sick or needs an operator, or if a replica cannot
+    sync. A sick or syncing replica or a node that is marked as failed causes only a warning, and so does a
+    setting, user or function library that differs between nodes or is not stored yet. Running atomic
+    migrations are listed, and are no error.
 
     With --data, it checks the data instead of the slots, also of a primary without cluster mode. Clients can
     keep writing. It names the keys that differ, and exits with code 1 if a replica differs or could not be
@@ -162,7 +164,10 @@ def check(
     """
     if data or repair:
         raise typer.Exit(0 if check_data(parse_address(where), access, timeout, repairs=repair) else 1)
-    with closing(_connect(where, access, allows_errors=True)) as cluster:
+    cluster = Cluster(
+        parse_address(where), access, report=print_error, allows_errors=True, waits_for_replicas=False
+    )
+    with closing(cluster):
         autopilot = AutopilotInfo(cluster, say)
         _list_members(cluster, autopilot.spares())
         health = _check(cluster)
@@ -170,7 +175,7 @@ def check(
         warnings = differences(map(cluster.client, cluster.members), owners)
         warnings += too_few_replicas(cluster.client(each) for each in cluster.members if each.slots)
         lines = (*health.lines(), *autopilot.lines(), *warnings)
-        unfit = list(unfit_members(cluster))
+        unfit = [*unfit_members(cluster), *unsynced_replicas(cluster)]
     for line in lines:
         say(line)
     for member, text, is_error in unfit:

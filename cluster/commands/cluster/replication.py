@@ -264,7 +264,24 @@ def replconf(ctx: Context, *_args: bytes) -> Reply:
         except ValueError as error:
             raise CommandError(f"ERR {error}") from None
         return OK
+    if len(ctx.argv) == 2 and ctx.argv[1].lower() == b"busy-status":
+        return _busy_status(ctx)
     return ctx.server.host.handle_sync_command(ctx.session, "REPLCONF", ctx.argv)
+
+
+def _busy_status(ctx: Context) -> Reply:
+    """Returns the command that ends the running script, and CLUSTER NODES. The tools need these while INFO
+    and CLUSTER reply BUSY, as they do in Redis.
+    """
+    running, core, user = ctx.server.scripting.running, ctx.server.core, ctx.session.restricted_user
+    if running is None:
+        raise CommandError("NOTBUSY No scripts in execution right now.")
+    kill = b"FUNCTION KILL" if running.is_function else b"SCRIPT KILL"
+    may_list = user is None or any(each.permits("cluster|nodes") for each in user.selectors)
+    nodes = (
+        core.nodes_text(ctx.session.origin) if core is not None and ctx.shows_cluster() and may_list else ""
+    )
+    return [b"SHUTDOWN NOSAVE" if running.has_written else kill, nodes.encode()]
 
 
 @command(

@@ -13,11 +13,13 @@ from starling.tools.admin.autopilot.control import HOW_TO_TURN_ON, NODE_TIMEOUT_
 from starling.tools.admin.autopilot.problems import Diagnosis
 from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, read_status
 from starling.tools.admin.checks.settings import drift
-from starling.tools.admin.client import Access, AdminError, Client, ServerError, key_count, parse_fields
+from starling.tools.admin.client import Access, AdminError, Client, ServerError, key_count, parse_fields, show
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.units import counted, show_bytes
-from starling.tools.admin.nodes.sickness import BUSY_SICKNESS, SICKNESS
+from starling.tools.admin.nodes.busy import read_busy
+from starling.tools.admin.nodes.sickness import ENDED_BY, SICKNESS
 from starling.tools.admin.nodes.slot_usage import measured_bytes
+from starling.tools.admin.nodes.topology import UNUSABLE_FLAGS, parse_nodes
 from starling.tools.admin.settings.state import NodeSettings, read_settings
 
 _THREADS_MAX = 32
@@ -40,7 +42,7 @@ def read_overview(client: Client, access: Access, *, with_sizes: bool = True) ->
 
     `with_sizes` includes what is costly to read: the sizes of the keys, and the settings.
     """
-    status = read_status(client, with_members=True)
+    status = _first_status(client, access)
     coordinator = status.member(status.coordinator)
     if coordinator is not None and coordinator.id != status.myself:
         status = _from_coordinator(status, coordinator, access)
@@ -78,13 +80,31 @@ def read_overview(client: Client, access: Access, *, with_sizes: bool = True) ->
     return status
 
 
+def _first_status(client: Client, access: Access) -> AutopilotStatus:
+    """Returns the node's status or, if it is BUSY, that of another member."""
+    try:
+        return read_status(client, with_members=True)
+    except ServerError as error:
+        if error.code != "BUSY":
+            raise
+    busy = read_busy(client)
+    members = parse_nodes(busy.nodes, client.address) if busy.nodes else []
+    for member in sorted(members[1:], key=lambda each: bool(each.flags & UNUSABLE_FLAGS)):
+        with suppress(AdminError), closing(Client(member.address, access, timeout_s=NODE_TIMEOUT_S)) as other:
+            return replace(read_status(other, with_members=True), myself=members[0].id)
+    outcome = "No other node answers" if members else "Pass another node"
+    raise AdminError(f"{show(client.address)} is BUSY: {busy.sickness}. {outcome}")
+
+
 def _from_coordinator(status: AutopilotStatus, coordinator: MemberStatus, access: Access) -> AutopilotStatus:
     try:
         with closing(Client(coordinator.address, access, timeout_s=NODE_TIMEOUT_S)) as client:
             theirs = read_status(client, with_members=True)
     except AdminError as error:
+        # The text of BUSY advises SCRIPT KILL even for a script that has written.
+        cause = "it is BUSY" if isinstance(error, ServerError) and error.code == "BUSY" else error
         return replace(
-            status, warnings=(*status.warnings, f"only the coordinator knows zones and sizes: {error}")
+            status, warnings=(*status.warnings, f"only the coordinator knows zones and sizes: {cause}")
         )
     if not theirs.myself == theirs.coordinator == coordinator.id:
         return status
@@ -102,7 +122,8 @@ def _read_fields(client: Client, node_id: str) -> dict[str, str] | None:
     except AdminError:
         return None
     if isinstance(own_id, ServerError) and own_id.code == "BUSY":
-        return {SICKNESS: BUSY_SICKNESS}
+        busy = read_busy(client)
+        return {SICKNESS: busy.sickness, ENDED_BY: busy.ended_by}
     if isinstance(own_id, bytes) and own_id != node_id.encode():
         return None
     text = b"\n".join(each for each in texts if isinstance(each, bytes))

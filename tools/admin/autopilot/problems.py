@@ -9,11 +9,13 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from starling.tools.admin.autopilot.sick_remedies import disk_remedies, script_remedies
 from starling.tools.admin.autopilot.status import AutopilotStatus, MemberStatus, Problem, Remedy
 from starling.tools.admin.client import key_count, show
 from starling.tools.admin.common.refusals import unfinished_import
-from starling.tools.admin.common.units import first_few
+from starling.tools.admin.common.units import counted, first_few
 from starling.tools.admin.nodes.link_errors import explain_link
+from starling.tools.admin.nodes.sickness import ENDED_BY, refused_certificate
 
 Reports = Mapping[str, Mapping[str, str]]
 """The fields of INFO and CLUSTER INFO of each member that has answered, by its id."""
@@ -21,15 +23,15 @@ Reports = Mapping[str, Mapping[str, str]]
 _LISTED_MAX = 4
 _OBSTACLES = {
     "no-failover": "has cluster-replica-no-failover set, or replica-priority 0",
-    "no-data": "has not synced since it started, and its files may lack writes",
+    "no-data": "has not synced since it started or became a replica, so it may lack writes",
     "not-in-sync": "was not in sync",
     "data-too-old": "has data that is too old for cluster-replica-validity-factor",
     "apply-error": "failed to apply a command from its primary",
     "voter-in-doubt": "needs the vote of a primary that may itself have been replaced by a node that is gone",
 }
-_UNRECEIVED = "the writes that it had not received"
+_UNRECEIVED = "the writes that are newer than its data"
 _LOSSES = {
-    "no-data": "all writes that it did not load from its own disk",
+    "no-data": "the writes that are newer than its data, even acknowledged ones",
     "not-in-sync": "the writes since it fell out of sync, even acknowledged ones",
     "data-too-old": "the writes since it lost its primary",
     "apply-error": "the writes that it failed to apply or had not received",
@@ -53,7 +55,7 @@ class Diagnosis:
     def problems(self) -> tuple[Problem, ...]:
         # An attempt at founding that loses a node is abandoned and begun again.
         outages = () if self._status.state == "founding" else self._outages()
-        sick = (_sick_primary(each) for each in self._owners if each.sickness)
+        sick = (self._sick_primary(each) for each in self._owners if each.sickness)
         return (*outages, *sick, *self._refused_replicas())
 
     def warnings(self) -> Iterator[str]:
@@ -61,6 +63,8 @@ class Diagnosis:
         for member in self._status.members:
             if member.sickness and not member.slots:
                 yield f"{member.name} is sick: {member.sickness}"
+            if text := refused_certificate(self._reports.get(member.id, {})):
+                yield f"{member.name} {text}"
         for replica in self._stalled_replicas():
             if (cause := explain_link(self._reports[replica.id])) and not cause.is_refusal:
                 yield f"{replica.name} cannot sync: {cause.text}"
@@ -115,7 +119,9 @@ class Diagnosis:
         if alive := [each for each in status.members if each.role != "spare" and each.id not in self._down]:
             best = next((each for each in alive if each.slots), None) or self._best(alive)
             action = f"If the missing voters are lost for good, go on with {best.name}"
-            remedies.append(_takeover(best, action, "the writes that only they have, even acknowledged ones"))
+            remedies.append(
+                self._takeover(best, action, "the writes that only they have, even acknowledged ones")
+            )
         return Problem("no-majority", tuple(absent), text, tuple(remedies))
 
     def _no_successor(self, primary: MemberStatus) -> Problem:
@@ -145,7 +151,7 @@ class Diagnosis:
         loss = "the writes that only the other nodes of its shard have, even acknowledged ones"
         remedies = (
             *([_start(gone)] if gone else []),
-            _takeover(best, f"Serve the data of {best.name}", loss),
+            self._takeover(best, f"Serve the data of {best.name}", loss),
         )
         text = f"{primary.name} has restarted, and serves no clients {reason}"
         return Problem("waiting-for-replica", _ids([primary, *gone]), text, remedies)
@@ -158,17 +164,36 @@ class Diagnosis:
             return Remedy(action, command, loss)
         best = self._best(replicas)
         action = f"If {primary.name} is really down and stays so, promote {best.name}"
-        # Without a majority no node is FAIL, and a replica reports no obstacle.
-        has_not_synced = self._reports.get(best.id, {}).get("master_link_down_since_seconds") == "-1"
-        obstacle = "no-data" if has_not_synced else best.failover_blocked
-        return _takeover(best, action, _LOSSES.get(obstacle, _UNRECEIVED))
+        return self._takeover(best, action, _LOSSES.get(best.failover_blocked, _UNRECEIVED))
+
+    def _takeover(self, member: MemberStatus, action: str, loss: str) -> Remedy:
+        """A takeover keeps what the node has in memory, also from its time as a primary."""
+        fields = self._reports.get(member.id, {})
+        if keys := key_count(fields):
+            loss += f"; it keeps the {counted(keys, 'key')} that it has in memory"
+        elif fields.get("loading") == "0":
+            loss = "all keys of the shard, because that node has none"
+        if _has_partial_writes(fields):
+            loss += ", with the partial writes of a script (see its log)"
+        command = f"starling failover {show(member.address)} --takeover"
+        return Remedy(f"{action} (CLUSTER FAILOVER TAKEOVER)", command, loss)
+
+    def _sick_primary(self, primary: MemberStatus) -> Problem:
+        fields = self._reports[primary.id]
+        synced = [each for each in self._live_replicas(primary) if each.link == "up"]
+        if ENDED_BY in fields:
+            remedies = script_remedies(primary, fields[ENDED_BY], synced)
+        else:
+            remedies = disk_remedies(primary, fields.get("cluster_node_health", ""), synced)
+        text = f"{primary.name} is sick: {primary.sickness}"
+        return Problem("sick-primary", (primary.id,), text, tuple(remedies))
 
     def _best(self, members: Sequence[MemberStatus]) -> MemberStatus:
         """The member with the most of the shard's data. An empty node's offset may be of another history."""
 
         def rank(member: MemberStatus) -> tuple[bool, int, bool]:
             fields = self._reports.get(member.id, {})
-            is_intact = fields.get("slave_apply_status") != "err"
+            is_intact = fields.get("slave_apply_status") != "err" and not _has_partial_writes(fields)
             return key_count(fields) > 0, int(fields.get("master_repl_offset", -1)), is_intact
 
         return max(members, key=rank)
@@ -188,7 +213,7 @@ class Diagnosis:
         """The replicas that are not in sync, although their primary is there to serve them."""
         for primary_id, replicas in self._replicas.items():
             if primary_id in self._reports and "cluster_failover_blocked" not in self._reports[primary_id]:
-                yield from (each for each in replicas if each.link == "down")
+                yield from (each for each in replicas if each.link in ("down", "syncing"))
 
     def _live_replicas(self, primary: MemberStatus) -> list[MemberStatus]:
         return [each for each in self._replicas[primary.id] if each.id not in self._down]
@@ -204,24 +229,13 @@ class Diagnosis:
         return replica.failover_blocked != "" and self._reports[replica.id].get("loading") != "1"
 
 
-def _sick_primary(primary: MemberStatus) -> Problem:
-    remedies = (
-        Remedy(
-            "With a healthy replica and cluster-sick-failover yes, wait for it to hand over, which for a "
-            "script takes cluster-script-timeout-ms"
-        ),
-        Remedy("Repair its disk, or end its script with SCRIPT KILL or FUNCTION KILL"),
-    )
-    return Problem("sick-primary", (primary.id,), f"{primary.name} is sick: {primary.sickness}", remedies)
+def _has_partial_writes(fields: Mapping[str, str]) -> bool:
+    """While its script still runs, a node does not answer CLUSTER INFO."""
+    return fields.get("cluster_node_health") == "script-stuck"
 
 
 def _start(members: Sequence[MemberStatus]) -> Remedy:
     return Remedy(f"Start {_names(members)} again with the same data directory, or repair the network")
-
-
-def _takeover(member: MemberStatus, action: str, loss: str) -> Remedy:
-    command = f"starling failover {show(member.address)} --takeover"
-    return Remedy(f"{action} (CLUSTER FAILOVER TAKEOVER)", command, loss)
 
 
 def _ids(members: Iterable[MemberStatus]) -> tuple[str, ...]:

@@ -22,6 +22,7 @@ from starling.tools.admin.client import (
 from starling.tools.admin.common.refusals import Refusal, not_a_cluster_node, sentinel_port
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.waiting import WaitTimeoutError, loaded_cluster_text, when_loaded
+from starling.tools.admin.nodes.busy import read_busy
 
 UNUSABLE_FLAGS = {"fail", "noaddr", "handshake"}
 _CONDITIONS = {
@@ -168,6 +169,7 @@ class Cluster:
     `members` instead, as the seed node describes it, and has no view. Slots must not be moved on that basis.
 
     It waits for nodes that are loading their data, and the `report` callback receives their progress.
+    Without `waits_for_replicas`, a replica's LOADING counts as an error instead.
     """
 
     def __init__(
@@ -179,7 +181,9 @@ class Cluster:
         report: Callable[[str], None] | None = None,
         allows_standalone: bool = False,
         allows_errors: bool = False,
+        waits_for_replicas: bool = True,
     ) -> None:
+        self._waits_for_replicas = waits_for_replicas
         self._report = report
         self._allows_errors = allows_errors
         self._allows_standalone = allows_standalone
@@ -199,9 +203,11 @@ class Cluster:
         try:
             self._load_from(self._view(self.entry))
         except ServerError as error:
-            if error.code == "BUSY" and self._allows_errors:
+            if error.code != "BUSY" or not self._allows_errors:
+                raise
+            if not (text := read_busy(self.client(self.entry)).nodes):
                 raise AdminError(f"{show(self.entry)} is BUSY running a script; pass another node") from error
-            raise
+            self._load_from(parse_nodes(text, self.entry))
 
     def reload(self) -> None:
         """Reads the topology again, starting from the first known node that responds and is still in the
@@ -235,7 +241,10 @@ class Cluster:
             self._mark_absent(member, member.condition)
             return
         try:
-            members = self._view(member.address)
+            if member.is_primary or self._waits_for_replicas:
+                members = self._view(member.address)
+            else:
+                members = parse_nodes(loaded_cluster_text(self.client(member), "NODES"), member.address)
         except (UnreachableError, WaitTimeoutError) as error:
             self._mark_absent(member, str(error))
         except ServerError:

@@ -26,3 +26,12 @@ def test_a_node_with_another_password_is_named(starling):
     assert (checked.code, "All 16384 slots covered" in checked.out) == (1, True)
     assert f"[ERR] Node {at(cluster.hosts[1])}" in checked.out
     assert "its users or passwords differ" in checked.out
+
+
+def test_a_refused_certificate_is_a_warning(starling):
+    cluster = SimCluster(1, 3)
+    cluster.form(3)
+    cluster.hosts[1].node.server.tls_reload_error = "it is not valid yet"
+    for subcommand in ("check", "status"):
+        done = starling(cluster, f"{subcommand} {FIRST}")
+        assert (done.code, "previous TLS certificate: it is not valid yet" in done.out) == (0, True)
