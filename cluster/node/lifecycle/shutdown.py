@@ -18,6 +18,7 @@ from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.world import Timer
+from starling.cluster.replication.primary import WAIT_BGSAVE
 from starling.cluster.server.server import Server
 from starling.cluster.spec.options import ServerOptions
 
@@ -144,6 +145,8 @@ class Shutdown:
             f"behind master, lag={replica.lag_s(self._node.world.now_ms())}, state={replica.state}."
             for replica in replication.replicas
             if replica.ack_offset < replication.offset
+            # No full sync can begin during a script.
+            and not (replica.state == WAIT_BGSAVE and self._node.server.scripting.is_suspended)
         ]
 
     def _poll_replicas(self) -> None:

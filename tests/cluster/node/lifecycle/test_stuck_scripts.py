@@ -93,6 +93,8 @@ def test_a_primary_does_not_hand_over_to_a_replica_that_restarts_empty():
     assert cluster.owner() is cluster.primary
     assert cluster.primary.call("LLEN", KEY).startswith(b"BUSY")
     assert cluster.held_by(cluster.replica).startswith(b"MASTERDOWN")
+    cluster.send(cluster.primary.host, "SHUTDOWN", "NOSAVE")
+    cluster.until(lambda: not cluster.primary.world.alive, 1000)
 
 
 def test_a_transaction_is_not_applied_without_its_stuck_script():
