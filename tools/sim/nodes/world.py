@@ -200,7 +200,7 @@ class ProcessEnded(BaseException):
     """Unwinds the stack of a simulated process that has aborted or lost power."""
 
 
-class _Thread(greenlet):
+class _Thread(greenlet):  # type: ignore[misc]
     """A simulated thread, which waits for the disk without blocking its node."""
 
     call: tuple[DiskCall, int] | None = None
