@@ -185,11 +185,12 @@ def test_a_rewrite_on_a_full_disk_keeps_the_old_files(server: Server) -> None:
     server.limit(50_000)
     client.bgrewriteaof()
     server.wait_for("aof_last_bgrewrite_status", "err")
+    server.limit(NO_LIMIT)
     assert client.set("b", "goes on") is True
     server.wait_for("aof_buffer_length", 0)
     names = {each.name for each in (server.data / "appendonlydir").iterdir()}
-    increments = {f"appendonly.aof.{number}.incr.aof" for number in (1, 2)}
-    assert names == {"appendonly.aof.1.base.rdb", "appendonly.aof.manifest", *increments}
+    names.discard("appendonly.aof.2.incr.aof")  # Only Redis goes on in a new file.
+    assert names == {"appendonly.aof.1.base.rdb", "appendonly.aof.manifest", "appendonly.aof.1.incr.aof"}
     assert "Background AOF rewrite terminated" in server.log
     server.kill()
     client = server.start(*APPENDING)

@@ -8,12 +8,18 @@ Durability depends on `appendfsync`:
   fsync is in progress, the write may be postponed for up to 2 seconds.
 - `no`: the file is written, and the operating system decides when to sync it.
 
+During a rewrite, writes go to both the current incremental file and the next one. The old and the new files
+are thus each complete, and no write has to wait while the manifest switches from one set to the other.
+
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
 """
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT, AofFolder
@@ -22,7 +28,6 @@ from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import AppendFile, World
 from starling.cluster.server.server import Server
-from starling.protocol.aof_manifest import Manifest
 from starling.protocol.position import Position
 
 OFF: Final = "off"
@@ -32,6 +37,17 @@ POSTPONED_MS_MAX: Final = 2000
 SYNC_INTERVAL_MS: Final = 1000
 RETRY_MS: Final = 1000
 ERROR_LOG_INTERVAL_MS: Final = 30_000
+
+
+@dataclass(slots=True)
+class _NextIncrement:
+    """The incremental file that belongs to the base file of a running rewrite."""
+
+    file: AppendFile
+    fed_bytes: int
+    """The position in the AOF buffer up to which it and its base file have all writes."""
+    may_be_listed: bool = False
+    """Whether a restart may load it. It is then fsynced like the current file, and must miss no write."""
 
 
 class AofWriter:
@@ -50,12 +66,14 @@ class AofWriter:
         self._positions = PositionAnnotations(server)
         self._log_throttled = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
         self._file: AppendFile | None = None
-        self._syncing = False
+        self._next: _NextIncrement | None = None
+        self._next_error = ""
+        self._syncing: list[AppendFile] = []
+        """The files whose background fsync has not been reported yet."""
         self._unsynced_bytes = 0
         self._synced_ms = world.now_ms()
         self._postponed_since_ms: int | None = None
         self._written = (0, 0)
-        self._suspended_at_bytes: int | None = None
         self._write_error = ""
         self._sync_error = ""
         self._retry_ms = 0
@@ -63,7 +81,6 @@ class AofWriter:
         self.state = OFF
         self.size_bytes = 0
         self.delayed_syncs = 0
-        self.is_rewriting = False
         self.has_child: Callable[[], bool] = lambda: False
         """Returns whether a forked child is writing a snapshot."""
         self.on_synced: Callable[[], None] = lambda: None
@@ -77,89 +94,82 @@ class AofWriter:
         manifest = self.folder.manifest.copy()
         if manifest.increments:
             name = manifest.increments[-1].name
-            self._open(name)
+            file = self._file = self._open(name)
+            if self._options.appendfsync == "always":  # A killed process may have left out these fsyncs.
+                file.sync()
+                self.folder.sync()
             self._log("notice", f"Opening AOF incr file {name} on server start")
         else:
-            name = manifest.add_increment(self.folder.prefix).name
-            self._open(name)
+            manifest.increments = [self.folder.unused(partial(manifest.add_increment, self.folder.prefix))]
+            name = manifest.increments[0].name
+            self._file = self._open(name)
+            self.folder.sync()
             self.folder.persist(manifest)
             self._log("notice", f"Creating AOF incr file {name} on server start")
+        self._remove_temporary()
         self.state = ON
         self._mark_synced(self._written)
         self.recompute_size()
 
     def begin_increment(self) -> None:
-        """Switches to a new incremental file at the start of a rewrite. On OSError the old file stays in use.
-
-        The AOF buffer must first be flushed to the old file. That can fail, for example on a full disk.
-        Switching anyway would leave a gap between the two files, and the gap would be permanent if the
-        rewrite failed. AOF writing is therefore suspended until the rewrite ends.
-
-        After a successful rewrite, the new base file contains the unflushed writes, and replace_increment()
-        resumes writing. After a failed rewrite, resume_old_file() continues the old file.
-        """
+        """Opens a temporary file for the writes that follow the fork of a rewrite. Raises OSError."""
+        self._world.files.remove(self.folder.path(TEMPORARY_INCREMENT))
+        file, self._next_error = self._open(TEMPORARY_INCREMENT), ""
         if self.state == WAITING:
-            old = self._file
-            self._world.files.remove(self.folder.path(TEMPORARY_INCREMENT))
-            self._open(TEMPORARY_INCREMENT)
             self._positions.files_match_memory()
-            if old is not None:
-                old.close()
-            self._discard_buffered(self._aof_buffer.fed_bytes)
-            self._log("notice", f"Creating AOF incr file {TEMPORARY_INCREMENT} on background rewrite")
-            return
-        self.flush(force=True)
-        if self._aof_buffer.pending:
-            self._suspended_at_bytes = self._aof_buffer.fed_bytes
-            self._server.replication.synced_offset = -1
-            self._positions.file_begins()
-            self._aof_buffer.begin()
-            return
-        self._sync_before_switch()
-        manifest = self.folder.manifest.copy()
-        manifest.add_increment(self.folder.prefix)
-        self._switch(manifest)
+            self._continue_in(file, self._aof_buffer.fed_bytes)
+        else:
+            self._next = _NextIncrement(file, self._aof_buffer.fed_bytes)
+        self._log("notice", f"Creating AOF incr file {TEMPORARY_INCREMENT} on background rewrite")
 
-    @property
-    def is_suspended(self) -> bool:
-        """Whether AOF writes are kept in memory until the running rewrite ends. That happens if the AOF
-        buffer could not be flushed when the rewrite started, for example on a full disk.
+    def sync_increment(self, done: Callable[[str], None], *, is_final: bool) -> None:
+        """Fsyncs the rewrite's incremental file, and calls `done` with "" or an error message. After a final
+        fsync, a manifest may list the file.
         """
-        return self._suspended_at_bytes is not None
+        self._positions.append_if_id_changed()  # The older files will be deleted with their positions.
+        self.flush()
+        if self._next_error:
+            done(self._next_error)
+            return
+        file = self._file
+        if self._next is not None:
+            file, self._next.may_be_listed = self._next.file, is_final
+        assert file is not None
+        _sync_soon(file, done)
 
-    def replace_increment(self, manifest: Manifest) -> None:
-        """Resumes AOF writing, which a write error had suspended, after a successful rewrite. Saves
-        `manifest` and continues in its last incremental file. On OSError nothing changes.
-        """
-        assert self._suspended_at_bytes is not None
-        self._switch(manifest)
-        self._discard_buffered(self._suspended_at_bytes)
-        self._suspended_at_bytes = None
-        self.flush(force=True)
+    def adopt_increment(self) -> None:
+        """Continues in the rewrite's incremental file alone, now that the manifest lists it."""
+        if self._next is not None:
+            adopted, self._next = self._next, None
+            self._continue_in(adopted.file, adopted.fed_bytes)
+            self.flush()
+        elif self.state == WAITING:
+            self.state = ON
+            self._positions.append()  # nodes.conf will record this position, which PINGs may have advanced.
+            self.tick()
+            self.on_base_installed()
+            self._server.replication.on_synced()
 
-    def resume_old_file(self) -> None:
-        """Resumes writing to the old incremental file after a rewrite has failed or been cancelled."""
-        self._suspended_at_bytes = None
+    def drop_increment(self) -> None:
+        """Deletes the next incremental file after its rewrite has failed or been cancelled."""
+        if self._next is not None:
+            self._next.file.close()
+            self._next = None
+            self._remove_temporary()
 
-    def _switch(self, manifest: Manifest) -> None:
-        """Saves `manifest` and switches to its last incremental file. On OSError the old one stays."""
-        name = manifest.increments[-1].name
-        # A file with this name can only be left over from a crash; no manifest ever listed it.
-        self._world.files.remove(self.folder.path(name))
-        old = self._file
-        self._open(name)
-        try:
-            self.folder.persist(manifest)
-        except RESOURCE_ERRORS:
-            self._close()
-            self._file = old
-            raise
-        if old is not None:
-            old.close()
-        self._log("notice", f"Creating AOF incr file {name} on background rewrite")
+    def _remove_temporary(self) -> None:
+        with contextlib.suppress(*RESOURCE_ERRORS):
+            self._world.files.remove(self.folder.path(TEMPORARY_INCREMENT))
+
+    def _continue_in(self, file: AppendFile, fed_bytes: int) -> None:
+        if self._file is not None:
+            self._file.close()
+        self._file = file
+        self._unsynced_bytes += min(file.size_bytes, fed_bytes - self._aof_buffer.taken_bytes)
+        self._discard_buffered(fed_bytes)
 
     def _discard_buffered(self, fed_bytes: int) -> None:
-        """Discards the buffered AOF writes that a new base file already contains. `fed_bytes` is the offset
+        """Discards the buffered AOF writes that the new files already contain. `fed_bytes` is the offset
         at which those writes end, counted from the first byte ever buffered.
         """
         aof_buffer = self._aof_buffer
@@ -168,80 +178,54 @@ class AofWriter:
         if not aof_buffer.pending:
             self._clear_write_error()
 
-    def adopt_increment(self, name: str) -> None:
-        """Renames the temporary incremental file to `name`, and continues writing to it. Raises OSError.
-
-        A newly enabled AOF appends to that temporary file until its first base file is complete.
-        """
-        self.flush(force=True)
-        self._close()
-        path = self.folder.path(name)
-        self._world.files.rename(self.folder.path(TEMPORARY_INCREMENT), path)
-        self._file = self._world.open_append(path)
-        self._log(
-            "notice", f"Successfully renamed the temporary AOF incr file {TEMPORARY_INCREMENT} into {name}"
-        )
-
-    def _open(self, name: str) -> None:
-        self._file = self._world.open_append(self.folder.path(name))
+    def _open(self, name: str) -> AppendFile:
+        file = self._world.open_append(self.folder.path(name), durable=False)
         self._aof_buffer.is_open = True
         self._positions.file_begins()
         self._aof_buffer.begin()
+        return file
 
-    def _sync_before_switch(self) -> None:
-        """Fsyncs the current file before switching to the next one. Raises OSError.
-
-        With any appendfsync policy, a power cut can then truncate only the last incremental file. If an
-        earlier file lost its end, the later files could not be replayed.
-        """
-        if self._file is not None:
-            try:
-                self._file.sync()
-            except RESOURCE_ERRORS:
-                self._aof_buffer.gaps += 1
-                raise
-            self._unsynced_bytes = 0
-            self._mark_synced(self._written)
-
-    def _close(self) -> None:
-        if self._file is not None:
-            self._file.close()
-        self._file = None
+    def _files_to_sync(self) -> list[AppendFile]:
+        files = [] if self._file is None else [self._file]
+        if self._next is not None and self._next.may_be_listed:
+            files.append(self._next.file)
+        return files
 
     def wait_for_base(self) -> None:
         """Marks the AOF as enabled but without a base file yet, as after CONFIG SET appendonly yes."""
         self.state = WAITING
         self._aof_buffer.is_open = True  # WAITAOF and slot imports also wait for a scheduled rewrite.
 
-    def base_installed(self) -> None:
-        """Reports to waiting clients and to our primary that the first base file is in the manifest."""
-        self.state = ON
-        self.tick()
-        self.on_base_installed()
-        self._server.replication.on_synced()
-
-    def record_position(self) -> None:
-        """Makes sure that the current file has a replication position, before the older files are retired."""
-        if self._file is not None:
-            self._positions.append_if_id_changed()
-            self.flush()
-
     def flush_and_sync(self) -> None:
-        """Writes the AOF buffer and fsyncs the file. A failure is only logged."""
+        """Writes the AOF buffer and waits for an fsync, as at shutdown. A failure is only logged."""
         if self._file is None:
             return
         self._positions.append()
         self.flush(force=True)
         try:
-            self._file.sync()
+            for file in self._files_to_sync():
+                file.sync()
+            self._unsynced_bytes = int(bool(self._sync_error))  # The cron's next fsync clears the error.
         except RESOURCE_ERRORS as error:
             self._aof_buffer.gaps += 1
             self._log("warning", f"Fail to fsync the AOF file: {error_text(error)}")
 
     def stop(self) -> None:
-        """Writes, fsyncs and closes the file, on CONFIG SET appendonly no or at shutdown."""
-        self.flush_and_sync()
-        self._close()
+        """Writes and closes the file, and leaves its last fsync to a thread."""
+
+        def synced(failure: str) -> None:
+            if failure:
+                self._log("warning", f"Fail to fsync the AOF file: {failure}")
+
+        if self._file is not None:
+            self._positions.append()
+            self.flush(force=True)
+        for file in self._files_to_sync():
+            if self._unsynced_bytes:
+                _sync_soon(file, synced)
+            file.close()
+        self._file = self._next = None
+        self._syncing = []
         self.state = OFF
         self._aof_buffer.is_open = False
         self._aof_buffer.pending.clear()
@@ -257,7 +241,7 @@ class AofWriter:
         file, aof_buffer = self._file, self._aof_buffer
         if file is None and self.state == WAITING:
             self._discard_buffered(aof_buffer.fed_bytes)
-        if file is None or not aof_buffer.pending or self.is_suspended:
+        if file is None or not aof_buffer.pending:
             return
         if not force and self._is_busy():
             return
@@ -266,6 +250,8 @@ class AofWriter:
         began_ns = self._server.clock.stopwatch_ns()
         try:
             self._positions.append()
+            if self._next is not None and self._next.fed_bytes < aof_buffer.fed_bytes:
+                self._write_next(self._next)
             file.write(aof_buffer.pending)
         except RESOURCE_ERRORS as error:
             self._write_failed(error)
@@ -280,15 +266,28 @@ class AofWriter:
         self._unsynced_bytes += size
         self.size_bytes += size
         self._clear_write_error()
-        self._sync_if_always(file)
+        self._sync_if_always()
 
-    def _sync_if_always(self, file: AppendFile) -> None:
+    def _write_next(self, increment: _NextIncrement) -> None:
+        """Writes what the next file lacks. It is ahead if the current one has failed. Raises OSError."""
+        aof_buffer = self._aof_buffer
+        ahead = increment.fed_bytes - aof_buffer.taken_bytes
+        try:
+            increment.file.write(aof_buffer.pending[ahead:] if ahead else aof_buffer.pending)
+        except RESOURCE_ERRORS as error:
+            if increment.may_be_listed:
+                raise
+            self._next_error = error_text(error)  # Only the rewrite fails.
+            self.drop_increment()
+        increment.fed_bytes = aof_buffer.fed_bytes
+
+    def _sync_if_always(self) -> None:
         if self._options.appendfsync != "always":
             return
         if self._skips_fsync():
             self._server.replication.synced_offset = -1
         else:
-            self._sync_now(file)
+            self._sync_now()
 
     def _record_write(self, spent_ns: int) -> None:
         """Records the duration of a write, for the latency monitor also under its likely cause."""
@@ -343,7 +342,7 @@ class AofWriter:
     @property
     def matches_memory(self) -> bool:
         """Whether new writes go to files that a restart would load."""
-        return self.state == ON and not self.is_suspended and self._positions.is_same_data
+        return self.state == ON and self._positions.is_same_data
 
     def synced_position(self) -> Position:
         """Returns the last position in the current file if all writes are fsynced, or else an empty one."""
@@ -351,7 +350,7 @@ class AofWriter:
         return Position() if is_behind else self._positions.last
 
     def _skips_fsync(self) -> bool:
-        return self._options.no_appendfsync_on_rewrite and self.is_rewriting and not self.holds_up_acks
+        return self._options.no_appendfsync_on_rewrite and self.has_child() and not self.holds_up_acks
 
     def _write_failed(self, error: Exception) -> None:
         reason = error_text(error)
@@ -367,10 +366,11 @@ class AofWriter:
         self._retry_ms = self._world.now_ms() + RETRY_MS
         self._publish_error()
 
-    def _sync_now(self, file: AppendFile) -> None:
+    def _sync_now(self) -> None:
         began_ns = self._server.clock.stopwatch_ns()
         try:
-            file.sync()
+            for file in self._files_to_sync():
+                file.sync()
         except RESOURCE_ERRORS as error:
             self._log(
                 "warning",
@@ -387,7 +387,7 @@ class AofWriter:
 
     def _mark_synced(self, written: tuple[int, int]) -> None:
         """Records an fsync up to `written`, (AOF bytes, replication offset), and wakes WAITAOF clients."""
-        if self.state == ON and not self.is_suspended:
+        if self.state == ON:
             self._aof_buffer.synced_bytes, self._server.replication.synced_offset = written
             self._server.replication.attachments.wake_waiters()
 
@@ -406,7 +406,7 @@ class AofWriter:
         if self._aof_buffer.pending and (not self._write_error or now_ms >= self._retry_ms):
             self.flush()
         if self._file is not None and self._unsynced_bytes and self.is_healthy:
-            self._sync_if_always(self._file)  # They were written during a rewrite, or under another policy.
+            self._sync_if_always()  # They were written while a child ran, or under another policy.
         if (
             self._file is not None
             and self._unsynced_bytes
@@ -415,7 +415,7 @@ class AofWriter:
             and not self._skips_fsync()
             and now_ms - self._synced_ms >= SYNC_INTERVAL_MS
         ):
-            self._start_sync(self._file)
+            self._start_sync()
         elif self._file is not None and not self._unsynced_bytes and not self._syncing and self.is_healthy:
             # The replication offset can advance without any write, through PINGs. That part counts as
             # fsynced.
@@ -431,22 +431,27 @@ class AofWriter:
             return
         self.flush()
         if self._file is not None and self._unsynced_bytes:
-            self._start_sync(self._file)
+            self._start_sync()
 
-    def _start_sync(self, file: AppendFile) -> None:
-        self._syncing = True
+    def _start_sync(self) -> None:
+        files = self._syncing = self._files_to_sync()
         self._unsynced_bytes = 0
         self._synced_ms = self._world.now_ms()
-        written = self._written
-        try:
-            file.sync_soon(lambda failure: self._synced(failure, written))
-        except RESOURCE_ERRORS as error:
-            self._synced(error_text(error), written)
+        written, failures = self._written, []
+
+        def ended(file: AppendFile, failure: str) -> None:
+            files.remove(file)
+            failures.append(failure)
+            if not files and files is self._syncing:  # After stop(), the result is about other data.
+                self._synced(max(failures), written)
+
+        for file in tuple(files):
+            _sync_soon(file, partial(ended, file))
 
     def _synced(self, failure: str, written: tuple[int, int]) -> None:
-        self._syncing = False
         if not failure:
-            self._mark_synced(written)
+            if written[0] >= self._aof_buffer.synced_bytes:  # An `always` fsync may have overtaken this one.
+                self._mark_synced(written)
             self._server.replication.on_synced()
             self.on_synced()
         if failure:
@@ -475,10 +480,20 @@ class AofWriter:
 
     @property
     def sync_pending_ms(self) -> int:
-        """How long the background fsync has been running, or 0."""
-        return self._world.now_ms() - self._synced_ms if self._syncing and self.state != OFF else 0
+        """How long the disk has been working on the background fsync, or 0. A busy event loop may learn of
+        its end much later.
+        """
+        is_running = any(file.is_syncing for file in self._syncing)
+        return self._world.now_ms() - self._synced_ms if is_running else 0
 
     @property
     def syncs_pending(self) -> int:
         """The number of background fsyncs in progress."""
-        return int(self._syncing)
+        return len(self._syncing)
+
+
+def _sync_soon(file: AppendFile, done: Callable[[str], None]) -> None:
+    try:
+        file.sync_soon(done)
+    except RESOURCE_ERRORS as error:
+        done(error_text(error))

@@ -7,7 +7,7 @@ manifest whose files all exist.
 
 from __future__ import annotations
 
-import contextlib
+from collections.abc import Callable
 
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
@@ -23,17 +23,13 @@ class AofFolderError(Exception):
 
 
 class AofFolder:
-    """Manages the AOF directory. `manifest` mirrors the file on disk; change it only through persist()."""
+    """Manages the AOF directory. `manifest` mirrors the file on disk. Its writes wait for fsyncs."""
 
     def __init__(self, files: Files, log: Log, options: ServerOptions) -> None:
         self.files = files
         self.manifest = Manifest()
         self._log = log
         self._options = options
-        self._rejected: Manifest | None = None
-        """A new manifest whose write failed but which may have reached the disk anyway, or None. repair()
-        undoes that write.
-        """
 
     @property
     def prefix(self) -> str:
@@ -44,9 +40,13 @@ class AofFolder:
         """Returns the path of a file in the AOF directory."""
         return f"{self._options.appenddirname}/{name}"
 
+    @property
+    def _manifest_path(self) -> str:
+        return self.path(f"{self.prefix}.manifest")
+
     def read_manifest(self) -> None:
         """Reads the manifest, if there is one. Raises AofFolderError or OSError."""
-        data = self.files.read(self.path(f"{self.prefix}.manifest"))
+        data = self.files.read(self._manifest_path)
         if data is not None:
             self.manifest = self._parsed(data)
             self._correct_base_suffix()
@@ -102,41 +102,47 @@ class AofFolder:
         )
 
     def make(self) -> None:
-        """Creates the directory unless it exists. Raises OSError."""
-        self.files.make_folder(self._options.appenddirname)
+        """Creates the directory unless it exists. Its first manifest makes it durable. Raises OSError."""
+        self.files.make_folder(self._options.appenddirname, durable=False)
+
+    def sync(self) -> None:
+        """Fsyncs the directory, as a killed process may not have after a new manifest. Raises OSError."""
+        self.files.sync_folder(self._options.appenddirname)
+
+    def unused(self, add: Callable[[], AofFile]) -> AofFile:
+        """Calls `add` until it names a file without data. Such data is from an unfinished rewrite or has lost
+        its manifest, and must be neither replayed nor overwritten. Raises OSError.
+        """
+        while self.files.size_bytes(self.path((file := add()).name)):
+            self._log("warning", f"Ignoring {file.name}, which is not in the AOF manifest")
+        return file
 
     def persist(self, manifest: Manifest) -> None:
-        """Writes a new manifest atomically. On OSError the old one remains in effect."""
-        try:
-            self._write(manifest)
-        except RESOURCE_ERRORS:
-            self._rejected = manifest
-            self.repair()
-            raise
+        """Writes a new manifest atomically. Raises OSError."""
+        self._write(manifest)
         self.manifest = manifest
 
-    def repair(self) -> None:
-        """Puts the previous AOF manifest back on disk after writing a new one has failed. Errors are ignored;
-        the cron retries until the repair succeeds.
+    def write_rewritten(self, manifest: Manifest) -> None:
+        """Names a rewrite's incremental file, and writes its manifest. Runs on a thread. Raises OSError."""
+        temporary = self.path(TEMPORARY_INCREMENT)
+        for each in manifest.increments:
+            if self.files.size_bytes(temporary) is not None:
+                self.files.rename(temporary, self.path(each.name), durable=False)
+            self.size_bytes(each)  # A missing file must not be listed.
+            self.sync()
+        self._write(manifest)
 
-        A write can fail at its last step, the directory fsync, when the new manifest is already in place. The
-        node keeps appending to the old AOF file, which the new manifest may not list. Without the repair, a
-        restart would lose those writes.
-        """
-        if self._rejected is None:
-            return
-        # The caller of persist() has already logged the failure.
-        with contextlib.suppress(*RESOURCE_ERRORS):
-            path = self.path(f"{self.prefix}.manifest")
-            if self.manifest.files:
-                self._write(self.manifest)
-            elif self.files.read(path) == self._rejected.encode():
-                self.files.remove(path)
-            self._rejected = None
+    def may_have(self, manifest: Manifest) -> bool:
+        """Returns whether a manifest may be in place although writing it has failed."""
+        try:
+            return self.files.read(self._manifest_path) == manifest.encode()
+        except RESOURCE_ERRORS:
+            return True
 
     def _write(self, manifest: Manifest) -> None:
-        self.files.write_atomically(self.path(f"{self.prefix}.manifest"), manifest.encode())
-        self._rejected = None
+        if self.files.size_bytes(self._manifest_path) is None:
+            self.files.sync_folder(".")
+        self.files.write_atomically(self._manifest_path, manifest.encode())
 
     def size_bytes(self, file: AofFile) -> int:
         """Returns the size of an AOF file. Raises OSError, including FileNotFoundError."""
@@ -147,14 +153,33 @@ class AofFolder:
 
     def delete_history(self) -> None:
         """Deletes the files that a rewrite has made obsolete. Failures are retried on the next call."""
+        if work := self.history_deletion():
+            try:
+                self.sync()
+                work()
+            except RESOURCE_ERRORS as error:
+                self.history_deleted(error)
+            else:
+                self.history_deleted(None)
+
+    def history_deletion(self) -> Callable[[], None] | None:
+        """Returns the work of deleting obsolete files, if any. Pass its outcome to history_deleted()."""
         if not self.manifest.history or self._options.aof_disable_auto_gc:
-            return
+            return None
         kept = self.manifest.copy()
-        kept.history.clear()
-        try:
-            for each in self.manifest.history:
-                self._log("notice", f"Removing the history file {each.name} in the background")
+        history, kept.history = kept.history, []
+        for each in history:
+            self._log("notice", f"Removing the history file {each.name} in the background")
+
+        def work() -> None:
+            for each in history:
                 self.files.remove(self.path(each.name))
-            self.persist(kept)
-        except RESOURCE_ERRORS as error:
+            self._write(kept)
+
+        return work
+
+    def history_deleted(self, error: Exception | None) -> None:
+        if error is None:
+            self.manifest.history.clear()
+        else:
             self._log("warning", f"Error removing a history file of the AOF: {error_text(error)}")

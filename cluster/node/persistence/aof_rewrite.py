@@ -1,16 +1,20 @@
 """AOF rewriting: a forked child writes a new base file, which makes the older files obsolete.
 
-Writes after the fork go to a new incremental file. When the base is complete, a new manifest lists the base
-and that file. Until then, the manifest lists the old base and all incremental files, which describe the same
-data.
+Writes after the fork also go to a new incremental file. When the base is complete and that file is fsynced, a
+new manifest lists the two. Until then the old files have every write, so a failed rewrite changes nothing.
 """
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import partial
 from itertools import chain
 
 from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AofWriter
+from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT
+from starling.cluster.node.persistence.aof_install import AofInstaller
 from starling.cluster.node.persistence.child_progress import AOF
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
@@ -19,12 +23,25 @@ from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
 from starling.cluster.server.server import Server
 from starling.cluster.store.rewrite import rewrite
 from starling.protocol.aof import timestamp_line
+from starling.protocol.aof_manifest import Manifest
 
 FAILURES_BEFORE_LIMIT = 3
 LIMIT_MS_MAX = 60 * 60_000
 MINUTE_MS = 60_000
 URGENT_RETRY_MS = 5000
 """The longest wait for the next attempt at a first base file, without which a cluster node is sick."""
+
+_Step = Callable[[Callable[[str], None]], None]
+"""Starts work that waits for the disk. Its callback receives "" or an error message."""
+
+
+@dataclass(slots=True)
+class _Rewrite:
+    manifest: Manifest
+    """The manifest to install."""
+    dir: str
+    gaps_at_fork: int
+    child: Child | None = None
 
 
 class AofRewriter:
@@ -40,9 +57,10 @@ class AofRewriter:
         self._rdb = rdb
         rdb.is_rewriting = lambda: self.is_running
         aof.has_child = lambda: rdb.children.is_running
-        self._child: Child | None = None
-        self._began_ms = 0
-        self._gaps_at_fork = self._repaired_gaps = 0
+        self._installer = AofInstaller(world, log, aof.folder)
+        self._rewrite: _Rewrite | None = None
+        self._began_ms = self._child_ended_ms = 0
+        self._repaired_gaps = 0
         self._limited_until_ms = 0
         self.is_scheduled = False
         self.base_bytes = 0
@@ -61,8 +79,19 @@ class AofRewriter:
 
     @property
     def is_running(self) -> bool:
-        """Whether a child is writing a base file."""
-        return self._child is not None
+        """Whether a child is writing a base file, or its result is being installed."""
+        return self._rewrite is not None or self.is_installing
+
+    @property
+    def is_installing(self) -> bool:
+        """Whether a thread is changing the AOF directory, which not even switch_off() stops."""
+        return self._installer.is_busy
+
+    @property
+    def installing_ms(self) -> int:
+        """How long the rewrite has waited for the disk since its child ended, or 0."""
+        has_child = self._rewrite is not None and self._rewrite.child is not None
+        return self._world.now_ms() - self._child_ended_ms if self.is_running and not has_child else 0
 
     @property
     def has_gaps(self) -> bool:
@@ -75,7 +104,9 @@ class AofRewriter:
         """Writes the first base file synchronously, when the node starts without an AOF. Raises OSError."""
         self._folder.make()
         manifest = self._folder.manifest.copy()
-        base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
+        is_rdb = self._options.aof_use_rdb_preamble
+        base = self._folder.unused(partial(manifest.set_base, self._folder.prefix, is_rdb=is_rdb))
+        manifest.history = self._folder.manifest.history
         self._log("notice", f"Creating AOF base file {base.name} on server start")
         self._world.files.write_atomically(self._folder.path(base.name), self._base())
         self._folder.persist(manifest)
@@ -103,14 +134,14 @@ class AofRewriter:
     def switch_on(self) -> None:
         """Enables the AOF and starts or schedules the rewrite that creates its base file. Raises OSError."""
         self._aof.wait_for_base()
-        if self._child is not None:
+        if self._rewrite is not None:
             self._log(
                 "warning",
                 "AOF was enabled but there is already an AOF rewriting in background. Stopping background "
                 "AOF and starting a rewrite now.",
             )
-            self._kill()
-        if self._rdb.is_saving:
+            self._cancel()
+        if self._must_wait():
             self.is_scheduled = True
             self._log(
                 "warning",
@@ -131,7 +162,7 @@ class AofRewriter:
 
     def switch_off(self) -> None:
         """Disables the AOF after flushing its buffer."""
-        self._kill()
+        self._cancel()
         self.is_scheduled = False
         self._aof.stop()
 
@@ -147,17 +178,22 @@ class AofRewriter:
 
     def dir_changed(self) -> None:
         """Starts a running rewrite again, because its base file would stay in the old directory."""
-        if self._child is not None:
-            self._kill()
-            self.is_scheduled = True
+        self.is_scheduled |= self.is_running
+        if not self.is_installing:
+            self._cancel()
 
-    def _kill(self) -> None:
-        if self._child is not None:
-            self._log("notice", f"Killing AOF child: {self._child.pid}")
-            child, self._child = self._child, None
-            child.kill()
-            self._aof.is_rewriting = False
-            self._aof.resume_old_file()
+    def _cancel(self) -> None:
+        """Forgets the rewrite. If it is being installed, that goes on, so the AOF must not stay open."""
+        rewrite, self._rewrite = self._rewrite, None
+        if rewrite is not None and rewrite.child is not None:
+            self._log("notice", f"Killing AOF child: {rewrite.child.pid}")
+            rewrite.child.kill()
+        if not self.is_installing:
+            self._aof.drop_increment()
+
+    def _must_wait(self) -> bool:
+        # After the data in memory was discarded, the files are this node's only copy until a full sync ends.
+        return self._rdb.is_busy or self._server.replication.data_discarded
 
     # BGREWRITEAOF
 
@@ -165,9 +201,9 @@ class AofRewriter:
         """Implements BGREWRITEAOF and returns the reply text; an error starts with "ERR". Inside a
         transaction (`is_nested`), the rewrite is only scheduled, so that it cannot capture a partial result.
         """
-        if self._child is not None:
+        if self.is_running:
             return "ERR Background append only file rewriting already in progress"
-        if self._rdb.is_saving or is_nested:
+        if self._must_wait() or is_nested:
             self.is_scheduled = True
             self.failures = self._failed_attempts = 0
             return "Background append only file rewriting scheduled"
@@ -182,13 +218,16 @@ class AofRewriter:
         """Forks the rewrite child. Returns an error message on failure."""
         self.is_scheduled = False
         manifest = self._folder.manifest.copy()
-        is_rdb = self._options.aof_use_rdb_preamble  # CONFIG SET may change it before the child ends.
-        base = manifest.set_base(self._folder.prefix, is_rdb=is_rdb)
+        base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
+        if self._aof.state != OFF:
+            manifest.add_increment(self._folder.prefix)
+        manifest.retire_increments(keep_last=self._aof.state != OFF)
+        rewrite = _Rewrite(manifest, self._options.dir, self._server.aof_buffer.gaps)
         progress = self._rdb.track_child()
 
         def ended(failure: str) -> None:
             self._rdb.children.close(progress, AOF)
-            self._ended(child, failure, is_rdb=is_rdb)
+            self._child_ended(rewrite, failure)
 
         try:
             self._folder.make()
@@ -200,73 +239,74 @@ class AofRewriter:
             )
         except RESOURCE_ERRORS as error:
             self._rdb.children.close(progress, AOF)
-            self._aof.resume_old_file()
+            self._aof.drop_increment()
             self._log("warning", f"Can't rewrite append only file in background: {error_text(error)}")
             self._failed(error_text(error))
             # Without its first base the AOF holds nothing, so that rewrite has to be retried.
             self.is_scheduled = self._aof.state == WAITING
             return error_text(error)
-        self._child, self._gaps_at_fork = child, self._server.aof_buffer.gaps
+        self._rewrite, rewrite.child = rewrite, child
         self._began_ms = self._world.now_ms()
-        self._aof.is_rewriting = True
         self._log("notice", f"Background append only file rewriting started by pid {child.pid}")
         return None
 
-    def _ended(self, child: Child, failure: str, *, is_rdb: bool) -> None:
-        if child is not self._child:
+    def _child_ended(self, rewrite: _Rewrite, failure: str) -> None:
+        if rewrite is not self._rewrite:
             return
-        self._child = None
-        self._aof.is_rewriting = False
-        self.last_duration_s = (self._world.now_ms() - self._began_ms) // 1000
+        rewrite.child, self._child_ended_ms = None, self._world.now_ms()
         if not failure:
             self._log("notice", "Background AOF rewrite terminated with success")
-            try:
-                self._install(is_rdb=is_rdb)
-            except RESOURCE_ERRORS as error:
-                failure = error_text(error)
-        if failure:
-            self._aof.resume_old_file()
-            outcome = failure if failure.startswith(BY_SIGNAL) else f"terminated with error: {failure}"
-            self._log("warning", f"Background AOF rewrite {outcome}")
-            if failure != STOPPED:
-                self.failures += 1
-                self._failed(failure)
-            self.is_scheduled = self._aof.state == WAITING
-            return
-        self._log("notice", "Background AOF rewrite finished successfully")
+        steps: list[_Step] = []
+        if self._aof.state == ON and self._options.appendfsync == "always":
+            # Replies will wait for the new file's fsyncs, so its bulk is written out beforehand.
+            steps.append(partial(self._aof.sync_increment, is_final=False))
+        if self._aof.state != OFF:
+            steps.append(partial(self._aof.sync_increment, is_final=True))
+        steps.append(partial(self._installer.install, rewrite.manifest))
+        self._continue(rewrite, steps, failure)
 
-    def _install(self, *, is_rdb: bool) -> None:
-        """Switches the manifest to the new base file, and retires the files that it replaces."""
-        aof, began_ns = self._aof, self._server.clock.stopwatch_ns()
-        manifest = self._folder.manifest.copy()
-        base = manifest.set_base(self._folder.prefix, is_rdb=is_rdb)
-        aof.record_position()
-        if aof.state == WAITING:
-            aof.adopt_increment(manifest.add_increment(self._folder.prefix).name)
-        elif aof.is_suspended:
-            manifest.add_increment(self._folder.prefix)
-        manifest.retire_increments(keep_last=aof.state != OFF)
-        if aof.is_suspended:
-            aof.replace_increment(manifest)
-        else:
-            self._folder.persist(manifest)
-        self._server.record_latency("aof-rename", self._server.clock.stopwatch_ns() - began_ns)
-        if aof.state == WAITING:
-            aof.base_installed()
-        self.base_bytes = self._folder.size_bytes(base)
-        aof.recompute_size()
-        self._repaired_gaps = self._gaps_at_fork
+    def _continue(self, rewrite: _Rewrite, steps: list[_Step], failure: str) -> None:
+        """Starts the next of the remaining steps, unless the last has failed or the rewrite is cancelled."""
+        if rewrite is not self._rewrite:
+            return
+        if steps and not failure:
+            steps[0](partial(self._continue, rewrite, steps[1:]))
+            return
+        self._rewrite = None
+        self.last_duration_s = (self._world.now_ms() - self._began_ms) // 1000
+        if not failure:
+            self._installed(rewrite)
+            return
+        self._aof.drop_increment()
+        outcome = failure if failure.startswith(BY_SIGNAL) else f"terminated with error: {failure}"
+        self._log("warning", f"Background AOF rewrite {outcome}")
+        if failure != STOPPED:
+            self.failures += 1
+            self._failed(failure)
+        self.is_scheduled |= self._aof.state == WAITING
+
+    def _installed(self, rewrite: _Rewrite) -> None:
+        """Switches to the files of the new manifest, and deletes those that they replace."""
+        began_ns = self._server.clock.stopwatch_ns()
+        self._repaired_gaps = rewrite.gaps_at_fork
         self.last_ok = True
         self.failures = self._failed_attempts = 0
         self._limited_until_ms = 0
-        self._folder.delete_history()
+        self._aof.adopt_increment()
+        self._server.record_latency("aof-rename", self._server.clock.stopwatch_ns() - began_ns)
+        for each in rewrite.manifest.increments:
+            renamed = f"the temporary AOF incr file {TEMPORARY_INCREMENT} into {each.name}"
+            self._log("notice", f"Successfully renamed {renamed}")
+        if rewrite.dir != self._options.dir:
+            return
+        with contextlib.suppress(*RESOURCE_ERRORS):  # Old sizes only bring the next rewrite forward.
+            self.base_bytes = self._folder.size_bytes(rewrite.manifest.files[0])
+            self._aof.recompute_size()
+        finished = partial(self._log, "notice", "Background AOF rewrite finished successfully")
+        self._installer.delete_history(finished)
 
     def _failed(self, error: str) -> None:
-        """Records a failed rewrite. From the third failure on, retries back off exponentially.
-
-        Every attempt creates another incremental file, even if the fork fails. Without the backoff, those
-        files would pile up.
-        """
+        """Records a failed rewrite. From the third failure on, retries back off exponentially."""
         self.last_ok, self._last_error = False, error
         self._failed_attempts += 1
         if self._failed_attempts < FAILURES_BEFORE_LIMIT:
@@ -286,13 +326,8 @@ class AofRewriter:
 
     def tick(self) -> None:
         """Starts a scheduled or automatic rewrite when it is due. Called ten times a second."""
-        self._folder.repair()
-        if self._child is not None or self._rdb.is_saving:
+        if self._must_wait() or self._world.now_ms() < self._limited_until_ms:
             return
-        if self._world.now_ms() < self._limited_until_ms:
-            return
-        if self._aof.state == ON and self._server.replication.data_discarded:
-            return  # The files are this node's only copy until a full sync ends.
         if self.is_scheduled:
             self.start()
             return
@@ -315,14 +350,15 @@ class AofRewriter:
 
         Returns an error message if the first base file is not written yet, unless `force` is set.
         """
-        if self._aof.state == WAITING and (self._child is not None or (self.is_scheduled and self.last_ok)):
+        is_due = self.is_scheduled and self.last_ok and not self._server.replication.data_discarded
+        if self._aof.state == WAITING and (self._rewrite is not None or is_due):
             if not force:
                 self._log("warning", "Writing initial AOF, can't exit.")
                 return "Writing initial AOF, can't exit."
             self._log("warning", "Writing initial AOF. Exit anyway.")
-        if self._child is not None:
+        if self._rewrite is not None and not self.is_installing:
             self._log("warning", "There is a child rewriting the AOF. Killing it!")
-            self._kill()
+            self._cancel()
         if self._aof.state != OFF:
             self._log("notice", "Calling fsync() on the AOF file.")
             self._aof.flush_and_sync()
@@ -333,7 +369,7 @@ class AofRewriter:
     def info_fields(self) -> dict[str, str | int]:
         """Returns the AOF fields of INFO persistence."""
         aof = self._aof
-        current_s = (self._world.now_ms() - self._began_ms) // 1000 if self._child is not None else -1
+        current_s = (self._world.now_ms() - self._began_ms) // 1000 if self.is_running else -1
         fields: dict[str, str | int] = {
             "aof_enabled": int(aof.state != OFF),
             "aof_rewrite_in_progress": int(self.is_running),

@@ -198,18 +198,16 @@ def test_writes_buffered_on_a_full_disk_survive_any_rewrite_outcome(
         full.setattr(SimAppendFile, "write", disk_full)
         assert raw.send(b"RPUSH l 4\r\nSELECT 1\r\nSET c 1\r\nSELECT 0\r\n").startswith(b":4\r\n")
         assert raw.send(b"BGREWRITEAOF\r\n") == b"+Background append only file rewriting started\r\n"
-    single.simulation.run_for(3000)  # The disk has space again, but writing stays suspended to avoid a gap.
+        assert raw.send(b"SET a refused\r\n").startswith(b"-MISCONF Errors writing to the AOF file")
     single.node.engine.propagate(1, [b"SET", b"c", b"2"])
-    assert raw.send(b"SET a refused\r\n").startswith(b"-MISCONF Errors writing to the AOF file")
-    assert b"$1\r\n4\r\n" not in single.disk.contents[f"appendonlydir/{old}"]
     if end == "switched off":
         single.node.aof_rewriter.switch_off()
     else:
         with monkeypatch.context() as full:
             if end == "no manifest":
-                full.setattr(single.node.aof.folder, "persist", disk_full)
+                full.setattr(single.node.aof.folder, "write_rewritten", disk_full)
             children[0].end("failed" if end == "failure" else "")
-        single.simulation.run_for(2000)
+            single.simulation.run_for(2000)
         assert single.logged("AOF write error looks solved")
         assert (single.node.aof.folder.manifest.increments[-1].name == old) == (end != "success")
         assert raw.send(b"RPUSH l 5\r\n") == b":5\r\n"

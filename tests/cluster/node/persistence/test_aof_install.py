@@ -1,0 +1,90 @@
+"""Tests that an AOF rewrite neither blocks nor loses writes, whatever happens while it is installed."""
+
+import pytest
+
+from tests.cluster.node.persistence.writer import Writer
+
+MANIFEST = "appendonlydir/appendonly.aof.manifest"
+
+
+def rewriting_slowly(**settings):
+    writer = Writer(appendfsync="no", **settings)
+    writer.disk.fault, writer.disk.slow_ms = "slow", 40
+    assert b"started" in writer.raw.send(b"BGREWRITEAOF\r\n", wait_ms=5)
+    return writer
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cuts_power", [False, True])
+def test_a_slow_rewrite_delays_no_write_and_a_crash_leaves_no_gap(cuts_power):
+    for count in range(2, 200, 3):
+        writer = rewriting_slowly()
+        while writer.count < count:
+            writer.write()
+        is_over = writer.is_idle()
+        assert writer.restarted_count(count if cuts_power else None) == count or cuts_power
+        if is_over:
+            return
+    pytest.fail("the rewrite does not end")
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_always_fsyncs_both_files_while_either_manifest_may_survive(seed, monkeypatch):
+    writer, jobs = Writer(appendfsync="always"), []
+    monkeypatch.setattr(writer.single.world, "in_background", lambda work, _done: jobs.append(work))
+    writer.raw.send(b"BGREWRITEAOF\r\n", wait_ms=5)
+    writer.write_until(lambda: writer.rewriter.is_installing)
+    if seed % 2:
+        jobs[-1]()
+    writer.write()
+    assert writer.restarted_count(seed) == writer.count
+
+
+@pytest.mark.parametrize("recovers", [False, True])
+def test_a_manifest_that_is_in_place_despite_an_error_misses_no_write(recovers, monkeypatch):
+    writer = Writer(appendfsync="always")
+    folder = writer.single.node.aof.folder
+    write = folder.write_rewritten
+
+    def fail_at_the_end(manifest):
+        write(manifest)
+        if writer.count == 1:
+            raise OSError(5, "Input/output error")
+
+    monkeypatch.setattr(folder, "write_rewritten", fail_at_the_end)
+    writer.raw.send(b"BGREWRITEAOF\r\n", wait_ms=300)
+    assert writer.rewriter.is_installing
+    writer.write()
+    if recovers:
+        writer.write_until(writer.is_idle)
+    assert writer.restarted_count(0) == writer.count
+
+
+@pytest.mark.parametrize("stage", ["is_running", "installing_ms", "is_installing"])
+def test_the_aof_can_be_turned_off_and_on_at_any_stage(stage):
+    writer = rewriting_slowly()
+    writer.write_until(lambda: getattr(writer.rewriter, stage))
+    for value in (b"no", b"yes"):
+        assert writer.raw.send(b"CONFIG SET appendonly %b\r\n" % value, wait_ms=5) == b"+OK\r\n"
+        writer.write()
+    writer.write_until(writer.is_idle)
+    assert sum(name.startswith("appendonlydir/") for name in writer.disk.contents) == 3
+    assert writer.restarted_count() == writer.count
+
+
+def test_an_fsync_that_fails_after_the_aof_was_turned_off_refuses_no_write():
+    writer = Writer()
+    writer.disk.fault = "hanging-fsync"
+    writer.raw.take(1500)
+    assert writer.raw.send(b"CONFIG SET appendonly no\r\n") == b"+OK\r\n"
+    writer.disk.fault = "fsync-errors"
+    writer.raw.take(500)
+    writer.write()
+
+
+def test_files_without_a_manifest_are_neither_replayed_nor_overwritten():
+    writer = Writer()
+    writer.single.world.files.remove(MANIFEST)
+    before = dict(writer.disk.contents)
+    assert [writer.restarted_count(), writer.restarted_count()] == [0, 0]
+    assert {name: writer.disk.contents[name] for name in before} == before
