@@ -11,7 +11,7 @@ from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderErr
 from starling.cluster.node.persistence.aof_load import AofLoader
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.rdb import DISCARDED, RdbPersistence
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
@@ -166,6 +166,8 @@ class DataSet:
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
         """Implements DEBUG RELOAD. Returns an error message if the file cannot be saved or loaded."""
         host = self._host
+        if saves and host.replication.data_discarded:
+            return DISCARDED
         if saves and (failure := host.rdb.write()):
             return failure
         if saves and host.engine.is_mid_request():

@@ -23,6 +23,7 @@ fewer then refuses the full sync before it has dropped its own data.
 """
 _IN_PROGRESS = "ERR Background save already in progress"
 _FAILED = "ERR"
+DISCARDED = "ERR Can't save: this node has no complete dataset until its full sync ends"
 _STARTED = "Background saving started"
 _SCHEDULED = "Background saving scheduled"
 _REWRITING = (
@@ -60,6 +61,8 @@ class RdbPersistence:
         self._child_since_ms = 0
         self._child_dirty = 0
         self._flush_is_due = False
+        self._thread_snapshot: int | None = None
+        """The number of the snapshot that a thread is writing, or 0 if that has been cancelled."""
         self._failed_ms = 0
         self._saved_ms = world.now_ms()
         self.last_save_ms = world.unix_ms()
@@ -216,6 +219,8 @@ class RdbPersistence:
         """Implements SAVE. Returns an error message if writing fails or a background save is running."""
         if self._child is not None:
             return _IN_PROGRESS
+        if self._server.replication.data_discarded:
+            return DISCARDED
         self.saves += 1
         return self.write()
 
@@ -253,10 +258,50 @@ class RdbPersistence:
 
     def save_after_flush(self) -> None:
         """Performs any save that FLUSHALL left pending. A replica calls it after each batch of commands."""
-        if self._flush_is_due:
-            self._flush_is_due = False
-            if not self._server.replication.data_discarded:
-                self.write()
+        is_due, self._flush_is_due = self._flush_is_due, False
+        if not is_due or self._server.replication.data_discarded:
+            return
+        if not self._options.appendonly:
+            self.write()
+        elif self._thread_snapshot is None:
+            self._write_in_thread()  # A restart loads the AOF, so nobody has to wait for this file.
+        elif self._thread_snapshot != self.started_snapshots:
+            self.is_scheduled = True
+
+    def _write_in_thread(self) -> None:
+        """Saves a nearly empty dataset. Unlike a child, this does not make the next SAVE or BGSAVE fail."""
+        files, name, dirty = self._world.files, self._options.dbfilename, self._server.dirty
+        temporary, data = f"temp-flushed-{name}", b"".join(self.snapshot())
+
+        def written(error: Exception | None) -> None:
+            number, self._thread_snapshot = self._thread_snapshot, None
+            try:
+                if error is not None:
+                    raise error
+                if number != self.started_snapshots:
+                    files.remove(temporary)
+                    return
+                self.replace_file(temporary, name)
+            except RESOURCE_ERRORS as failure:
+                self._log("warning", f"Write error saving DB on disk: {error_text(failure)}")
+                return
+            self._saved(min(dirty, self._server.dirty), self.started_snapshots)
+            self._log("notice", "DB saved on disk")
+
+        self._world.in_background(partial(files.write_atomically, temporary, data), written)
+        self._thread_snapshot = self.started_snapshots = self.started_snapshots + 1
+
+    def replace_file(self, temporary: str, name: str) -> None:
+        """Makes an fsynced file the RDB file. Until a thread has fsynced the directory, a power cut may
+        bring back the previous one. Raises OSError.
+        """
+
+        def synced(error: Exception | None) -> None:
+            if error is not None:
+                self._log("warning", f"Failed to fsync the directory of {name}: {error_text(error)}")
+
+        self._world.files.rename(temporary, name, durable=False)
+        self._world.in_background(partial(self._world.files.sync_folder, "."), synced)
 
     def request_bgsave(self, *, may_wait: bool, is_nested: bool) -> str:
         """Implements BGSAVE and returns the reply text; an error starts with "ERR". `may_wait` is the
@@ -265,6 +310,8 @@ class RdbPersistence:
         """
         if self._child is not None:
             return _IN_PROGRESS
+        if self._server.replication.data_discarded:
+            return DISCARDED
         if self.is_rewriting() or is_nested:
             if not may_wait and not is_nested:
                 return _REWRITING
@@ -345,7 +392,9 @@ class RdbPersistence:
         self._record_status(ok=True)
 
     def _may_fork(self) -> bool:
-        return not self.is_busy and (self.last_ok or self._world.now_ms() - self._failed_ms >= _RETRY_MS)
+        if self.is_busy or self._server.replication.data_discarded:
+            return False
+        return self.last_ok or self._world.now_ms() - self._failed_ms >= _RETRY_MS
 
     def save_soon(self) -> None:
         """Starts a background save for imported keys, unless it must wait. The caller then tries again."""
@@ -359,7 +408,7 @@ class RdbPersistence:
         """
         while self._idle_calls and not self.is_busy:
             self._idle_calls.pop(0)()
-        if not self._may_fork() or self._server.replication.data_discarded:
+        if not self._may_fork():
             return
         # Only a save shows that a sick node has recovered, and no save point may ever be reached.
         if self.is_scheduled or (self._server.save_failed and self._options.cluster_sick_failover):
@@ -376,6 +425,8 @@ class RdbPersistence:
 
     def stop(self) -> None:
         """Kills a running background save."""
+        if self._thread_snapshot:
+            self._thread_snapshot = 0
         if self._child is not None:
             self._log("warning", "There is a child saving an .rdb. Killing it!")
             self._child.kill()

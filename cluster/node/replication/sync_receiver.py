@@ -44,6 +44,12 @@ not been loaded yet.
 """
 
 
+class NodesConfSaver(Protocol):
+    """The part of CoreDriver that reports when nodes.conf is on disk."""
+
+    def when_saved(self, action: Callable[[], None]) -> None: ...
+
+
 class ReceiverHost(Protocol):
     """The components of the server node (ServerNode) that a replica needs to receive a full sync."""
 
@@ -55,6 +61,9 @@ class ReceiverHost(Protocol):
     replication: Replication
     rdb: RdbPersistence
     loading: Loading
+
+    @property
+    def driver(self) -> NodesConfSaver | None: ...
 
 
 SyncCallback = Callable[[dict[bytes, bytes], LoadError | CorruptFile | None], None]
@@ -103,7 +112,7 @@ class FileReceiver:
         self._name = f"temp-{host.world.unix_ms() // 1000}.{host.world.pid}.rdb"
         # A file left by a failed attempt would be appended to, and its older snapshot would be loaded.
         host.world.files.remove(self._name)
-        self._file: AppendFile | None = host.world.open_append(self._name)
+        self._file: AppendFile | None = host.world.open_append(self._name, durable=False)
         self._footer = FooterCheck(checksum=host.server.verifies_checksums)
         self._scan: FileReader | None = FileReader(
             len(host.server.databases), checksum=False, skips_values=True
@@ -149,9 +158,15 @@ class FileReceiver:
             self._remove()
             self._done({}, error)
             return
-        self._file.sync_soon(
-            lambda failure: self._host.server.runner.when_idle(lambda: self._synced(failure))
-        )
+        self._file.sync_soon(self._await_role)
+
+    def _await_role(self, failure: str) -> None:
+        """Waits for nodes.conf, so that a power cut cannot leave the new data beside this node's old role."""
+        proceed = partial(self._host.server.runner.when_idle, partial(self._synced, failure))
+        if self._host.driver is None:
+            proceed()
+        else:
+            self._host.driver.when_saved(proceed)
 
     def abandon(self) -> None:
         self._is_abandoned = True
@@ -181,7 +196,7 @@ class FileReceiver:
             assert self._file is not None
             self._file.close()
             self._file = None
-            host.world.files.rename(self._name, name)
+            host.rdb.replace_file(self._name, name)
         except RESOURCE_ERRORS as error:
             host.log(
                 "warning",

@@ -5,6 +5,7 @@ import pytest
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import SimCluster
+from tests.cluster.node.persistence.writer import Writer
 from tests.cluster.node.single import PORT, SingleNode
 
 
@@ -155,3 +156,47 @@ def test_a_flushall_replayed_from_the_aof_does_not_save() -> None:
     single.start()
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
     assert single.disk.contents["dump.rdb"] == saved
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [
+        b"SAVE",
+        b"BGSAVE",
+        b"DEBUG RELOAD",
+        b"BGREWRITEAOF",
+        b"CONFIG SET appendonly no\r\nCONFIG SET appendonly yes",
+        b"SHUTDOWN SAVE",
+    ],
+)
+def test_discarded_data_replaces_no_file(commands):
+    writer = Writer(enable_debug_command="yes", save="1 0")
+    writer.raw.send(b"SAVE\r\nREPLICAOF 10.0.0.2 7000\r\n")
+    saved, node = writer.disk.contents["dump.rdb"], writer.single.node
+    node.server.drop_all_keys()
+    node.replication.discard_data()
+    writer.raw.send(commands + b"\r\n", wait_ms=2000)
+    assert writer.disk.contents["dump.rdb"] == saved
+    assert writer.restarted_count() == 1
+
+
+@pytest.mark.parametrize("saves_again", [False, True])
+def test_flushall_empties_the_rdb_file_in_the_background_and_overtakes_no_save(saves_again):
+    writer = Writer(save="3600 1")
+    writer.raw.send(b"SET first-key 1\r\nSAVE\r\n")
+    writer.disk.fault = "hanging-fsync"
+    assert writer.raw.send(b"FLUSHALL\r\nSET later-key 1\r\n") == b"+OK\r\n" * 2
+    writer.disk.fault = None
+    if saves_again:
+        writer.single.node.rdb.save()
+    writer.raw.take(200)
+    saved = writer.disk.contents["dump.rdb"]
+    assert (b"first-key" in saved, b"later-key" in saved) == (False, saves_again)
+
+
+def test_a_clock_that_goes_back_puts_off_no_save_point(monkeypatch):
+    writer = Writer(save="1 1")
+    unix_ms = writer.single.world.unix_ms
+    monkeypatch.setattr(writer.single.world, "unix_ms", lambda: unix_ms() - 60_000)
+    writer.raw.take(1500)
+    assert "dump.rdb" in writer.disk.contents
