@@ -17,6 +17,8 @@ FSYNC_STALL_MIN_MS = 5000
 """A working disk can take seconds for an fsync, however short the node timeout is."""
 CHILD_STALL_MIN_MS = 60_000
 """A child reports no progress during its final fsync, which may have to write gigabytes."""
+STALL_CHECKS = 3
+"""How many checks in a row must see a stall. A long command keeps threads and children from reporting."""
 
 
 class HealthHost(Protocol):
@@ -35,8 +37,11 @@ class HealthCheck:
 
     def __init__(self, node: HealthHost) -> None:
         self._node = node
+        self._stalled_checks = 0
         self.config_error: Callable[[], str] = lambda: ""
         """Returns why nodes.conf cannot be written, or ""."""
+        self.config_pending_ms: Callable[[], int] = lambda: 0
+        """Returns how long the save of nodes.conf, which takes two fsyncs, has been running."""
         self.on_changed: Callable[[], None] = lambda: None
 
     def tick(self) -> None:
@@ -49,7 +54,8 @@ class HealthCheck:
 
     def _diagnose(self) -> tuple[NodeHealth, str]:
         node, server = self._node, self._node.server
-        timeout_ms = server.options.cluster_node_timeout
+        stall = self._stall()
+        self._stalled_checks = self._stalled_checks + 1 if stall else 0
         if node.stuck_scripts.is_stuck:
             return NodeHealth.SCRIPT_STUCK, "a script has run for longer than cluster-script-timeout-ms"
         if server.replication.has_partial_writes:
@@ -60,8 +66,18 @@ class HealthCheck:
             return NodeHealth.SAVE_FAILED, f"the last BGSAVE failed ({node.rdb.last_error})"
         if error := self.config_error():
             return NodeHealth.CONFIG_UNSAVED, f"the cluster config file cannot be written ({error})"
-        if node.aof.sync_pending_ms > max(FSYNC_STALL_MIN_MS, timeout_ms):
-            return NodeHealth.DISK_STALLED, "an fsync of the AOF does not return"
-        if node.rdb.is_busy and node.rdb.children.silent_ms > max(CHILD_STALL_MIN_MS, timeout_ms):
-            return NodeHealth.DISK_STALLED, "a BGSAVE or AOF rewrite makes no progress"
+        if self._stalled_checks >= STALL_CHECKS:
+            return NodeHealth.DISK_STALLED, stall
         return NodeHealth.OK, ""
+
+    def _stall(self) -> str:
+        """Describes the work that has waited too long for the disk, or returns ""."""
+        node, timeout_ms = self._node, self._node.server.options.cluster_node_timeout
+        if node.aof.sync_pending_ms > max(FSYNC_STALL_MIN_MS, timeout_ms):
+            return "an fsync of the AOF does not return"
+        if self.config_pending_ms() > 2 * max(FSYNC_STALL_MIN_MS, timeout_ms):
+            return "an fsync of the cluster config file does not return"
+        silent_ms = node.aof_rewriter.installing_ms or node.rdb.children.silent_ms
+        if node.rdb.is_busy and silent_ms > max(CHILD_STALL_MIN_MS, timeout_ms):
+            return "a BGSAVE or AOF rewrite makes no progress"
+        return ""
