@@ -70,7 +70,9 @@ class Diagnosis:
                 yield f"{replica.name} cannot sync: {cause.text}"
         for primary in self._owners:
             if self._reports.get(primary.id, {}).get("write_acks_status") == "noreplicas":
-                away = self._down_replicas(primary)
+                shard = (each for each in self._status.members if each.shard and each.shard == primary.shard)
+                # A replaced primary is no replica until it returns.
+                away = self._down_replicas(primary) or [each for each in shard if each.id in self._down]
                 advice = (
                     f"start {_names(away)} again or add a node" if away else "too few replicas are in sync"
                 )

@@ -182,3 +182,18 @@ def test_each_remedy_for_a_disk_brings_writes_back(starling, kind, fault, part):
     cluster.write()
     still_hangs = cluster.owner().disk.fault == "hanging-fsync"
     assert still_hangs or not status_of(starling, cluster)["problems"]
+
+
+def test_resuming_the_named_replica_ends_an_outage(starling):
+    shard = Shard(cluster_write_acks="1")
+    shard.write()
+    shard.replica.world.pause()
+    shard.primary.crash()
+    shard.run(4 * TIMEOUT_MS)
+    assert at(shard.replica) in remedy(starling, shard, "Resume")["action"]
+    shard.replica.world.resume()
+    shard.until(lambda: shard.replica.node.core.me.owned, 10_000)
+    shard.run(3 * TIMEOUT_MS)
+    assert f"start {at(shard.primary)} again" in starling(shard, f"status {at(shard.replica)}").out
+    shard.primary.start()
+    assert_solved(starling, shard)
