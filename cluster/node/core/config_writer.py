@@ -1,7 +1,7 @@
 """Writes nodes.conf without making the event loop wait for an fsync.
 
-nodes.conf is only ever replaced by an fsynced file, on a thread, so a power cut leaves a whole version. Each
-version first goes to `nodes.conf.recent` without an fsync, which is enough to survive a killed process.
+nodes.conf is only ever replaced by an fsynced file, on a thread, so a power cut leaves a whole version. A
+change first goes to `nodes.conf.recent` without an fsync, which is enough to survive a killed process.
 """
 
 from __future__ import annotations
@@ -57,14 +57,14 @@ class ConfigWriter:
     def is_durable(self) -> bool:
         return self.saved >= self.required
 
-    def write(self, text: str, *, durable: bool) -> None:
+    def write(self, text: str, *, durable: bool, skips_recent: bool) -> None:
         """Records a version. This may run in a signal handler, so a timer starts the thread."""
         self.written += 1
         required, self.required = self.required, self.written
         self._data = add_version(text, Version(self._run_id, self.written, self.saved))
         try:
             # The file of the previous process may be the only one with what we have loaded.
-            if self.saved:
+            if self.saved and not skips_recent:
                 self._world.files.replace(self._name + RECENT_SUFFIX, self._data, durable=False)
                 self.required = self.written if durable else required
         except RESOURCE_ERRORS:

@@ -54,6 +54,7 @@ class StateFiles:
         """Why nodes.conf cannot be written, or ""."""
         self._written: OwnState | None = None
         self._saving: OwnState | None = None
+        self._member_ids: tuple[str, ...] = ()
         self._on_disk: OwnState | None = None
         self._held: deque[tuple[int, Send]] = deque(maxlen=HELD_MESSAGES_MAX)
         self._waiting: deque[tuple[int, Callable[[], None]]] = deque()
@@ -72,8 +73,11 @@ class StateFiles:
 
     def persist(self, effect: Persist) -> None:
         try:
-            self._written = own_state(self._core)
-            self.writer.write(effect.text, durable=effect.durable)
+            before, self._written = self._written, own_state(self._core)
+            members, self._member_ids = self._member_ids, self._core.member_ids
+            # A vote waits for the fsync anyway, and any write would block on a frozen filesystem.
+            is_only_promise = effect.durable and (before, members) == (self._written, self._member_ids)
+            self.writer.write(effect.text, durable=effect.durable, skips_recent=is_only_promise)
         except Exception:
             self._host.fatal("Fatal: can't update cluster config file.")
             raise

@@ -204,4 +204,7 @@ class DataProof:
             if self._may_have_proof and not is_complete:
                 self._acks.remove()
         self._may_have_proof = is_complete or (self._may_have_proof and not self._writer.is_durable)
-        self._replication.has_outdated_proof = self._may_have_proof and not is_complete
+        if self._replication.has_outdated_proof != (self._may_have_proof and not is_complete):
+            self._replication.has_outdated_proof ^= True
+            # The primary has ignored our acks meanwhile, and does not ask again.
+            self._world.call_at(self._world.now_ms(), self._replication.on_synced)

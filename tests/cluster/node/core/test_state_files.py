@@ -24,7 +24,7 @@ def has_successor(cluster):
 
 
 @pytest.mark.parametrize("kind", [Unsharded, sharded])
-@pytest.mark.parametrize("fault", ["hanging-fsync", "read-only"])
+@pytest.mark.parametrize("fault", ["hanging", "read-only"])
 def test_service_goes_on_while_no_node_can_save(kind, fault):
     cluster = kind(cluster_sick_failover="yes")
     cluster.run(2000)
@@ -108,6 +108,16 @@ def test_a_failover_that_a_power_cut_erases_on_one_side_needs_no_operator(acks):
         cluster.run(1000)
         cluster.assert_nothing_lost()
         cluster.write()
+
+
+def test_writes_resume_as_soon_as_the_replicas_have_withdrawn_their_proofs():
+    cluster = Unsharded(**AOF)
+    cluster.write()
+    cluster.run(1000)
+    set_fault(cluster.replicas, "slow", 100)
+    for host in cluster.replicas:
+        assert host.call("CONFIG", "SET", "appendfsync", "no") == b"OK"
+    cluster.write()
 
 
 def test_no_write_without_fsync_is_acknowledged_while_the_disk_has_a_proof():
