@@ -24,7 +24,8 @@ from starling.cluster.node.os.poller import Poller
 from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.world import Endpoint, PortKind
 
-HANDSHAKE_S = 30.0
+HANDSHAKE_S = 60.0
+"""A client that opens thousands of connections may send all its ClientHellos before it reads an answer."""
 HANDSHAKES_MAX = 512
 STALLED_S = 1.0
 """While handshakes are timing out, one of this age is aborted for a connection that waits."""
