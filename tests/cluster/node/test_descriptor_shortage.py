@@ -27,12 +27,12 @@ LIMIT = 128
 PROGRAM = f"""
 import os, resource, sys
 resource.setrlimit(resource.RLIMIT_NOFILE, ({LIMIT}, {LIMIT}))
-from starling.cluster.node.os import append
-sync_data = append.sync_data
+from starling.cluster.node.os import file_calls
+sync_data = file_calls.sync_data
 def logged(descriptor):
     sync_data(descriptor)
     os.write(1, b"fdatasync of %d bytes\\n" % os.fstat(descriptor).st_size)
-append.sync_data = logged
+file_calls.sync_data = logged
 from starling.cluster.node.process import main
 sys.exit(main(sys.argv[1:]))
 """
