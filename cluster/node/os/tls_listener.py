@@ -117,7 +117,8 @@ class TlsListener:
 
     def _accepted(self, sock: socket.socket, peer_name: object) -> None:
         if self.waiting_count >= WAITING_MAX:
-            self.drop(next(iter(max(self.silent, self.queued, key=len))))
+            larger = max(self.silent, self.queued, key=len)
+            self.drop(next(iter(larger)))
             self._rejected()
         waiting = _Waiting(self, sock, peer_name, self._loop.time())
         self._advance_within(SILENT_S)

@@ -7,31 +7,16 @@ from typing import Protocol
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.registry import Clients
-from starling.cluster.node.persistence.loading import Loading
-from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.replication.failover import CoordinatedFailover
-from starling.cluster.node.runtime.log import Log
-from starling.cluster.node.world import World
-from starling.cluster.replication.replication import Replication
-from starling.cluster.server.server import Server
-from starling.cluster.spec.options import ServerOptions
-from starling.cluster.store.clock import Clock
+from starling.cluster.node.replication.sync_receiver import ReceiverHost
 
 
-class ReplicaHost(Protocol):
+class ReplicaHost(ReceiverHost, Protocol):
     """The parts of ServerNode that the connections to its primary and from its replicas need."""
 
-    world: World
-    log: Log
-    options: ServerOptions
-    clock: Clock
-    server: Server
     engine: Engine
     write_acks: WriteAcks
-    replication: Replication
     clients: Clients
-    rdb: RdbPersistence
-    loading: Loading
     failover: CoordinatedFailover
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
