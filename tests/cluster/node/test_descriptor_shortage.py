@@ -228,7 +228,9 @@ def test_a_node_flooded_with_clients_can_join_replicate_and_be_promoted(stack, t
     replica.call("CLUSTER FAILOVER")
     until("the promotion", lambda: replica.info()["role"] == "master")
     assert replica.call("GET key") == b"value"
-    assert "myself,master" in (replica.folder / "nodes.conf").read_text()
+    until(
+        "the promotion in nodes.conf", lambda: "myself,master" in (replica.folder / "nodes.conf").read_text()
+    )
     replica.check_log()
     target = Starved(stack, tmp_path / "target", "--cluster-enabled", "yes")
     target.call("CLUSTER ADDSLOTSRANGE 0 16383")
