@@ -7,13 +7,16 @@ import signal
 import time
 from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import psutil
+from redis.backoff import ConstantBackoff
+from redis.retry import Retry
 
 from starling.testing import Cluster, Node
-from starling.tools.admin.client import ServerError
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.common.waiting import when_loaded
+from starling.tools.admin.members.form import own_view
 from starling.tools.admin.nodes.replicas import in_sync_replicas
 from starling.tools.testing.writes import Writes
 from starling.tools.up.node_dir import NodeDir
@@ -22,13 +25,19 @@ from tests.support.waiting import until
 
 TIMEOUT_S = 120.0
 SHAPES = {"unsharded": {"unsharded": True}, "sharded": {"managed": True, "replicas": 1}}
-_DIRECTIVES = {"appendonly": "yes", "appendfsync": "always", "cluster-write-acks": 1}
+_DIRECTIVES = {
+    "appendonly": "yes",
+    "appendfsync": "always",
+    "cluster-write-acks": 1,
+    "enable-debug-command": "yes",
+}
 _OLD_DATA = {f"{{{number % 50}}}:{number}": b"%d," % number * 50 for number in range(1000)}
 """Written before the first cut. It also makes saves and syncs last long enough to be interrupted."""
 
 
 def suspend(pids: Collection[int]) -> None:
     """Stops these nodes and their children. Each node leads a process group."""
+    until("the process groups", lambda: all(os.getpgid(pid) == pid for pid in pids))
     for pid in pids:
         os.killpg(pid, signal.SIGSTOP)
     # A signal takes effect only after a running fsync.
@@ -97,7 +106,7 @@ class PoweredCluster(Cluster):
         self._off += running
 
     def power_on(self, *nodes: Node) -> None:
-        """Starts those of the nodes that are off."""
+        """Starts those of the nodes that are off, without waiting for them."""
         starting = [node for node in nodes if node in self._off]
         self._kill(starting)
         for node in starting:
@@ -105,8 +114,6 @@ class PoweredCluster(Cluster):
             self._off.remove(node)
             self.event_log.note(f"power on {node}")
             node.start()
-        for node in starting:
-            node.wait_until_serving()
 
     @contextmanager
     def until_logged(self, text: str, timeout_s: float = TIMEOUT_S) -> Iterator[list[Node]]:
@@ -128,8 +135,11 @@ class PoweredCluster(Cluster):
     def surviving(self) -> Iterator[None]:
         """Runs a block under writers, powers all nodes on, and checks that the cluster has lost nothing."""
         self.event_log.begin()
+        # With redis-py's own backoff, a writer would miss the first seconds after a failover.
+        connect = partial(self.cluster_client, socket_timeout=0.5, retry=Retry(ConstantBackoff(0.05), 1))
+        shards = [own_view(node.admin).slots for node in self.primaries()]
         try:
-            with self.writes(0.003) as writes:
+            with Writes(connect, shards, partial(self.wait_ok, TIMEOUT_S), 0.003) as writes:
                 yield
                 self.power_on(*self.nodes)
                 assert self._node_ids() == self._ids, "a node has a new id"
@@ -140,17 +150,9 @@ class PoweredCluster(Cluster):
             raise
 
     def _node_ids(self) -> list[str]:
-        found: list[str] = []
-
-        def missing() -> str:
-            try:
-                found[:] = [node.admin.text("CLUSTER", "MYID") for node in self.nodes]
-            except ServerError as error:
-                return str(error)
-            return ""
-
-        wait_until("the node ids", missing, TIMEOUT_S)
-        return found
+        for node in self.nodes:
+            node.wait_until_serving()
+        return [when_loaded(partial(node.admin.text, "CLUSTER", "MYID")) for node in self.nodes]
 
     def _wait_for_all_copies(self) -> None:
         self.wait_ok(TIMEOUT_S)
@@ -174,6 +176,11 @@ class PoweredCluster(Cluster):
         self._earlier_writes = writes
         with closing(self.cluster_client()) as client:
             assert client.mget_nonatomic(list(_OLD_DATA)) == list(_OLD_DATA.values()), "lost old keys"
+        until("the replicas to equal their primaries", self._are_copies_equal)
         for node in self.nodes:
             until(f"the users on {node}", lambda one=node: self.users <= set(one.admin.call("ACL", "USERS")))
             assert "Unhandled error in" not in self._dir(node).log.read_text(), f"see the log of {node}"
+
+    def _are_copies_equal(self) -> bool:
+        digests = [node.admin.call("DEBUG", "DIGEST") for node in self.nodes]
+        return all(digests.count(each) == self.options.replicas + 1 for each in digests)

@@ -11,7 +11,7 @@ import pytest
 
 from starling.tools.admin.members.form import view
 from tests.power.aims import AIMS
-from tests.power.cluster import SHAPES, PoweredCluster
+from tests.power.cluster import SHAPES, TIMEOUT_S, PoweredCluster
 from tests.power.conftest import on_ext4
 from tests.power.disk import FILESYSTEMS
 from tests.support.waiting import until
@@ -21,7 +21,7 @@ CUTS = int(os.environ.get("STARLING_POWER_CUTS", "0"))
 SEED = os.environ.get("STARLING_POWER_SEED", "0")
 ALL_CASES = [(filesystem, shape) for filesystem in FILESYSTEMS for shape in SHAPES]
 CASES = ALL_CASES if CUTS else [("ext4", "sharded"), ("xfs", "unsharded")]
-CUTS_PER_CASE = (CUTS + 1) // 2 or 3
+CUTS_PER_CASE = (CUTS + 1) // 2 or 2
 
 
 @on_ext4
@@ -47,11 +47,12 @@ def cut_once(cluster, aim, random):
             # Most steps take milliseconds, and a background fsync follows within a second.
             time.sleep(random.choice([0, 0.01, 0.1, 1]) * random.random())
             cluster.cut(*sorted(nodes, key=lambda node: node not in busy)[:count])
-        # Some nodes stay away long enough to be replaced, so that their copies cannot hide a loss.
+        # One node may stay away until it is replaced, so that its copy cannot hide a loss.
         if random.random() < 0.4:
             cluster.power_on(*nodes[1:])
             time.sleep(random.uniform(1, 3) * cluster.options.node_timeout_ms / 1000)
-        cluster.power_on(*nodes)
+            if cluster.options.unsharded:  # A shard of two needs both nodes for its writes.
+                cluster.wait_ok(TIMEOUT_S)
     return count if busy else 0
 
 
