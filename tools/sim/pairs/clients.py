@@ -75,10 +75,10 @@ class ShardClients:
 
     def _read(self, host: SimHost, process: SimProcess) -> None:
         client = Client((host.host, PORT), timeout_s=REPLY_S)
-        client.setup = [["READONLY"]]
         while True:
             with suppress(AdminError):
-                self._check(host, client.call("MGET", *self._keys))
+                # READONLY is sent each time, because a busy node refuses it.
+                self._check(host, client.call_all([["READONLY"], ["MGET", *self._keys]])[1])
                 if host in self.primaries():
                     self._served_ms["reads"].append(self._simulation.now_ms)
             process.sleep(self._pause_ms / 1000)
