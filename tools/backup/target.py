@@ -46,14 +46,15 @@ class Target:
         self.string_limit = request_limit(clients, ["proto-max-bulk-len"])
         self.request_limit, self.reply_limit = request_limit(clients), reply_limit(clients)
         self.may_compress_lists = any(config(client, "list-compress-depth") != "0" for client in clients)
-        self._clock_ahead_ms = 0
+        # The monotonic clock is the base, because a jump of our wall clock would drop live keys.
+        self._clock_ahead_ms = (time.time_ns() - time.monotonic_ns()) // 1_000_000
         with suppress(ServerError):
             seconds, microseconds = map(int, clients[0].call("TIME"))
-            self._clock_ahead_ms = seconds * 1000 + microseconds // 1000 - self.now_ms()
+            self._clock_ahead_ms += seconds * 1000 + microseconds // 1000 - self.now_ms()
 
     def now_ms(self) -> int:
         """Returns the time on the target's clock, which decides whether a key has expired."""
-        return time.time_ns() // 1_000_000 + self._clock_ahead_ms
+        return time.monotonic_ns() // 1_000_000 + self._clock_ahead_ms
 
     def primaries(self, layout: Layout | None = None) -> list[Client]:
         """Returns the connections to the reachable primaries, including those without slots.

@@ -177,6 +177,13 @@ def test_keys_and_fields_that_expire_before_or_during_the_restore(server, starli
     assert target.call("HGETALL", "hash") == [b"c", b"3"]
 
 
+def test_a_jump_of_the_local_clock_drops_no_key(server, starling, tmp_path, monkeypatch):
+    target, path = server(), write_rdb(tmp_path / "a.rdb", (0, b"key", b"value", FAR_MS))
+    before(monkeypatch, Passes, "write", lambda: monkeypatch.setattr(time, "time_ns", lambda: FAR_MS * 10**7))
+    starling("restore", at(target.port), path, "--yes")
+    assert target.call("GET", "key") == b"value"
+
+
 def test_field_ttls_are_refused_for_a_target_without_them(server, starling, tmp_path):
     record = HashRecord({b"a": b"1"}, expiries={b"a": FAR_MS})
     target, path = server(), write_rdb(tmp_path / "a.rdb", (0, b"first", b"1"), (0, b"hash", record))
