@@ -4,21 +4,24 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 from contextlib import closing
 
 import pytest
 
+from starling.cluster.core.nodes_format import parse
 from starling.testing import Server
 from starling.tools.admin.client import config, info, show
 from starling.tools.cli import main
 from starling.tools.importing.run import Import
-from starling.tools.up.layout import read_layout
+from starling.tools.up.layout import Layout, read_layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.node_dir import NodeDir, running_nodes
 from starling.tools.up.ports import free_port
 from starling.tools.up.resize_state import ResizeState, delete_resize_state, read_resize_state
 from tests.power.cluster import PoweredCluster, suspend
 from tests.power.conftest import on_ext4
+from tests.support.process import PROGRAM
 from tests.support.waiting import until
 
 
@@ -34,6 +37,30 @@ def kill_nodes(folder):
     for node_dir in running_nodes(folder):
         os.killpg(node_dir.pid(), signal.SIGKILL)
     until("the nodes to exit", lambda: not running_nodes(folder))
+
+
+def power_cycle(disk, folder):
+    suspend([node_dir.pid() for node_dir in running_nodes(folder)])
+    disk.cut()
+    kill_nodes(folder)
+    disk.power_on()
+
+
+@on_ext4
+def test_a_new_cluster_does_not_depend_on_background_saves(disk):
+    postponed = "import starling.cluster.node.core.config_writer as writer; writer.SYNC_DELAY_MS *= 10_000"
+    command = (sys.executable, "-c", f"{postponed}; {PROGRAM}")
+    try:
+        with closing(LocalCluster(disk.path, Layout(free_port(3), 3, 0, {}), command)) as local:
+            local.up()
+        power_cycle(disk, disk.path)
+        for node_dir in local.node_dirs:
+            local.processes[node_dir.port].wait()
+        for node_dir in local.node_dirs:
+            saved = parse((node_dir.folder / "nodes.conf").read_text())
+            assert [bool(peer.claims) for peer in saved.peers] == [True] * 3
+    finally:
+        kill_nodes(disk.path)
 
 
 @on_ext4
@@ -55,10 +82,7 @@ def test_up_restarts_a_resized_cluster_with_its_secrets_and_certificates(disk, m
         monkeypatch.delenv("STARLING_REQUIREPASS")
         assert main([*up, "--primaries", "4"]) == 0
         before = state()
-        suspend([node_dir.pid() for node_dir in running_nodes(folder)])
-        disk.cut()
-        kill_nodes(folder)
-        disk.power_on()
+        power_cycle(disk, folder)
         assert main(up) == 0
         assert state() == before
     finally:

@@ -17,6 +17,7 @@ from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, UnreachableError
 from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
 from starling.tools.admin.members.form import form, own_view, view, wait_until_healthy
+from starling.tools.admin.members.saving import save_views
 from starling.tools.admin.migration.plan import assign_roles
 from starling.tools.admin.nodes.topology import Member
 from starling.tools.durable_files import sync_folder
@@ -309,6 +310,7 @@ class LocalCluster:
         self.save_layout()
 
     def save_layout(self) -> None:
+        save_views(self.clients.values())  # The next start expects the cluster that the file describes.
         write_layout(self.folder, self.layout)
 
     def set_size(self, primaries: int, replicas: int) -> None:
