@@ -20,6 +20,7 @@ from starling.tools.admin.client import (
 )
 from starling.tools.admin.common.refusals import Refusal, not_a_cluster_node
 from starling.tools.admin.common.waiting import WaitTimeoutError, loaded_cluster_text, wait_until, when_loaded
+from starling.tools.admin.members.saving import save_views
 from starling.tools.admin.migration.plan import Assignment
 from starling.tools.admin.nodes.link_errors import explain_link
 from starling.tools.admin.nodes.topology import Member, known_ids, parse_nodes
@@ -98,6 +99,7 @@ def form(
         timeout_s,
         report,
     )
+    save_views(clients.values())
 
 
 def _prepare(client: Client, one: Assignment, epoch: int) -> None:

@@ -12,6 +12,7 @@ from starling.tools.admin.common.refusals import Refusal, ignoring
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.waiting import wait_until, when_loaded
 from starling.tools.admin.members.form import bus_port_of, require_empty, resolve, view, wait_until_met
+from starling.tools.admin.members.saving import save_views
 from starling.tools.admin.migration.migrations import cluster_migrations
 from starling.tools.admin.nodes.keyspace import database_sizes
 from starling.tools.admin.nodes.topology import Cluster, Member, known_ids
@@ -58,6 +59,7 @@ def add_node(
             _WAIT_S,
             report,
         )
+    save_views(clients)
     return node_id
 
 
@@ -170,6 +172,7 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
         # Retry, because a replica that has just changed primary may still be loading data.
         forget = partial(_forget, cluster.client(other), member.id)
         wait_until(f"{other.title} to forget it", forget, _WAIT_S, report)
+    save_views(map(cluster.client, others))
     if member.id in cluster.absent:  # Another node may be using its address by now.
         report(f"{member.title} could not be reset; delete its nodes.conf to reuse it as a new node")
         return
