@@ -234,6 +234,7 @@ class ServerNode:
             self.driver.wait_for_data()
             driver = self.core_host.driver = self.driver
             self.health.config_error, self.health.on_changed = lambda: driver.save_error, driver.tick
+            self.health.config_pending_ms = lambda: driver.save_pending_ms
             self.data_proof = DataProof(world, log, self.server, self.aof, self.aof_rewriter, driver)
 
     def _build_standalone_port(self) -> None:

@@ -83,6 +83,9 @@ class QuietHost:
         self._clock = clock
         self.measure: Callable[[], Allocated] = lambda: NOTHING
 
+    def when_config_saved(self, done) -> None:
+        done("")
+
     def log(self, level: str, text: str) -> None:
         self.lines.append((level, text))
 

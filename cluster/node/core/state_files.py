@@ -86,7 +86,7 @@ class StateFiles:
 
     def send(self, effect: Send) -> None:
         if not self.writer.is_durable:
-            message = self._on_disk and sendable(self._core, self._on_disk, effect.message)
+            message = sendable(self._core, self._on_disk, effect.message) if self._on_disk else None
             if message is None:
                 self._held.append((self.writer.required, effect))
                 return

@@ -35,6 +35,8 @@ class DataArchiver:
 
     def set_aside(self, old_id: str) -> str:
         """Leaves the node without keys, in memory and in its data files. Returns the reason if that fails."""
+        if self.aof_rewriter.is_installing:
+            return "an AOF rewrite is being installed"
         try:
             if self.server.stored_count() and self._data_files(""):
                 folder = self._claim_folder(old_id)
@@ -71,6 +73,7 @@ class DataArchiver:
 
     def _move_files(self, folder: str) -> None:
         self.rdb.stop()
+        self.aof.flush_and_sync()
         self.aof_rewriter.switch_off()
         # A file that is already there is the original, moved before a crash. Its successor has nothing new.
         moved = self._data_files(f"{folder}/")
