@@ -228,6 +228,7 @@ class Dispatch(Components):
                 return self._epochs.bump()
             case SetConfigEpoch():
                 self._epochs.assign(command.epoch)
+                self.save(durable=True)
             case SaveConfig():
                 self.save(durable=True)
             case ConfigSaved():
@@ -286,6 +287,7 @@ class Dispatch(Components):
         match command:
             case AddSlots():
                 self._slots.add(command.slots)
+                self.save(durable=True)  # No other node would give these slots back after a power cut.
                 self._agreement.note_override()
             case DelSlots():
                 self._slots.delete(command.slots)

@@ -389,7 +389,7 @@ class Membership:
         if self.merge(fact, source.host):
             # Save before the other node relies on it. A node that restarted without any member would stay
             # alone.
-            self._state.save(now=True)
+            self._state.save(now=True, durable=len(self._state.members) == 1)
             member = self._state.peers[fact.node_id]
             self._gossip.spread(member.member_fact(), (fact.node_id,))
         if self._listener.merge_claim(message.claim):
