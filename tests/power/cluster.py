@@ -49,7 +49,10 @@ def _family(pid: int) -> list[psutil.Process]:
 
 
 def _has_stopped(process: psutil.Process) -> bool:
-    return process.status() in (psutil.STATUS_STOPPED, psutil.STATUS_ZOMBIE)
+    try:
+        return process.status() in (psutil.STATUS_STOPPED, psutil.STATUS_ZOMBIE)
+    except psutil.NoSuchProcess:
+        return True
 
 
 class PoweredCluster(Cluster):
