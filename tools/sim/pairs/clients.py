@@ -74,7 +74,8 @@ class ShardClients:
             process.sleep(self._pause_ms / 1000)
 
     def _read(self, host: SimHost, process: SimProcess) -> None:
-        client = Client((host.host, PORT), timeout_s=REPLY_S)
+        # One held reply must not hide for a whole node timeout that later reads are answered.
+        client = Client((host.host, PORT), timeout_s=min(REPLY_S, self._plan.timeout_ms / 2000))
         while True:
             with suppress(AdminError):
                 # READONLY is sent each time, because a busy node refuses it.
