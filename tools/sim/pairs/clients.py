@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 
-from starling.tools.admin.client import AdminError, Client
+from starling.tools.admin.client import AdminError, Client, ServerError
 from starling.tools.sim.history.clients import CLIENT_HOST, REPLY_S, HistoryClient, keys_of
 from starling.tools.sim.history.state import RunState, core_of
 from starling.tools.sim.nodes.cluster import PORT, SimHost
@@ -32,6 +32,11 @@ return redis.call('INCR', KEYS[3])"""
 _ENDLESS_MS = 10**9
 
 
+def _is_refused(reply: object) -> bool:
+    is_error = isinstance(reply, ServerError) and reply.code in ("NOREPLICAS", "CLUSTERDOWN")
+    return is_error and "may have been applied" not in str(reply)
+
+
 class ShardClients:
     """`hosts` are the nodes of the shard, beginning with its first primary."""
 
@@ -48,6 +53,7 @@ class ShardClients:
         self._keys = [f"{self._list}:{name}" for name in ("old", "a", "b")]
         self._served_ms: dict[str, list[int]] = {"reads": [], "writes": []}
         self._processes: list[SimProcess] = []
+        self._senders: list[SimProcess] = []
 
     def primaries(self) -> list[SimHost]:
         """Returns the running nodes that are the shard's primary in their own view."""
@@ -63,8 +69,8 @@ class ShardClients:
             self._processes.append(SimProcess(self._state.cluster, CLIENT_HOST, partial(work, host)))
 
     def stop(self) -> None:
-        while self._processes:
-            self._processes.pop().kill()
+        for process in (*self._processes, *self._senders):
+            process.kill()
 
     def _write(self, host: SimHost, process: SimProcess) -> None:
         client = HistoryClient(next(self._state.client_numbers), self._state)
@@ -98,7 +104,11 @@ class ShardClients:
         """Sends the plan's script to each node that is or becomes the primary, again and again."""
         for host in self.hosts:
             work = partial(self._retry_script, host, self._simulation.now_ms + lasts_ms)
-            self._processes.append(SimProcess(self._state.cluster, CLIENT_HOST, work))
+            self._senders.append(SimProcess(self._state.cluster, CLIENT_HOST, work))
+
+    @property
+    def sends_scripts(self) -> bool:
+        return any(each.alive for each in self._senders)
 
     def _retry_script(self, host: SimHost, ends_ms: int, process: SimProcess) -> None:
         plan, note = self._plan, self._state.detail
@@ -106,7 +116,10 @@ class ShardClients:
         if plan.kind == "long-script":
             takes_ms, period_ms = plan.takes_ms, plan.takes_ms + plan.retry_ms + self._pause_ms
         client = Client((host.host, PORT), timeout_s=_ENDLESS_MS / 1000)
-        while self._simulation.now_ms < ends_ms:
+        reply: object = None
+        # A last script that only one of the runs happens to refuse would spare that run a whole outage.
+        while self._simulation.now_ms < ends_ms or _is_refused(reply):
+            reply = None
             if host in self.primaries():
                 note("FAULT", f"a script is sent to {host.host}")
                 try:

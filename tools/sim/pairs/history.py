@@ -159,6 +159,8 @@ class History:
             in_sync = len(core.agreed_in_sync or ())
             if core.me.owned and self._cluster.write_acks and in_sync < self._plan.replicas:
                 return f"{host.host} has {in_sync} replicas in sync"
+        if any(shard.sends_scripts for shard in self._shards):
+            return "a script has no reply"
         return "" if self._cluster.agree() else "the nodes' views differ"
 
     def _wait(self, problem: Callable[[], str]) -> None:
