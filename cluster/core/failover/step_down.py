@@ -34,6 +34,7 @@ RELAPSE_MS = 2 * PROBATION_MAX_MS
 """A node that has been well for this long starts again with the shortest probation."""
 AFTER_ELECTION_MS = 60_000
 """How long a winner waits for a preferred replica to sync. Later, a failover would come as a surprise."""
+_REFUSES_WRITES = (NodeHealth.SAVE_FAILED, NodeHealth.AOF_FAILED, NodeHealth.SCRIPT_STUCK)
 
 
 class StepDown:
@@ -106,6 +107,7 @@ class StepDown:
             return
         replicas = list(filter(None, map(state.member, self._online)))
         better = sorted(filter(self._is_better, replicas), key=lambda each: -each.replication_offset)
+        better = [each for each in better if each.health is NodeHealth.OK] or better
         if not (better and self._is_majority(set(state.voters.ids))):
             self._prober.probe_all(replicas)  # The acks show when one has recovered.
             return
@@ -121,11 +123,12 @@ class StepDown:
         """Advances the disk check. Once it has ended, returns those that could be elected quickly."""
         state, check = self._state, self.disk_check
         if check.ends_ms is None or state.now_ms > check.ends_ms + DISK_LIMIT_MS:
-            refuses_writes = state.me.health in (NodeHealth.SAVE_FAILED, NodeHealth.AOF_FAILED)
+            refuses_writes = state.me.health in _REFUSES_WRITES
             members = [each for each in (*replicas, *state.voters.peers) if not each.failing]
             check.begin(members, TIMEOUT_MS // 2 if refuses_writes else DISK_LIMIT_MS)
+            state.save(durable=True)  # Our own vote needs the same proof.
         assert check.ends_ms is not None
-        can_vote = state.me.health not in (NodeHealth.DISK_STALLED, NodeHealth.CONFIG_UNSAVED)
+        can_vote = state.is_durable
         has_majority = self._is_majority(check.passed | {state.me.node_id} if can_vote else check.passed)
         passed = [each for each in replicas if each.node_id in check.passed and has_majority]
         has_best = min(map(preference, replicas)) in map(preference, passed)
@@ -139,9 +142,13 @@ class StepDown:
 
     def _is_better(self, replica: Peer) -> bool:
         is_wanted = self._is_unfit() or replica.node_id in self._passed_over()
-        # A stuck primary serves nothing, so a replica on probation cannot be worse.
-        is_stuck = self._state.me.health is NodeHealth.SCRIPT_STUCK
-        is_well = (is_stuck or replica.health is NodeHealth.OK) and not replica.is_loading
+        # A replica on probation cannot be worse than a primary that accepts no write. But if we have been
+        # replaced before too, the disk fault may follow the primary.
+        health = self._state.me.health
+        is_urgent = health is NodeHealth.SCRIPT_STUCK or (
+            health in _REFUSES_WRITES and not self._probation_ms
+        )
+        is_well = (is_urgent or replica.health is NodeHealth.OK) and not replica.is_loading
         is_well = is_well and self._manual.is_eligible(replica)
         return is_wanted and is_well and preference(replica) < preference(self._state.me)
 
