@@ -41,7 +41,7 @@ _NOT_INTERRUPTIBLE = (
     "starling.cluster.node.monitoring.",
     "starling.cluster.commands.cluster.",
     "starling.cluster.engine.write_acks",
-    # CONFIG REWRITE uses the same temporary file as nodes.conf.
+    # CONFIG REWRITE may be in the middle of replacing a file.
     "starling.cluster.node.config.file",
     # A node that is saving in order to exit should not delay its own failover.
     "starling.cluster.node.lifecycle.shutdown",
@@ -54,6 +54,7 @@ _NODE_LAYER = "starling.cluster.node."
 _INTERRUPTIBLE_IN_NODE_LAYER = (
     "starling.cluster.node.persistence.",
     "starling.cluster.node.os.files",
+    "starling.cluster.node.os.file_calls",
     "starling.cluster.node.replication.primary_connection",
 )
 """The modules under starling.cluster.node whose code may be interrupted to answer failure detection probes.
