@@ -69,6 +69,6 @@ def test_a_script_that_has_written_ends_as_advised(cluster):
         done = check(cluster, primary)
         assert (done.returncode, "slots covered" in done.stdout, "KILL" in done.stdout) == (1, True, False)
         subprocess.run(last_remedy(cluster, primary), check=True)
-    until("the node to stop", lambda: primary not in cluster.running_ports(), TIMEOUT_S)
+    assert cluster.local.processes[primary].wait() == 0
     cluster.local.start(cluster.node_dir(primary))
     assert cluster.client(cluster.wait_for_roles()[0]).call("GET", "key") == b"1"
