@@ -7,6 +7,7 @@ Their number is therefore limited. Other connections wait, which costs little mo
 - Half of the handshakes go to the connections that have waited longest.
 - The other half go to the newest ones, so that a client passes any number of stalled ones. These begin so
   slowly that they last until the first times out, but each success lets one more begin.
+- A host with few pending handshakes does not wait behind the stalled ones of other hosts.
 
 Handshakes are aborted to make room only after many have timed out. Until then they may belong to a busy
 client that is opening thousands of connections, as after a failover.
@@ -36,6 +37,7 @@ WAITING_MAX = 1 << 15
 
 _ACCEPTED_AT_ONCE = 100
 _CREDITS_MAX = 32
+_FEW_HANDSHAKES = 16
 
 
 class _Waiting:
@@ -48,6 +50,10 @@ class _Waiting:
         self.sock = sock
         self.peer_name = peer_name
         self.since_s = since_s
+
+    @property
+    def host(self) -> object:
+        return self.peer_name[0] if isinstance(self.peer_name, tuple) else self.peer_name
 
     def abort(self) -> None:
         self._listener.drop(self)
@@ -73,7 +79,8 @@ class TlsListener:
         # A connection passes through these three ordered sets.
         self.silent: dict[_Waiting, None] = {}
         self.queued: dict[_Waiting, None] = {}
-        self.handshakes: dict[TlsLink, None] = {}
+        self.handshakes: dict[TlsLink, object] = {}
+        """The value is the peer's host."""
         self._began_s: dict[TlsLink, float] = {}
         self._newest_due_s = self._stalls_seen_s = 0.0
         self._credits = 0
@@ -130,6 +137,15 @@ class TlsListener:
         del self.silent[waiting]
         self.queued[waiting] = None
         self._advance_within(0)
+        if self._is_behind_other_hosts(waiting) and (
+            len(self.handshakes) < HANDSHAKES_MAX or self._make_room(waiting, self._loop.time())
+        ):
+            self._begin(waiting)
+
+    def _is_behind_other_hosts(self, waiting: _Waiting) -> bool:
+        if len(self.handshakes) < HANDSHAKES_MAX // 2:
+            return False
+        return list(self.handshakes.values()).count(waiting.host) < _FEW_HANDSHAKES
 
     def _advance_within(self, delay_s: float) -> None:
         due_s = self._loop.time() + delay_s
@@ -187,7 +203,7 @@ class TlsListener:
             if not is_already_reset(error):
                 raise
             return
-        self.handshakes[link], self._began_s[link] = None, self._loop.time()
+        self.handshakes[link], self._began_s[link] = waiting.host, self._loop.time()
         link.on_settled = self._settled
 
     def _settled(self, link: TlsLink) -> None:

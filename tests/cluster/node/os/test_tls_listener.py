@@ -157,6 +157,21 @@ def test_a_client_passes_connections_that_make_no_progress(tls_world: OsWorld, s
         assert accepted.have_closed(0)
 
 
+def test_stalled_handshakes_do_not_delay_another_host(tls_world, monkeypatch):
+    for name, value in {"HANDSHAKES_MAX": 64, "HANDSHAKE_S": 1e6, "STALLED_S": 1e6}.items():
+        monkeypatch.setattr(tls_listener, name, value)
+    listener, clients = tls_world.listen("127.0.0.1", 0, Recorder, tls="clients"), [Recorder(), Recorder()]
+    with ExitStack() as stack:
+        for _ in range(70):
+            link = socket.create_connection(("127.0.0.1", listener.port), source_address=("127.0.0.2", 0))
+            stack.enter_context(link).sendall(PARTIAL_HELLO)
+        run_until(tls_world, lambda: len(listener.handshakes) > 32)
+        for client in clients:
+            tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
+        run_until(tls_world, lambda: all(client.link for client in clients))
+        assert listener.waiting_count
+
+
 def test_handshakes_are_aborted_for_others_once_many_have_timed_out(
     tls_world: OsWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
