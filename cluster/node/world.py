@@ -239,7 +239,7 @@ class World(Protocol):
     keepalive_s: int
     source_host: str
     on_error: Callable[[str, Exception], None]
-    expendable: list[dict[Any, None]]
+    expendable: list[dict[Any, Any]]
     """Ordered sets of unauthenticated connections, oldest first. If a new connection finds no descriptor, the
     first of the largest set is removed, and its abort() is called.
     """

@@ -149,7 +149,7 @@ class OsWorld:
         self._resolver = Resolver(self.loop)
         self._record_latency: Callable[[str, int], None] = lambda _event, _spent_ns: None
         self.on_error: Callable[[str, Exception], None] = self._log_error
-        self.expendable: list[dict[Any, None]] = []
+        self.expendable: list[dict[Any, Any]] = []
         self.on_rejected: Callable[[PortKind], bytes] = lambda _kind: b""
         self.on_fork: Callable[[str], None] = lambda _name: None
         """Runs in each forked child, with the name of the file that it writes, or "" for a pipe."""

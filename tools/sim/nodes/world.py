@@ -229,7 +229,7 @@ class SimWorld:
         self.random = random.Random(f"{simulation.seed} {host} {run}")
         self.errors = disk.errors
         self.on_error: Callable[[str, Exception], None] = lambda _where, _error: None
-        self.expendable: list[dict[Any, None]] = []
+        self.expendable: list[dict[Any, Any]] = []
         self.on_rejected: Callable[[PortKind], bytes] = lambda _kind: b""
         self.on_log: Callable[[str], None] = lambda _line: None
         self.exit_code: int | None = None
