@@ -34,6 +34,7 @@ from starling.cluster.core.migration.atomic.commands import MigrationCommand
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import (
     ConfigSaved,
+    ConfigSaveFailed,
     ConnectionRefused,
     DataLoaded,
     DataSaved,
@@ -233,6 +234,8 @@ class Dispatch(Components):
                 self.save(durable=True)
             case ConfigSaved():
                 self._config_saved()
+            case ConfigSaveFailed():
+                self._step_down.config_save_failed()
             case ProposeInSync():
                 self._in_sync.propose(command.members, command.replication_id)
             case ConnectionRefused():

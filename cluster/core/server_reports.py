@@ -56,6 +56,11 @@ class ConfigSaved:
 
 
 @value
+class ConfigSaveFailed:
+    """A disk error keeps a durable change of nodes.conf from being saved, so this node cannot vote."""
+
+
+@value
 class DataSaved:
     """Reports a change in what this node's files hold."""
 
@@ -148,6 +153,7 @@ ServerReport: TypeAlias = (
     | DataLoaded
     | DataSaved
     | ConfigSaved
+    | ConfigSaveFailed
     | ReplicaReported
     | MarksChanged
     | MarksLoaded

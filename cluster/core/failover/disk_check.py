@@ -6,37 +6,72 @@ slows down on each node at a different moment, and an idle disk shows nothing. S
 
 from __future__ import annotations
 
+from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import DiskChecked, DiskCheckRequest
 
+_VALID_MS = 500
+"""How long a result counts, if this node was too busy to use it at once."""
+
+
+def can_elect_successor(state: State, ids: set[str]) -> bool:
+    """Returns whether these are enough voters. In a sharded cluster with write acks, we cannot vote."""
+    voters = state.voters
+    absent = {*voters.failing_ids}
+    if state.settings.write_acks and voters.listed is None:
+        absent.add(state.me.node_id)
+    return len(ids.intersection(voters.ids) - absent) >= voters.quorum
+
 
 class DiskCheck:
-    """`passed` has the members that have answered the latest check, which lasts until `ends_ms`."""
+    """Runs one check at a time, and answers those of other nodes."""
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self.passed: set[str] = set()
-        self.ends_ms: int | None = None
+        self._replicas: list[Peer] = []
+        self._passed: set[str] = set()
+        self._ends_ms: int | None = None
 
-    def begin(self, members: list[Peer], limit_ms: int) -> None:
+    def begin(self, replicas: list[Peer], limit_ms: int) -> None:
+        """Asks these possible successors and the voters for an fsync."""
         state = self._state
-        self.passed, self.ends_ms = set(), state.now_ms + limit_ms
-        request = DiskCheckRequest(state.me.node_id, state.current_epoch, self.ends_ms)
-        for member in {each.node_id: each for each in members if each is not state.me}.values():
+        self._replicas, self._passed, self._ends_ms = replicas, set(), state.now_ms + limit_ms
+        request = DiskCheckRequest(state.me.node_id, state.current_epoch, self._ends_ms)
+        for member in {each.node_id: each for each in (*replicas, *state.voters.peers)}.values():
+            if member is state.me or member.failing:
+                continue
             if member.supports(Capability.DISK_CHECK):
                 state.send(member, request, reliable=True)
             else:
-                self.passed.add(member.node_id)
+                self._passed.add(member.node_id)
+        state.save(durable=True)  # Our own vote needs the same proof.
 
-    def end(self) -> None:
-        self.ends_ms = None
+    def deadline_ms(self) -> int | None:
+        """Returns when to end the running check, if any. That is now once a preferred replica has passed."""
+        if self._ends_ms is None:
+            return None
+        has_best = min(map(preference, self._replicas)) in map(preference, self._electable())
+        return self._state.now_ms if has_best else self._ends_ms
+
+    def end(self) -> list[Peer] | None:
+        """Returns the replicas that could be elected quickly, or None if there is no recent check."""
+        ends_ms, self._ends_ms = self._ends_ms, None
+        return None if ends_ms is None or self._state.now_ms > ends_ms + _VALID_MS else self._electable()
+
+    def _electable(self) -> list[Peer]:
+        state = self._state
+        if not can_elect_successor(
+            state, self._passed | {state.me.node_id} if state.is_durable else self._passed
+        ):
+            return []
+        return [each for each in self._replicas if each.node_id in self._passed]
 
     def receive(self, source: Peer, message: DiskCheckRequest | DiskChecked) -> None:
         state = self._state
         if isinstance(message, DiskCheckRequest):
             state.save(durable=True)
             state.answer(source, DiskChecked(state.me.node_id, state.current_epoch, message.number))
-        elif message.number == self.ends_ms:
-            self.passed.add(source.node_id)
+        elif message.number == self._ends_ms:
+            self._passed.add(source.node_id)

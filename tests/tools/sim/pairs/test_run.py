@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from typer.testing import CliRunner
 
-from starling.cluster.core.failover.step_down import StepDown
+from starling.cluster.core.failover.disk_check import DiskCheck
 from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.tools.sim.pairs import history
 from starling.tools.sim.pairs.plan import SCRIPTS, Spell, draw_plan
@@ -46,7 +46,7 @@ def test_sickness_of_all_nodes_is_no_worse_with_the_directive(kind, shards):
 
 
 def test_a_hand_over_among_slow_disks_is_found(monkeypatch):
-    monkeypatch.setattr(StepDown, "_with_working_disks", lambda _, replicas: replicas)
+    monkeypatch.setattr(DiskCheck, "_electable", lambda self: self._replicas)
     assert "longer outage: no writes" in run_plan(in_turn("slow")).reason
 
 
