@@ -116,6 +116,8 @@ class Candidate:
         """The epochs of the last elections, and when each began."""
         self._late_vote_ms = 0
         """What the election timeout gains because voters with slow disks have missed it."""
+        self.missed_vote_ms = 0
+        """How long the last vote took that arrived after its election had ended."""
         self._rank = 0
         self._is_fast = False
         self._request: QuorumRequest[Vote] = QuorumRequest(state)
@@ -472,6 +474,8 @@ class Candidate:
     def receive_vote(self, source: Peer, message: Vote) -> None:
         state = self._state
         waited_ms = state.now_ms - dict(self._recent).get(message.election_epoch, state.now_ms)
+        if message.election_epoch != self._epoch:
+            self.missed_vote_ms = min(waited_ms, 2 * SAVE_MAX_MS)
         if waited_ms > self._timeout_ms():
             self._late_vote_ms = 2 * min(waited_ms, 2 * SAVE_MAX_MS)
         if message.election_epoch != self._epoch or source.node_id not in state.voters or self._has_majority:

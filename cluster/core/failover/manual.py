@@ -3,7 +3,8 @@
 By default the replica asks its primary to pause writes, and the primary replies with its replication offset.
 Once the replica has reached that offset no write can be lost, and it runs an election although the primary is
 not FAIL. FORCE skips the primary, which may be dead. TAKEOVER skips the voters too and takes a config epoch
-without agreement. If the failover is not done within TIMEOUT_MS, both nodes resume their roles.
+without agreement. If the failover is not done within TIMEOUT_MS, both nodes resume their roles. FORCE
+relies on no pause, so it also waits for slow disks.
 
 A primary that is shutting down or sick asks its best replica to start the default failover. It only sends
 the request, so a lost, duplicated or late request affects only when the replica takes over, and never loses
@@ -59,6 +60,7 @@ class ManualFailover:
         # The replica's side
         self._primary_offset: int | None = None
         self._earlier_pause_ends_ms = 0
+        self._forced_ms: int | None = None
         # The primary's side
         self._replica_id: str | None = None
         self._paused_status = self._paused_ms = 0
@@ -101,6 +103,7 @@ class ManualFailover:
         self._status.ends_ms = self._state.now_ms + TIMEOUT_MS
         self._next_ms = self._state.now_ms
         self._status.can_start = forced
+        self._forced_ms = self._state.now_ms if forced else None
         state, primary = self._state, self._state.primary()
         if not forced and primary is not None:
             if state.now_ms < self._earlier_pause_ends_ms:
@@ -188,7 +191,7 @@ class ManualFailover:
         """
         if self._replica_id is not None:
             self._state.emit(PauseWrites(0))
-        self._status.ends_ms = None
+        self._status.ends_ms = self._forced_ms = None
         self._primary_offset = None
         self._status.can_start = self._status.is_chosen = False
         self._replica_id = None
@@ -202,6 +205,10 @@ class ManualFailover:
         state = self._state
         if self._status.ends_ms is None:
             return
+        if self._forced_ms is not None:
+            # Only the election's own saves may show that the disks are slow.
+            allowance_ms = max(state.disk_allowance_ms, self._candidate.missed_vote_ms)
+            self._status.ends_ms = self._forced_ms + TIMEOUT_MS + allowance_ms
         if state.now_ms >= self._status.ends_ms:
             state.trace("warning", "Manual failover timed out.")
             self._timed_out = self._replica_id or "", state.now_ms
