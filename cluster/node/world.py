@@ -44,7 +44,7 @@ REFUSED: Final = "Connection refused"
 
 Wait = Callable[[int | None], None]
 """Blocks the event loop until background work has ended, for at most so many milliseconds (None: no limit).
-The work's `done` callback still comes later.
+If the work has ended, its `done` callback has been called by the time this returns.
 """
 
 

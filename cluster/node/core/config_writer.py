@@ -7,23 +7,17 @@ change first goes to `nodes.conf.recent` without an fsync, which is enough to su
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from functools import partial
 
 from starling.cluster.node.core.config_versions import RECENT_SUFFIX, Version, add_version
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
-from starling.cluster.node.world import Timer, World
+from starling.cluster.node.world import Timer, Wait, World
 
 SYNC_DELAY_MS = 100
-"""The delay before a retry, and before a save that nothing waits for. A reshard makes hundreds of changes."""
+"""The delay before a retry, and between saves that nothing waits for. A reshard makes hundreds of changes."""
+RECENT_WAIT_MS = 200
+"""How long the event loop waits for a write of `nodes.conf.recent`, which hangs on a frozen filesystem."""
 _MEASURE_MS = 100
-
-
-@dataclass(slots=True)
-class _Save:
-    number: int
-    wait: Callable[[int | None], None] = lambda _timeout_ms: None
-    has_ended: bool = False
-    error: Exception | None = None
 
 
 class ConfigWriter:
@@ -45,7 +39,9 @@ class ConfigWriter:
         self._on_ended = on_ended
         self._run_id = world.secret(8).hex()
         self._data = b""
-        self._save: _Save | None = None
+        self._wait_for_save: Wait | None = None
+        self._is_writing_recent = False
+        self._recent = self._burst_ends_ms = 0
         self._timer: Timer | None = None
         self._is_stopped = False
         self.written = self.required = self.saved = 0
@@ -58,68 +54,74 @@ class ConfigWriter:
         return self.saved >= self.required
 
     def write(self, text: str, *, durable: bool, skips_recent: bool) -> None:
-        """Records a version. This may run in a signal handler, so a timer starts the thread."""
+        """Records a version. A timer starts its save, which thus covers all changes of a loop iteration."""
         self.written += 1
         required, self.required = self.required, self.written
         self._data = add_version(text, Version(self._run_id, self.written, self.saved))
+        is_burst = self._world.now_ms() < self._burst_ends_ms
         try:
             # The file of the previous process may be the only one with what we have loaded.
-            if self.saved and not skips_recent:
-                self._world.files.replace(self._name + RECENT_SUFFIX, self._data, durable=False)
-                self.required = self.written if durable else required
+            if self.saved and not (skips_recent or self._is_writing_recent):
+                self._write_recent(is_burst=is_burst)
+            if self._recent == self.written and not durable:
+                self.required = required
         except RESOURCE_ERRORS:
             pass  # nodes.conf has reserved space, and its save reports a lasting error.
         finally:
-            if self._save is None and (self._timer is None or self.required == self.written):
-                self._schedule(SYNC_DELAY_MS if self.is_durable else 0, self._begin)
+            if self._wait_for_save is None and (self._timer is None or self.required == self.written):
+                self._schedule(SYNC_DELAY_MS if is_burst and self.is_durable else 0, self._begin)
+
+    def _write_recent(self, *, is_burst: bool) -> None:
+        number = self.written
+
+        def ended(error: Exception | None) -> None:
+            self._is_writing_recent = False
+            if error is None:
+                self._recent, self._burst_ends_ms = number, self._world.now_ms() + SYNC_DELAY_MS
+
+        work = partial(self._world.files.replace, self._name + RECENT_SUFFIX, self._data, durable=False)
+        if is_burst:  # The disk has just taken a write, and a thread for each slot would slow a reshard down.
+            work()
+            ended(None)
+        else:
+            wait = self._world.in_background(work, ended)
+            self._is_writing_recent = True
+            wait(RECENT_WAIT_MS)
 
     def wait(self, timeout_ms: int | None = None) -> None:
         """Blocks until the newest version is saved, or until a save fails or takes too long."""
-        while self.saved < self.written and not self._is_stopped:
-            save = self._save or self._begin()
-            save.wait(timeout_ms)
-            if not save.has_ended:
-                return
-            self._end(save)
-            if save.error is not None:
-                return
+        before = -1
+        while before < self.saved < self.written and not self._is_stopped:
+            before = self.saved
+            (self._wait_for_save or self._begin())(timeout_ms)
 
     def stop(self) -> None:
         self._is_stopped = True
         self._cancel_timer()
 
-    def _begin(self) -> _Save:
-        save, data = _Save(self.written), self._data
-
-        def work() -> None:
-            try:
-                self._world.files.replace(self._name, data, durable=True)
-            except Exception as error:
-                save.error = error
-            save.has_ended = True
-
+    def _begin(self) -> Wait:
         self._on_begun()
         self._schedule(SYNC_DELAY_MS, self._begin)  # In case the job cannot be started.
-        save.wait = self._world.in_background(work, lambda _error: self._end(save))
-        self._save = save
+        work = partial(self._world.files.replace, self._name, self._data, durable=True)
+        wait = self._wait_for_save = self._world.in_background(work, partial(self._end, self.written))
         self._schedule(_MEASURE_MS, self._measure)
-        return save
+        return wait
 
     def _measure(self) -> None:
         # A slow command starves the thread, so counting timers keeps its time from being blamed on the disk.
         self.pending_ms += _MEASURE_MS
         self._schedule(_MEASURE_MS, self._measure)
 
-    def _end(self, save: _Save) -> None:
-        if save is not self._save or self._is_stopped:
+    def _end(self, number: int, error: Exception | None) -> None:
+        if self._is_stopped:
             return
-        self._save, self.last_ms, self.pending_ms = None, self.pending_ms, 0
+        self._wait_for_save, self.last_ms, self.pending_ms = None, self.pending_ms, 0
         self._cancel_timer()
-        if save.error is None:
-            self.saved = save.number
+        if error is None:
+            self.saved = number
         if self.saved < self.written:
-            self._schedule(SYNC_DELAY_MS if self.is_durable or save.error else 0, self._begin)
-        self._on_ended(save.error)
+            self._schedule(SYNC_DELAY_MS if self.is_durable or error else 0, self._begin)
+        self._on_ended(error)
 
     def _schedule(self, delay_ms: int, action: Callable[[], object]) -> None:
         def run() -> None:

@@ -75,7 +75,7 @@ class StateFiles:
         try:
             before, self._written = self._written, own_state(self._core)
             members, self._member_ids = self._member_ids, self._core.member_ids
-            # A vote waits for the fsync anyway, and any write would block on a frozen filesystem.
+            # A vote waits for the fsync anyway.
             is_only_promise = effect.durable and (before, members) == (self._written, self._member_ids)
             self.writer.write(effect.text, durable=effect.durable, skips_recent=is_only_promise)
         except Exception:
@@ -169,5 +169,9 @@ class StateFiles:
             for _ in range(count):
                 self._report(SharedSaved(f"could not write {name}: {error_text(error)}" if error else ""))
 
+        def ended(error: Exception | None) -> None:
+            # Not at once, because wait() may have been called in the middle of a request.
+            self._world.call_at(self._world.now_ms(), partial(done, error))
+
         write = partial(self._world.files.write_atomically, name, self._shared[-1], private=True)
-        self._wait_for_shared = self._world.in_background(write, done)
+        self._wait_for_shared = self._world.in_background(write, ended)

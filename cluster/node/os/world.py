@@ -475,6 +475,11 @@ class OsWorld:
 
     def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> Wait:
         ended = threading.Event()
+        unreported: list[Exception | None] = []
+
+        def report() -> None:
+            if unreported:
+                done(unreported.pop())
 
         def run() -> None:
             failure = None
@@ -482,12 +487,14 @@ class OsWorld:
                 work()
             except Exception as error:
                 failure = error
+            unreported.append(failure)
             ended.set()
             with contextlib.suppress(RuntimeError):  # The loop may have been closed.
-                self.loop.call_soon_threadsafe(done, failure)
+                self.loop.call_soon_threadsafe(report)
 
         def wait(timeout_ms: int | None) -> None:
             ended.wait(None if timeout_ms is None else timeout_ms / 1000)
+            report()
 
         self.files.calls.start_thread(run)
         return wait

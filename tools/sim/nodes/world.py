@@ -551,6 +551,12 @@ class SimWorld:
         return SimAppendFile(self, name, durable=durable)
 
     def in_background(self, work: Callable[[], None], done: Callable[[Exception | None], None]) -> Wait:
+        unreported: list[Exception | None] = []
+
+        def report() -> None:
+            if unreported:
+                done(unreported.pop())
+
         def run() -> None:
             failure = None
             try:
@@ -562,11 +568,16 @@ class SimWorld:
                 if not isinstance(error, RESOURCE_ERRORS) and not is_injected(error):
                     raise
                 failure = error
-            self.later(0, "thread done", partial(done, failure))
+            unreported.append(failure)
+            self.later(0, "thread done", report)
+
+        def wait(timeout_ms: int | None) -> None:
+            self._wait_for(thread, timeout_ms)
+            report()
 
         thread = _Thread(run)
         self._step_later(thread, _THREAD_STEP_US)
-        return partial(self._wait_for, thread)
+        return wait
 
     def log(self, line: str) -> None:
         self.simulation.note(self.host, line)

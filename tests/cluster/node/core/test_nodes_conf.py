@@ -76,6 +76,7 @@ def test_an_empty_file_beside_data_makes_a_new_node_only_once_it_is_deleted() ->
     ("name", "change", "slots"),
     [
         ("nodes.conf", lambda data: data, 0b1),
+        ("nodes.conf", lambda data: data.replace(b"\n", b" \r\n\n"), 0b1),
         ("nodes.conf", lambda data: data.replace(b"connected", b"connected 1"), 0b10),
         ("nodes.conf.recent", lambda data: data.replace(b"connected 0", b"connected 2"), 0),
         ("nodes.conf.recent", lambda _: b"", 0),
@@ -86,6 +87,31 @@ def test_an_answered_command_survives_a_kill_unless_a_file_is_edited_or_torn(nam
     single.disk.contents[name] = change(single.disk.contents[name])
     single.start()
     assert (single.node.core.me.node_id, single.node.core.me.owned) == (node_id, slots)
+
+
+def test_a_script_that_edits_addresses_after_a_kill_loses_no_change() -> None:
+    single, _ = killed_node()
+    files, peer_id = single.disk.contents, "a" * 40
+    files["nodes.conf"] = (
+        f"{peer_id} 10.0.0.8:1@2 master - 0 0 1 connected 5\n".encode() + files["nodes.conf"]
+    )
+    single.start()
+    single.disk.fault = "hanging-fsync"
+    assert single.connect().send(b"CLUSTER ADDSLOTS 0\r\n") == b"+OK\r\n"
+    single.world.kill()
+    single.disk.fault = None
+    files["nodes.conf"] = files["nodes.conf"].replace(b"10.0.0.8", b"10.0.0.99")
+    single.start()
+    assert (single.node.core.me.owned, single.node.core.peers[peer_id].host) == (0b1, "10.0.0.99")
+
+
+def test_an_answered_command_is_saved_without_delay_for_releases_that_read_only_nodes_conf() -> None:
+    single, _ = killed_node("CLUSTER ADDSLOTS 0 1")
+    single.start()
+    client = single.connect()
+    client.send(b"PING\r\n", wait_ms=1000)
+    assert client.send(b"CLUSTER DELSLOTS 0\r\n", wait_ms=10) == b"+OK\r\n"
+    assert b"connected 1\n" in single.disk.contents["nodes.conf"]
 
 
 def test_an_empty_nodes_conf_is_treated_as_missing() -> None:

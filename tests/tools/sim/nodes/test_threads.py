@@ -59,4 +59,4 @@ def test_the_event_loop_can_wait_for_the_work(world, fault, timeout_ms, waited_m
     world.simulation.run_for(2000)
     world.disk.fault = None
     world.simulation.run_for(100)
-    assert events == [(waited_ms, data), None]
+    assert events == ([None, (waited_ms, data)] if timeout_ms is None else [(waited_ms, data), None])
