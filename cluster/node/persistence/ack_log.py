@@ -9,13 +9,15 @@ from __future__ import annotations
 
 import contextlib
 from dataclasses import replace
+from functools import partial
 
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
-from starling.cluster.node.world import AppendFile, World
+from starling.cluster.node.world import AppendFile, Wait, World
 from starling.protocol.position import Position, parse_position
 
 BYTES_MAX = 256 * 1024
 SYNC_INTERVAL_MS = 1000
+REMOVAL_WAIT_MS = 100
 
 
 class AckLog:
@@ -28,6 +30,7 @@ class AckLog:
         self._file: AppendFile | None = None
         self._synced = self.last
         self._sync_due_ms: int | None = 0
+        self._wait_for_removal: Wait | None = None
 
     def read(self) -> Position:
         """Returns the last position in the file, which is empty if the file is missing or unreadable."""
@@ -44,6 +47,8 @@ class AckLog:
         file = self._file
         if file is None or position.id != self.last.id or file.size_bytes > BYTES_MAX:
             self._close()
+            if self._wait_for_removal is not None:
+                self._wait_for_removal(None)
             self._world.files.write_atomically(self.name, position.encode() + b"\n")
             self._file = self._world.open_append(self.name)
         elif position.offset != self.last.offset:
@@ -60,9 +65,16 @@ class AckLog:
         self._sync_due_ms = self._world.now_ms() + SYNC_INTERVAL_MS
 
     def remove(self) -> None:
+        """Uses a thread, because an operator may leave `appendfsync always` to get around a hanging disk."""
         self._close()
-        with contextlib.suppress(*RESOURCE_ERRORS):
-            self._world.files.remove(self.name)
+        if self._wait_for_removal is None:
+            work = partial(self._world.files.remove, self.name)
+            with contextlib.suppress(*RESOURCE_ERRORS):
+                self._wait_for_removal = self._world.in_background(work, self._removal_ended)
+                self._wait_for_removal(REMOVAL_WAIT_MS)
+
+    def _removal_ended(self, _error: Exception | None) -> None:
+        self._wait_for_removal = None
 
     def _close(self) -> None:
         if self._file is not None:

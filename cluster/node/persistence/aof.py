@@ -218,7 +218,8 @@ class AofWriter:
                 self._log("warning", f"Fail to fsync the AOF file: {failure}")
 
         if self._file is not None:
-            self._positions.append()
+            if self._options.appendonly:  # Turning the AOF off must work on a disk that takes no write.
+                self._positions.append()
             self.flush(force=True)
         for file in self._files_to_sync():
             if self._unsynced_bytes:

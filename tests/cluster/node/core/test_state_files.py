@@ -42,6 +42,19 @@ def test_service_goes_on_while_no_node_can_save(kind, fault):
     assert subscriber.reply()[2] == b"hello"
 
 
+@pytest.mark.parametrize("fault", ["hanging", "read-only"])
+@pytest.mark.parametrize("policy", ["everysec", "always"])
+def test_the_aof_can_be_turned_off_on_disks_that_take_no_write(policy, fault):
+    cluster = Shard(cluster_write_acks="0", cluster_sick_failover="yes", appendonly="yes", appendfsync=policy)
+    cluster.write()
+    cluster.run(11_000)  # A PING advances the replication offset.
+    set_fault(cluster.hosts, fault)
+    for host in cluster.hosts:
+        assert host.call("CONFIG", "SET", "appendonly", "no") == b"OK"
+    cluster.run(2 * TIMEOUT_MS)
+    cluster.write()
+
+
 def test_a_vote_is_sent_only_after_its_fsync():
     cluster = Shard()
     voter = cluster.hosts[1]
@@ -64,6 +77,36 @@ def test_an_election_completes_although_each_save_outlasts_its_timeout(kind, ack
     cluster.primary.crash()
     cluster.until(lambda: has_successor(cluster), 60_000)
     cluster.write()
+
+
+def test_only_the_best_replica_runs_for_election_on_disks_that_have_just_become_slow():
+    cluster = Unsharded(cluster_fast_failover="yes")
+    cluster.run(2000)
+    set_fault(cluster.hosts, "slow", 1000)
+    cluster.primary.crash()
+    cluster.until(lambda: has_successor(cluster), 60_000)
+    lines = [line for host in cluster.replicas for line in host.world.lines]
+    assert sum("Starting a failover election" in line for line in lines) == 1
+
+
+@pytest.mark.parametrize("kind", [Unsharded, sharded])
+def test_a_forced_failover_waits_for_slow_disks(kind):
+    cluster = kind(cluster_replica_no_failover="yes")
+    cluster.run(2000)
+    set_fault(cluster.hosts, "slow", 3000)
+    cluster.primary.crash()
+    cluster.replica.call("CLUSTER", "FAILOVER", "FORCE")
+    cluster.until(lambda: cluster.replica.node.core.me.owned, 30_000)
+
+
+def test_a_repeated_forced_failover_waits_for_the_voters_that_were_late():
+    cluster = Shard(cluster_replica_no_failover="yes")
+    set_fault(cluster.hosts[1:3], "slow", 3000)
+    cluster.primary.crash()
+    for _ in range(2):
+        cluster.replica.call("CLUSTER", "FAILOVER", "FORCE")
+        cluster.run(15_000)
+    assert has_successor(cluster)
 
 
 def test_a_candidate_learns_to_wait_for_slow_voters():
