@@ -33,6 +33,7 @@ from starling.cluster.core.effects import (
 )
 from starling.cluster.core.server_reports import (
     ConfigSaved,
+    ConfigSaveFailed,
     ConnectionRefused,
     HostnameResolved,
     ReplicationStatus,
@@ -117,6 +118,7 @@ class CoreDriver:
         self._files = StateFiles(world, core, bus, host, config_file, self._saved)
         bus.identify(core.me.node_id)
         bus.on_refused = lambda to: self._report(ConnectionRefused(to.host, to.port))
+        self.on_save_failed: Callable[[], None] = lambda: None
         self._timer: Timer | None = None
         self._due_ms: int | None = None
         self._resumes_ms = 0
@@ -184,9 +186,12 @@ class CoreDriver:
         if not (self._files.is_data_layout_saved or self._files.error):
             self._files.writer.wait()
 
-    def _saved(self, report: ConfigSaved | SharedSaved) -> None:
+    def _saved(self, report: ConfigSaved | ConfigSaveFailed | SharedSaved) -> None:
         self.settle()  # A Persist that is still queued is not covered by this save.
-        if isinstance(report, SharedSaved) or (self._files.writer.is_durable and not self._core.is_durable):
+        if isinstance(report, ConfigSaveFailed):
+            self.on_save_failed()  # The core must know first that this node is sick.
+            self._report(report)
+        elif isinstance(report, SharedSaved) or (self._files.writer.is_durable and not self._core.is_durable):
             self._report(report)
 
     def wait_for_data(self) -> None:

@@ -11,7 +11,7 @@ from typing import Protocol
 from starling.cluster.core.core import Core
 from starling.cluster.core.durability import OwnState, own_state, sendable
 from starling.cluster.core.effects import Persist, Send
-from starling.cluster.core.server_reports import ConfigSaved
+from starling.cluster.core.server_reports import ConfigSaved, ConfigSaveFailed
 from starling.cluster.core.shared.io import SaveShared, SharedSaved
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.core.config_writer import ConfigWriter
@@ -41,7 +41,7 @@ class StateFiles:
         bus: Bus,
         host: FailureLog,
         name: str,
-        report: Callable[[ConfigSaved | SharedSaved], None],
+        report: Callable[[ConfigSaved | ConfigSaveFailed | SharedSaved], None],
     ) -> None:
         self._world = world
         self._core = core
@@ -148,7 +148,10 @@ class StateFiles:
             self._host.fatal("Fatal: can't update cluster config file.")
             if not isinstance(error, RESOURCE_ERRORS):
                 self._world.report_error("a cluster effect (Persist)", error)
-        elif is_first:
+            return
+        if not (self.writer.is_durable or is_shortage(error)):
+            self._world.call_at(self._world.now_ms(), partial(self._report, ConfigSaveFailed()))
+        if is_first:
             self._host.log("warning", f"{text}. Holding back votes until it can be written.")
 
     # The shared state
