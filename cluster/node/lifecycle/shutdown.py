@@ -59,12 +59,12 @@ class Shutdown:
         self._timer: Timer | None = None
         self._deadline_ms = 0
         self._save: bool | None = None
-        self._force = False
+        self._force = self._awaits_script = False
         self._abort_callbacks: list[Callable[[], None]] = []
 
     @property
     def is_waiting(self) -> bool:
-        """Whether a shutdown is waiting for replicas."""
+        """Whether a shutdown is waiting for replicas or for a script."""
         return self._is_waiting
 
     @property
@@ -80,6 +80,9 @@ class Shutdown:
         hands its role to a replica.
         """
         node = self._node
+        if self.is_waiting and save is False and node.server.scripting.is_suspended:
+            self._save = False  # The script may never end.
+            self._stop_awaiting_script()
         if self.is_waiting or node.is_stopped:
             return None
         self._save, self._force = save, force
@@ -106,12 +109,20 @@ class Shutdown:
             self._timer.cancel()
         if node.world.now_ms() >= self._deadline_ms or not self._lagging():
             return self._finish()
-        self._is_waiting = True
-        node.server.pause("shutdown", _FOREVER_MS, everything=node.write_acks.is_on)
-        node.log("notice", "Waiting for replicas before shutting down.")
+        self._pause_for("replicas")
         node.replication.ask_for_acks()
         self._poll_replicas()
         return None
+
+    def _pause_for(self, what: str) -> None:
+        self._is_waiting = True
+        self._node.server.pause("shutdown", _FOREVER_MS, everything=self._node.write_acks.is_on)
+        self._node.log("notice", f"Waiting for {what} before shutting down.")
+
+    def _stop_awaiting_script(self) -> None:
+        if self._awaits_script:
+            self._awaits_script = False
+            self._wait_for_replicas()
 
     def on_abort(self, call: Callable[[], None]) -> None:
         """Registers a callback that runs if the pending shutdown is aborted or fails."""
@@ -129,7 +140,7 @@ class Shutdown:
         return True
 
     def _cancel(self) -> None:
-        self._is_waiting = False
+        self._is_waiting = self._awaits_script = False
         calls, self._abort_callbacks = self._abort_callbacks, []
         for call in calls:
             call()
@@ -157,6 +168,12 @@ class Shutdown:
 
     def _finish(self) -> str | None:
         node = self._node
+        if self._wants_save and node.server.scripting.is_suspended:
+            # The script began during the hand-over, and a snapshot would have half of it.
+            self._awaits_script = True
+            self._pause_for("a script")
+            node.engine.when_idle(self._stop_awaiting_script)
+            return None
         try:
             self._log_lag()
             node.rdb.stop()
@@ -187,11 +204,14 @@ class Shutdown:
                 "notice", f"{count - len(lagging)} of {count} replicas are in sync when shutting down."
             )
 
+    @property
+    def _wants_save(self) -> bool:
+        return bool(self._node.options.save) if self._save is None else self._save
+
     def _save_data(self) -> str | None:
         node = self._node
         # A partly loaded or dropped dataset must not overwrite the complete file.
-        wants_save = self._save or (self._save is None and node.options.save)
-        if not wants_save or node.server.loading or node.replication.data_discarded:
+        if not self._wants_save or node.server.loading or node.replication.data_discarded:
             return None
         node.log("notice", "Saving the final RDB snapshot before exiting.")
         node.service.saving()

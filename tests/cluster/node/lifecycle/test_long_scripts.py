@@ -57,3 +57,28 @@ def test_a_replaced_primary_does_not_acknowledge_its_script():
     assert b"was replaced while the script ran" in client.reply()
     cluster.settle()
     assert balances(cluster.primary) == balances(cluster.replica) == [0, 0]
+
+
+def script_during_a_shutdown(seconds):
+    """The script begins while the primary tries to hand over, and outlasts that."""
+    cluster = Shard(shutdown_timeout="1")
+    cluster.replica.crash()
+    node = cluster.primary.node
+    node.shutdown(save=True, now=False, force=False, failover=True)
+    begin(cluster, ("EVAL", TRANSFER, "2", A, B, seconds))
+    cluster.until(lambda: node.is_stopped or node.server.is_paused_for("shutdown"), 10_000)
+    return cluster, node
+
+
+def test_the_final_save_waits_for_a_script():
+    cluster, node = script_during_a_shutdown("8")
+    cluster.until(lambda: node.is_stopped, 10_000)
+    cluster.restart(cluster.primary)
+    cluster.until(lambda: not cluster.primary.node.server.loading, 1000)
+    assert balances(cluster.primary) == [-1, 1]
+
+
+def test_nosave_ends_a_shutdown_that_waits_for_a_stuck_script():
+    cluster, node = script_during_a_shutdown("1000")
+    cluster.send(cluster.primary.host, "SHUTDOWN", "NOSAVE")
+    cluster.until(lambda: node.is_stopped, 10_000)
