@@ -183,7 +183,7 @@ class ScriptCalls:
             session.finish(reply)
         calls, self._when_idle = self._when_idle, []
         for call in calls:
-            call()
+            self.when_idle(call)  # An earlier call may have let the next script begin.
         self._retry_postponed()
 
     def abandon(self, on_abandoned: Callable[[list[list[bytes]]], None]) -> None:

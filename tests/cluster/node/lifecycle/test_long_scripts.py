@@ -82,3 +82,15 @@ def test_nosave_ends_a_shutdown_that_waits_for_a_stuck_script():
     cluster, node = script_during_a_shutdown("1000")
     cluster.send(cluster.primary.host, "SHUTDOWN", "NOSAVE")
     cluster.until(lambda: node.is_stopped, 10_000)
+
+
+def test_work_that_awaits_a_script_also_awaits_one_that_earlier_work_starts():
+    cluster = Shard()
+    node, seen = cluster.primary.node, []
+    second = cluster.client(cluster.primary.host)
+    begin(cluster, ("EVAL", TRANSFER, "2", A, B, "0.3"))
+    second.send("EVAL", TRANSFER, "2", A, B, "0.3")
+    node.engine.when_idle(node.engine.retry_postponed)  # As at the end of a pause.
+    node.engine.when_idle(lambda: seen.append(balances(cluster.primary)))
+    assert second.reply() == 2
+    assert seen == [[-2, 2]]
