@@ -22,7 +22,7 @@ from starling.cluster.node.config.startup import load_options
 from starling.cluster.node.core.keepalive import KeepAlive
 from starling.cluster.node.engine_host import ProcessInfo
 from starling.cluster.node.lifecycle.os_service import TITLE, OsService, can_set_title
-from starling.cluster.node.os.busy_timer import BusyTimer, stop_busy_timer
+from starling.cluster.node.os.busy_timer import stop_busy_timer
 from starling.cluster.node.os.log_outputs import Syslog, follow_rotation
 from starling.cluster.node.os.readiness import MULTIPLEXING_API
 from starling.cluster.node.os.supervisor import become_daemon, find_supervisor
@@ -219,7 +219,7 @@ def _run(
         world.close()
         return 1
     if node.driver is not None:
-        BusyTimer(world.loop, KeepAlive(world, log, node.server, node.driver, node.data_set)).start()
+        KeepAlive(world, log, node.server, node.driver, node.data_set).start()
     try:
         exit_code = world.run()
     finally:

@@ -136,6 +136,19 @@ def test_long_transactions_do_not_make_a_working_disk_look_stalled(nodes):
     assert not nodes.logged(nodes.primary, "This node is sick")
 
 
+def test_a_save_causes_a_failover_only_if_its_fsync_hangs(nodes):
+    nodes.disks.delay(nodes.primary, 3.3)  # The two fsyncs outlast the node timeout.
+    nodes.call(nodes.primary, "SAVE")
+    assert [each.caller for each in nodes.disks.calls(nodes.primary)].count("loop") == 2
+    assert not any(nodes.logged(port, "Starting a failover election") for port in nodes.replicas)
+    nodes.disks.hang(nodes.primary)
+    with suppress(AdminError):
+        nodes.cluster.client(nodes.primary).call("SAVE", timeout_s=1)
+    until(
+        "the failover", lambda: "master" in (nodes.field(port, "role") for port in nodes.replicas), TIMEOUT_S
+    )
+
+
 def test_no_appendfsync_on_rewrite_covers_a_bgsave(nodes):
     port = nodes.primary
     nodes.write()

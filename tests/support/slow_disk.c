@@ -4,6 +4,7 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,18 @@
 static pid_t server_pid;
 
 __attribute__((constructor)) static void remember_pid(void) { server_pid = getpid(); }
+
+/* The event loop leaves its own fsync() to a thread and waits for it, so the opener of the file counts. */
+static char is_opened_by_loop[65536];
+
+int open64(const char *path, int flags, ...) {
+    va_list more;
+    va_start(more, flags);
+    int file = syscall(SYS_openat, AT_FDCWD, path, flags, va_arg(more, int));
+    va_end(more);
+    if (file >= 0) is_opened_by_loop[file & 65535] = syscall(SYS_gettid) == server_pid;
+    return file;
+}
 
 static int open_control(const char *suffix, int flags) {
     char folder[PATH_MAX], path[2 * PATH_MAX];
@@ -37,9 +50,11 @@ static double now_s(void) {
     return now.tv_sec + now.tv_nsec / 1e9;
 }
 
-static void record(int descriptor) {
+static void record(const char *name, int descriptor) {
     char link[32], path[PATH_MAX] = "", line[PATH_MAX + 16];
-    const char *caller = getpid() != server_pid ? "child" : syscall(SYS_gettid) == server_pid ? "loop" : "thread";
+    int is_loop = syscall(SYS_gettid) == server_pid;
+    is_loop |= !strcmp(name, "fsync") && is_opened_by_loop[descriptor & 65535];
+    const char *caller = getpid() != server_pid ? "child" : is_loop ? "loop" : "thread";
     int file = open_control("calls", O_WRONLY | O_APPEND | O_CREAT);
     if (file < 0) return;
     snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
@@ -51,7 +66,7 @@ static void record(int descriptor) {
 static int slowly(const char *name, int descriptor) {
     int (*real)(int) = dlsym(RTLD_NEXT, name);
     double began_s = now_s();
-    record(descriptor);
+    record(name, descriptor);
     while (now_s() - began_s < delay_s()) usleep(10000);
     return real(descriptor);
 }

@@ -24,7 +24,7 @@ from starling.tools.up.processes import NODE_COMMAND
 
 class Fsync(NamedTuple):
     caller: str
-    """Is "loop" for the main thread, "thread" for another one, and "child" for a forked process."""
+    """Is "loop" if the event loop waits, "thread" if it does not, and "child" for a forked process."""
     name: str
     """The name of the file or directory."""
 

@@ -17,6 +17,7 @@ from types import FrameType
 from starling.cluster.node.bus.links import IncomingLink, OutgoingLink
 from starling.cluster.node.core.driver import CoreDriver
 from starling.cluster.node.lifecycle.stuck_scripts import script_timeout_ms
+from starling.cluster.node.os.busy_timer import BusyTimer
 from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.runtime.log import Log
@@ -33,6 +34,11 @@ LIMIT_MIN_MS = 60_000
 node timeouts. It is probably in an endless loop, and should be failed over.
 """
 
+FSYNC_GRACE_MS = 1000
+"""A command that waits for an fsync, such as SAVE, answers probes for this long plus half a node timeout.
+Redis can take that much longer to fail over a silent primary, so no disk causes a failover only here.
+"""
+
 _NOT_INTERRUPTIBLE = (
     # These modules use the cluster core or the bus, which are not reentrant.
     "starling.cluster.core.",
@@ -41,8 +47,6 @@ _NOT_INTERRUPTIBLE = (
     "starling.cluster.node.monitoring.",
     "starling.cluster.commands.cluster.",
     "starling.cluster.engine.write_acks",
-    # CONFIG REWRITE may be in the middle of replacing a file.
-    "starling.cluster.node.config.file",
     # A node that is saving in order to exit should not delay its own failover.
     "starling.cluster.node.lifecycle.shutdown",
 )
@@ -52,6 +56,7 @@ call stack.
 
 _NODE_LAYER = "starling.cluster.node."
 _INTERRUPTIBLE_IN_NODE_LAYER = (
+    "starling.cluster.node.core.keepalive",
     "starling.cluster.node.persistence.",
     "starling.cluster.node.os.files",
     "starling.cluster.node.os.file_calls",
@@ -85,6 +90,16 @@ class KeepAlive:
         self._driver = driver
         self._data_set = data_set
         self._has_given_up = False
+
+    def start(self) -> None:
+        timer = BusyTimer(self._world.loop, self)
+
+        def on_wait(waited_ms: int) -> bool:
+            timer.fire()
+            return waited_ms < self._server.options.cluster_node_timeout // 2 + FSYNC_GRACE_MS
+
+        self._world.file_calls.while_syncing(on_wait)
+        timer.start()
 
     def __call__(self, busy_ms: int, frame: FrameType) -> None:
         if busy_ms < BUSY_MIN_MS or not self._data_set.is_loaded or not is_interruptible(frame):

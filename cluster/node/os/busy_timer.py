@@ -8,6 +8,7 @@ interrupt a single C call or a loop in compiled code.
 from __future__ import annotations
 
 import asyncio
+import inspect
 import signal
 import time
 from collections.abc import Callable
@@ -32,6 +33,11 @@ class BusyTimer:
         signal.signal(signal.SIGVTALRM, self._interrupted)
         signal.siginterrupt(signal.SIGVTALRM, False)  # noqa: FBT003
         signal.setitimer(signal.ITIMER_VIRTUAL, INTERVAL_S, INTERVAL_S)
+
+    def fire(self) -> None:
+        """Interrupts the caller as the signal would. It is for code that blocks without using the CPU."""
+        frame = inspect.currentframe()
+        self._interrupted(signal.SIGVTALRM, frame and frame.f_back)
 
     def _interrupted(self, _number: int, frame: FrameType | None) -> None:
         if self._is_handling or frame is None or not self._loop.is_running():

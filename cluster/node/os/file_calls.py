@@ -8,6 +8,7 @@ import contextlib
 import fcntl
 import os
 import threading
+import time
 from collections.abc import Callable
 from typing import Protocol
 
@@ -15,6 +16,7 @@ from starling.cluster.node.os.descriptors import open_file
 from starling.cluster.node.os.system import swap_names, sync_data, sync_file
 
 _SYNCED_SIZE = "user.starling.synced"
+_WAIT_INTERVAL_S = 0.02
 
 
 class FileCalls(Protocol):
@@ -79,6 +81,12 @@ class OsFileCalls:
 
     def __init__(self) -> None:
         self._thread = _ThreadState()
+        self._pid = 0
+        self._on_wait: Callable[[int], bool] | None = None
+
+    def while_syncing(self, on_wait: Callable[[int], bool]) -> None:
+        """Has the event loop call `on_wait(waited_ms)` while it waits in fsync(), until that is False."""
+        self._pid, self._on_wait = os.getpid(), on_wait
 
     def _path(self, name: str) -> str:
         return os.path.join(self._thread.folder, name) if name else name
@@ -102,7 +110,25 @@ class OsFileCalls:
         os.fchmod(descriptor, mode)
 
     def fsync(self, descriptor: int) -> None:
-        sync_file(descriptor)
+        if self._on_wait is None or not self.is_main_thread() or os.getpid() != self._pid:
+            sync_file(descriptor)
+            return
+        ended, began_ns = threading.Event(), time.monotonic_ns()
+        errors: list[Exception] = []
+
+        def work() -> None:
+            try:
+                sync_file(descriptor)
+            except Exception as error:
+                errors.append(error)
+            ended.set()
+
+        self.start_thread(work)
+        while not ended.wait(_WAIT_INTERVAL_S):
+            if not self._on_wait((time.monotonic_ns() - began_ns) // 1_000_000):
+                ended.wait()
+        if errors:
+            raise errors.pop()
 
     def fdatasync(self, descriptor: int) -> None:
         sync_data(descriptor)

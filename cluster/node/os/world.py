@@ -29,6 +29,7 @@ from starling.cluster.node.os import slabs
 from starling.cluster.node.os.acceptor import Acceptor
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.descriptors import RESERVE
+from starling.cluster.node.os.file_calls import OsFileCalls
 from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, partial_file_remover
 from starling.cluster.node.os.memory import OsMemory, ResidentMemory
@@ -128,7 +129,8 @@ class OsWorld:
         self.pid = os.getpid()
         # Seed from system entropy, so that nodes started together get different run ids and node ids.
         self.random = random.Random(secrets.randbits(256))
-        self.files = OsFiles()
+        self.file_calls = OsFileCalls()
+        self.files = OsFiles(self.file_calls)
         self.exit_code = 0
         self.stopwatch_ns = time.perf_counter_ns
         self.log_file: TextIO = sys.stdout

@@ -41,10 +41,9 @@ def test_a_link_is_not_interrupted_inside_its_tls_calls():
     assert is_interruptible(stack("starling.cluster.node.os.world", "random"))
 
 
-def test_a_save_in_compiled_code_is_interrupted_but_not_a_config_rewrite():
+def test_a_save_in_compiled_code_is_interrupted():
     files = "starling.cluster.node.os.files"
     assert is_interruptible(stack("starling.cluster.node.persistence.rdb", files))
-    assert not is_interruptible(stack("starling.cluster.node.config.file", files))
 
 
 def test_the_listed_module_names_exist():
