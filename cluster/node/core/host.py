@@ -22,6 +22,7 @@ from starling.cluster.node.migration.keys.setslot_replies import OpenSlots
 from starling.cluster.node.migration.keys.stray_keys import StrayKeys
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.persistence.set_aside import DataArchiver
+from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
@@ -31,6 +32,8 @@ from starling.protocol.gossip.messages import Message, PauseRequest
 
 class NodeControl(Protocol):
     """The actions that span the whole node. ServerNode documents them."""
+
+    replicas: ReplicaLinks
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
 
@@ -130,11 +133,14 @@ class NodeCoreHost:
     def role_changed(self, primary: tuple[str, int] | None) -> None:
         """Starts replicating from `primary`, or promotes this node if it is None."""
         self.on_serving_changed()
+        self._engine.when_idle(lambda: self._control.replicas.after_load(lambda: self._change_role(primary)))
+
+    def _change_role(self, primary: tuple[str, int] | None) -> None:
         if primary is None:
-            self._engine.when_idle(self._stuck_scripts.promoted)
-        self._engine.when_idle(lambda: self._control.replicate_from(primary))
+            self._stuck_scripts.promoted()
+        self._control.replicate_from(primary)
         if primary is None:
-            self._engine.when_idle(self._stray_keys.promoted)
+            self._stray_keys.promoted()
 
     def slots_dropped(self, slots: tuple[int, ...]) -> None:
         """Deletes the keys of slots that this node has lost."""

@@ -137,8 +137,10 @@ class DataProof:
     def _has_all_writes(self) -> bool:
         """Returns whether the data in memory has every write that this node has acknowledged."""
         core = self._core
+        if self._replication.data_discarded:
+            return False
         if core.me.is_replica:
-            return core.synced and not self._replication.data_discarded
+            return core.synced
         return core.can_be_failed_over() and (core.has_proven_data or not core.is_comparing_data)
 
     def _is_unfit(self) -> bool:

@@ -1,4 +1,4 @@
-"""Loads the dataset from disk, at startup and for DEBUG RELOAD and DEBUG LOADAOF."""
+"""Loads the dataset from disk: at startup, after a failed full sync, and for DEBUG RELOAD and LOADAOF."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
 from starling.protocol.position import AUX_FIELD, Position, parse_position
+from starling.protocol.rdb.errors import CorruptFile
 
 ID_CHARACTERS = 40
 
@@ -152,6 +153,27 @@ class DataSet:
         if host.world.files.size_bytes(host.server.options.dbfilename) is not None:
             host.rdb.stop()
             host.rdb.write()
+
+    def restore(self) -> str | None:
+        """Loads the received snapshot, or else the old AOF, on a replica that is promoted after a failed
+        load. Returns an error message if they may have data, which an empty primary would overwrite.
+        """
+        host, is_corrupt = self._host, False
+
+        def load_snapshot() -> Work:
+            nonlocal is_corrupt
+            try:
+                yield from host.rdb.load(alive_at_ms=0, may_be_missing=False)
+            except LoadError as error:
+                is_corrupt = isinstance(error.__cause__, CorruptFile)
+                raise
+
+        host.log("warning", "Promoted after a failed full sync: loading the data from disk.")
+        failure = self._load_blocking(load_snapshot())
+        if failure and host.server.options.appendonly:
+            host.aof.flush(force=True)
+            return self._load_blocking(self._aof_loader.load())
+        return None if is_corrupt else failure
 
     def load_append_only_file(self) -> str | None:
         """Implements DEBUG LOADAOF. Returns an error message on failure."""

@@ -7,6 +7,7 @@ from typing import Protocol
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.registry import Clients
+from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.sync_receiver import ReceiverHost
 
@@ -15,6 +16,7 @@ class ReplicaHost(ReceiverHost, Protocol):
     """The parts of ServerNode that the connections to its primary and from its replicas need."""
 
     engine: Engine
+    data_set: DataSet
     write_acks: WriteAcks
     clients: Clients
     failover: CoordinatedFailover
@@ -23,6 +25,8 @@ class ReplicaHost(ReceiverHost, Protocol):
 
     def is_unchanged_since_start(self) -> bool:
         """Whether the dataset has not been modified since it was loaded from disk at startup."""
+
+    def fatal(self, text: str) -> None: ...
 
     def after_requests(self) -> None: ...
 

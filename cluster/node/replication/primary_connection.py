@@ -39,7 +39,7 @@ from starling.cluster.replication.replica import (
     SnapshotEnds,
     Write,
 )
-from starling.cluster.replication.replication import RETRY_MS
+from starling.cluster.replication.replication import RETRY_MS, Replication
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Session
 from starling.protocol.gossip.capabilities import Capability
@@ -51,6 +51,11 @@ NEWLINE_MS = 1000
 """The interval at which a replica sends a newline during a full sync, to show the primary that it is
 alive.
 """
+
+
+def has_dropped_data(replication: Replication) -> bool:
+    """Whether the old data has made way for a snapshot that is not loaded."""
+    return replication.data_discarded and not replication.has_partial_writes
 
 
 class PrimaryConnection:
@@ -79,10 +84,12 @@ class PrimaryConnection:
         self._rdb_channel: RdbChannel | None = None
         self._buffer: StreamBuffer | None = None
         self._receiver: SyncReceiver | None = None
+        self._has_whole_snapshot = False
+        self._after_load: list[Callable[[], None]] = []
         self._ended: str | None = None
         self._newline_ms = self._reported_request = 0
         self._retry_ms = RETRY_MS
-        self._stopped = False
+        self.is_stopped = False
         self._over = False
         self._was_up = self._was_comparing = self._was_behind = False
         self._session: Session | None = None
@@ -106,9 +113,29 @@ class PrimaryConnection:
         """The connection that the state machine reads and writes."""
         return self._link if self._rdb_channel is None else self._rdb_channel.link
 
+    @property
+    def _holds_only_copy(self) -> bool:
+        """Whether a whole snapshot has yet to be loaded, and this node has no other data."""
+        if self._receiver is None or not self._has_whole_snapshot:
+            return False
+        return has_dropped_data(self._host.replication) or not self._host.server.stored_count()
+
+    def after_load(self, change_role: Callable[[], None]) -> None:
+        """Calls `change_role` now, unless that would cancel the load of this node's only data. In that case
+        the connection closes, and the call follows the load. Clients get LOADING until then.
+        """
+        server = self._host.server
+        if self._after_load or (self._holds_only_copy and server.loading and not server.async_loading):
+            self._after_load.append(change_role)
+            self.is_stopped = True
+            self._close_rdb_channel()
+            self.kill()
+        else:
+            change_role()
+
     def stop(self) -> None:
         """Closes the connection without reconnecting, because the node has a new primary or was promoted."""
-        self._stopped = True
+        self.is_stopped = True
         self._abandon()
         self._close_session()
         if self._link is not None:
@@ -143,7 +170,7 @@ class PrimaryConnection:
 
     def connected(self, link: Link) -> None:
         self._link = link
-        if self._stopped:
+        if self.is_stopped:
             link.abort()
             return
         self._start_handshake()
@@ -154,7 +181,7 @@ class PrimaryConnection:
 
     def received(self, data: bytes) -> None:
         self._host.clients.traffic.count_primary_read(len(data))
-        if self._over or self._stopped:
+        if self._over or self.is_stopped:
             return
         if self._buffer is not None:
             self._buffer.append(data)
@@ -162,7 +189,7 @@ class PrimaryConnection:
             self._host.engine.when_idle(lambda: self._take(data))
 
     def _take(self, data: bytes) -> None:
-        if self._over or self._stopped:
+        if self._over or self.is_stopped:
             return
         self._host.clock.refresh()
         if self._session is not None:
@@ -175,12 +202,12 @@ class PrimaryConnection:
 
     def closed(self, reason: str) -> None:
         """Schedules a reconnect after the connection to the primary has closed or failed. If a received
-        snapshot is still being loaded from disk, the reconnect waits for that and for the buffered stream,
+        snapshot is this node's only data, the reconnect waits for its load and for the buffered stream,
         which the primary's backlog may no longer have.
         """
         self._link = None
         is_draining = self._buffer is not None and self._rdb_channel is None
-        if is_draining or (self._receiver is not None and self._receiver.is_loading):
+        if is_draining or self._holds_only_copy:
             self._ended = reason
         elif not self._over:
             self._end(reason, at_once=self._host.replication.link_up)
@@ -190,17 +217,17 @@ class PrimaryConnection:
         world = self._host.world
         try:
             self._abandon()
-            if not self._stopped:
+            if not self.is_stopped:
                 self._machine.closed(world.now_ms(), reason)
                 self._run_effects()
         finally:
             # Schedule the reconnect even after an exception, because nothing else would.
-            if not self._stopped:
+            if not self.is_stopped:
                 wait_ms = 0 if at_once else self._retry_ms
                 world.call_at(world.now_ms() + wait_ms, lambda: self._retry(is_resumed=at_once))
 
     def _retry(self, *, is_resumed: bool) -> None:
-        if not self._stopped:
+        if not self.is_stopped:
             self._connect_again(is_resumed)
 
     # Effects of the state machine
@@ -208,7 +235,7 @@ class PrimaryConnection:
     def _run_effects(self) -> None:
         while effects := self._machine.take_effects():
             for effect in effects:
-                if self._stopped:
+                if self.is_stopped:
                     return
                 self._execute(effect)
         self._report_unsaved()
@@ -275,6 +302,7 @@ class PrimaryConnection:
                 if self._receiver is not None:
                     if self._active_link is not None:
                         self._active_link.pause_reading()
+                    self._has_whole_snapshot = True
                     self._receiver.end()
             case DropReplicas():
                 self._drop_replicas()
@@ -392,7 +420,7 @@ class PrimaryConnection:
         if self._active_link is not None:
             self._active_link.resume_reading()
         self._close_rdb_channel()
-        if self._buffer is not None:
+        if self._buffer is not None and not self.is_stopped:
             self._drain_soon(self._buffer)
         if failure is not None:
             self._load_failed(failure)
@@ -404,9 +432,19 @@ class PrimaryConnection:
             self._machine.loaded(host.world.now_ms())
             host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")), host.world.now_ms())
             host.rdb.full_sync_done()
+            if self.is_stopped:
+                # The link must not count as up: the data is not that of our present primary.
+                self._machine.closed(host.world.now_ms(), "")
             host.data_replaced()
+        if self.is_stopped:
+            # Commands that arrived with the end of the snapshot already count in the offset.
+            for effect in self._machine.take_effects():
+                if isinstance(effect, Apply | DropReplicas):
+                    self._execute(effect)
         self._run_effects()
         self._end_if_closed()
+        while self._after_load:
+            self._after_load.pop(0)()
         host.after_requests()
 
     def _end_if_closed(self) -> None:

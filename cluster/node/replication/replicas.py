@@ -6,13 +6,14 @@ This module handles REPLCONF, PSYNC and the replication stream. Full syncs are s
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from functools import partial
 
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.replication.admission import describe_data, older_data, wrong_primary
 from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
-from starling.cluster.node.replication.primary_connection import PrimaryConnection
+from starling.cluster.node.replication.primary_connection import PrimaryConnection, has_dropped_data
 from starling.cluster.node.replication.sharding_counts import ShardingCounts
 from starling.cluster.node.replication.sync_sender import POLL_MS, ReplicaChannel, SyncSender
 from starling.cluster.replication.primary import (
@@ -71,7 +72,8 @@ class ReplicaLinks:
 
     def replicate_from(self, host: str, port: int) -> None:
         """Starts replicating from the primary at this address."""
-        if self._replication.primary == (host, port):
+        connection = self._primary_connection
+        if self._replication.primary == (host, port) and not (connection and connection.is_stopped):
             return
         if self._replication.primary is None:
             self._host.log(
@@ -95,6 +97,20 @@ class ReplicaLinks:
             drop_replicas=self.drop_replicas,
         )
 
+    def after_load(self, change_role: Callable[[], None]) -> None:
+        """Calls `change_role` once that cancels no load of data which this node may need."""
+        if self._primary_connection is None or self._has_left_shard():
+            change_role()
+        else:
+            self._primary_connection.after_load(change_role)
+
+    def _has_left_shard(self) -> bool:
+        """Whether this node has been reset or made a spare, so that its data is about to be deleted."""
+        core = self._host.server.core
+        if core is None or core.me.is_replica or core.me.claims:
+            return False
+        return not core.members or core.autopilot_saved.is_released
+
     def _reconnect(self) -> None:
         if self._primary_connection is not None:
             self._primary_connection.kill()
@@ -110,6 +126,10 @@ class ReplicaLinks:
             return
         self._disconnect_primary()
         self.flush()
+        needs_files = has_dropped_data(self._replication) and not self._has_left_shard()
+        if needs_files and (failure := self._host.data_set.restore()):
+            self._host.fatal(f"Fatal: this node was promoted, but can't load its data: {failure}")
+            return
         was_discarded = self._replication.data_discarded
         self._replication.promote(self._host.world.now_ms())
         self._sharding_counts.promoted()

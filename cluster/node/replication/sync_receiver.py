@@ -75,11 +75,7 @@ else the error.
 class SyncReceiver(Protocol):
     """Receives and loads one RDB snapshot from the primary. The caller passes its bytes to take() and then
     calls end(). The completion callback then runs once, unless abandon() is called first.
-
-    `is_loading` is True once the old data is gone and loading can finish without the connection.
     """
-
-    is_loading: bool
 
     def take(self, data: bytes) -> None:
         """Accepts the next bytes of the snapshot. Raises OSError or UnsupportedFile."""
@@ -117,8 +113,7 @@ class FileReceiver:
         self._scan: FileReader | None = FileReader(
             len(host.server.databases), checksum=False, skips_values=True
         )
-        self._is_abandoned = False
-        self.is_loading = False
+        self._is_abandoned = self._is_loading = self._awaits_folder = False
 
     def take(self, data: bytes) -> None:
         assert self._file is not None
@@ -170,7 +165,7 @@ class FileReceiver:
 
     def abandon(self) -> None:
         self._is_abandoned = True
-        if self.is_loading:
+        if self._is_loading:
             self._host.loading.stop()
             server = self._host.server
             server.lazy_free.add_databases([each.detach_all() for each in server.databases])
@@ -196,7 +191,9 @@ class FileReceiver:
             assert self._file is not None
             self._file.close()
             self._file = None
-            host.rdb.replace_file(self._name, name)
+            host.world.files.rename(self._name, name, durable=False)
+            self._awaits_folder = _relies_on_rdb(host.options)
+            host.world.in_background(partial(host.world.files.sync_folder, "."), self._folder_synced)
         except RESOURCE_ERRORS as error:
             host.log(
                 "warning",
@@ -206,7 +203,7 @@ class FileReceiver:
             self._remove()
             self._done({}, LoadError(error_text(error)))
             return
-        self.is_loading = True
+        self._is_loading = True
         host.log("notice", "MASTER <-> REPLICA sync: Flushing old data")
         host.replication.discard_data()
         old = detach_databases(host)
@@ -221,9 +218,17 @@ class FileReceiver:
             self._host.server.lazy_free.add_databases(old)
             raise
         yield from self._host.rdb.load(alive_at_ms=0, may_be_missing=False, name=name)
+        while self._awaits_folder:  # Until then, a power cut may bring back the previous file.
+            yield False
+
+    def _folder_synced(self, error: Exception | None) -> None:
+        if error is not None:
+            self._host.log("warning", f"Failed to fsync the directory of the RDB file: {error_text(error)}")
+        self._awaits_folder = False
+        self._host.loading.wake()
 
     def _loaded(self, error: LoadError | None) -> None:
-        self.is_loading = False
+        self._is_loading = False
         self._done(self._host.rdb.aux, error)
 
 
@@ -246,9 +251,17 @@ class SocketReceiver:
         self.total_bytes = length
         self.loaded_bytes = 0
         self.aux = self._loader.aux
-        self.is_loading = False
+        self._awaits_role = False
+        if host.driver is not None and (host.options.appendonly or host.options.save):
+            # The new data is saved at once, and a power cut must not leave it beside this node's old role.
+            self._awaits_role = True
+            host.driver.when_saved(self._role_saved)
         host.log("notice", "MASTER <-> REPLICA sync: Loading DB in memory")
         host.loading.begin(self._work(), self, self._loaded, serves_meanwhile=serves_meanwhile)
+
+    def _role_saved(self) -> None:
+        self._awaits_role = False
+        self._host.loading.wake()
 
     def take(self, data: bytes) -> None:
         self._received_bytes += len(data)
@@ -286,7 +299,7 @@ class SocketReceiver:
                     break
                 self._resume()
                 yield False
-            while not self._is_complete:
+            while not self._is_complete or self._awaits_role:
                 yield False
             loader.check_end()
         except CorruptFile as error:
@@ -312,7 +325,14 @@ class SocketReceiver:
         host.log("notice", "MASTER <-> REPLICA sync: Discarding old DB in background")
         host.server.lazy_free.add_databases(old)
         finish_rdb(host.server, host.log, self._loader)
+        host.rdb.stop()
+        # The RDB file has the old data, and without writes no save point would ever replace it.
+        host.rdb.is_scheduled |= _relies_on_rdb(host.options)
         self._done(self._loader.aux, None)
+
+
+def _relies_on_rdb(options: ServerOptions) -> bool:
+    return bool(options.save) and not options.appendonly
 
 
 def detach_databases(host: ReceiverHost, fresh: Sequence[Keyspace] = ()) -> list[Keyspace]:

@@ -197,7 +197,8 @@ class SyncSender:
             and each.replica in self._host.replication.replicas
         ]
         self._waits_for_more = False
-        if not waiting or self._job is not None:
+        # Replicas that asked before our own full sync began are disconnected when it ends.
+        if not waiting or self._job is not None or self._host.replication.data_discarded:
             return
         if self._should_wait(waiting):
             self._waits_for_more = True

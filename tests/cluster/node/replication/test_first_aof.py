@@ -182,22 +182,6 @@ def test_a_replica_that_is_killed_before_its_first_aof_keeps_its_old_files():
     shard.assert_nothing_lost()
 
 
-def test_a_promotion_after_a_failed_full_sync_starts_a_new_aof():
-    shard = Shard(**AOF)
-    shard.write()
-    shard.restart(shard.replica)
-    shard.replica.disk.errors.fail("EIO", ["files.read_parts"])
-    shard.until(lambda: shard.replica.node.replication.data_discarded, 10_000)
-    shard.replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
-    shard.replica.disk.errors.clear()
-    shard.settle()
-    shard.written.clear()
-    shard.write(1)
-    shard.replica.crash()
-    shard.replica.start()
-    assert len(shard.replica.node.server.databases[0].peek(KEY.encode()).value) == 1
-
-
 def test_a_rewritten_aof_has_a_position_from_the_start():
     shard = sharded(aof_use_rdb_preamble="no")
     shard.write()
