@@ -8,6 +8,7 @@ from contextlib import ExitStack
 import pytest
 import redis
 
+from starling.tools.cli import main
 from starling.tools.up.ports import free_port
 from tests.support.certificates import Issued, install
 from tests.support.waiting import until
@@ -69,7 +70,11 @@ def assert_bus_works(nodes):
     assert all(node.is_ok() for node in nodes)
 
 
-def test_nodes_keep_the_working_certificate_until_the_new_one_works(nodes):
+def test_nodes_keep_the_working_certificate_until_the_new_one_works(nodes, capsys):
+    def advice():
+        assert main(["check", f"{HOST}:{nodes[0].port}", "--tls", "--insecure"]) == 0
+        return capsys.readouterr().out.count("Correct the files")
+
     bad = {"purpose": Issued(CA, only="server"), "not yet valid": Issued(CA, valid_s=(3600, 7200))}
     for reason, renewed in bad.items():
         for node in nodes:
@@ -80,10 +85,12 @@ def test_nodes_keep_the_working_certificate_until_the_new_one_works(nodes):
             assert reason in node.error()
             assert node.serves(node.first)
         assert_bus_works(nodes)
+    assert advice() == len(nodes)
     soon = Issued(CA, valid_s=(3, 3600))
     for node in nodes:
         install(node.folder, **soon.files())
     until("the new certificate", lambda: all(node.serves(soon) and not node.error() for node in nodes))
+    assert not advice()
     assert_bus_works(nodes)
 
 

@@ -165,7 +165,7 @@ def check(
     if data or repair:
         raise typer.Exit(0 if check_data(parse_address(where), access, timeout, repairs=repair) else 1)
     cluster = Cluster(
-        parse_address(where), access, report=print_error, allows_errors=True, waits_for_replicas=False
+        parse_address(where), access, report=print_error, allows_errors=True, waits_for_all=False
     )
     with closing(cluster):
         autopilot = AutopilotInfo(cluster, say)

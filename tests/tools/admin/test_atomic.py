@@ -199,8 +199,11 @@ def test_fix_cancels_an_import_that_redis_keeps_retrying(fake, capsys):
     fake.start(2, range(1))
     fake.tasks[0].update(state="failed", last_error="Connection refused")
     assert running_migrations(fake.client((HOST, 2)))[0].outcome is Outcome.RETRYING
+    main(["check", f"{HOST}:1"])
+    assert "`starling fix` cancels it" in capsys.readouterr().out
     assert main(["fix", f"{HOST}:1"]) == 0
     assert "cancelled an atomic migration that kept failing" in capsys.readouterr().out
+    assert (main(["check", f"{HOST}:1"]), "failing" in capsys.readouterr().out) == (0, False)
     assert fake.tasks[0]["state"] == "canceled"
 
 

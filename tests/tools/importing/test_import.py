@@ -222,7 +222,9 @@ def test_a_killed_tool_can_be_run_again(step, old, target, starling):
     old.run("CLIENT UNPAUSE")
     assert accepts_writes(old.port) == (step == "CLIENT PAUSE")
     assert target.accepts_writes() == (step == "CLIENT UNPAUSE")
+    assert ("run it again" in " ".join(starling("status", target.address).split())) != target.accepts_writes()
     starling(*args)
+    assert "refuses writes" not in starling("status", target.address)
     assert target.admin().call("LRANGE", "list", 0, -1) == [b"a", b"b"]
     assert old.do("SET", "a", "2").startswith(b"-READONLY")
 

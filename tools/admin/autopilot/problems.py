@@ -76,6 +76,10 @@ class Diagnosis:
                 advice = (
                     f"start {_names(away)} again or add a node" if away else "too few replicas are in sync"
                 )
+                if away and not self._status.is_managed:  # Without the flag, it would become a primary.
+                    advice += (
+                        f" with `starling add-node NEW-HOST:PORT {self._entry} --primary-id {primary.id}`"
+                    )
                 yield f"{primary.name} refuses writes, because of cluster-write-acks: {advice}"
             if "import_stage" in self._reports.get(primary.id, {}):
                 yield unfinished_import(primary.name)
@@ -206,16 +210,24 @@ class Diagnosis:
             if (cause := explain_link(self._reports[replica.id])) and cause.is_refusal:
                 groups[cause].append(replica)
         for cause, replicas in groups.items():
-            command = f"starling call {self._entry} {cause.command}"
-            remedy = Remedy("Correct this on all nodes, and in their configuration files", command)
+            action = "Correct this on all nodes, and in their configuration files"
+            remedy = Remedy(action, f"starling call {self._entry} {cause.command}")
+            if cause.is_local:
+                remedy = Remedy(
+                    f"{action}, from each node's own machine", f"redis-cli -p PORT {cause.command}"
+                )
             text = f"{_names(replicas)} cannot sync: {cause.text}"
             yield Problem("replica-refused", _ids(replicas), text, (remedy,))
 
     def _stalled_replicas(self) -> Iterator[MemberStatus]:
         """The replicas that are not in sync, although their primary is there to serve them."""
         for primary_id, replicas in self._replicas.items():
-            if primary_id in self._reports and "cluster_failover_blocked" not in self._reports[primary_id]:
-                yield from (each for each in replicas if each.link in ("down", "syncing"))
+            fields = self._reports.get(primary_id)
+            is_there = fields is not None and "cluster_failover_blocked" not in fields
+            for replica in (each for each in replicas if each.link in ("down", "syncing")):
+                # A primary in protected mode does not answer us either.
+                if is_there or ((cause := explain_link(self._reports[replica.id])) and cause.is_local):
+                    yield replica
 
     def _live_replicas(self, primary: MemberStatus) -> list[MemberStatus]:
         return [each for each in self._replicas[primary.id] if each.id not in self._down]

@@ -12,10 +12,13 @@ from starling.protocol.error_texts import (
 
 
 class Cause(NamedTuple):
-    """`command` is set if the primary will refuse the replica until a setting changes, and changes it."""
+    """`command` is set if the primary will refuse the replica until a setting changes, and changes it.
+    `is_local` says that the primary refuses the tools too, and accepts it only over the loopback interface.
+    """
 
     text: str
     command: str = ""
+    is_local: bool = False
 
     @property
     def is_refusal(self) -> bool:
@@ -36,6 +39,7 @@ _REFUSALS = {
     "DENIED": Cause(
         "the primary is in protected mode, because it has no password",
         "CONFIG SET requirepass PASSWORD masterauth PASSWORD",
+        is_local=True,
     ),
 }
 

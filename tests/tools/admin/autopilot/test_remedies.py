@@ -197,3 +197,61 @@ def test_resuming_the_named_replica_ends_an_outage(starling):
     assert f"start {at(shard.primary)} again" in starling(shard, f"status {at(shard.replica)}").out
     shard.primary.start()
     assert_solved(starling, shard)
+
+
+@pytest.mark.parametrize("kind", [Unsharded, Shard])
+def test_protected_mode_is_lifted_as_advised(starling, kind):
+    cluster = kind()
+    # Protected mode spares established connections, as it does local ones.
+    local = [cluster.client(host.host) for host in cluster.hosts]
+    local[cluster.hosts.index(cluster.primary)].call("CONFIG", "SET", "protected-mode", "yes")
+    cluster.replica.call("CLIENT", "KILL", "TYPE", "master")
+    cluster.run(1500)
+    checked = starling(cluster, f"check {at(cluster.replica)}")
+    assert (checked.code, "protected mode" in checked.out) == (1, True)
+    (problem,) = status_of(starling, cluster, cluster.replica)["problems"]
+    command = problem["remedies"][0]["command"]
+    assert command.startswith("redis-cli -p PORT ")
+    for client in local:
+        assert client.call(*command.split()[3:]) == b"OK"
+    cluster.settle()
+    assert starling(cluster, f"check {at(cluster.replica)} --password PASSWORD").code == 0
+
+
+def test_adding_replicas_ends_the_warnings_about_write_acks(starling):
+    shard = Shard(cluster_write_acks="1")
+    shard.write()
+    shard.primary.crash()
+    shard.run(4 * TIMEOUT_MS)
+    (warning,) = status_of(starling, shard, shard.replica)["warnings"]
+    for advice in ("restart or add a replica", "Give it one more replica", None):
+        lines = starling(shard, f"check {at(shard.replica)}").out.splitlines()
+        found = [each for each in lines if "cluster-write-acks" in each and at(shard.replica) in each]
+        assert [advice in each for each in found] == [True] * bool(advice)
+        if advice:
+            command = warning.split("`")[1].replace("NEW-HOST:PORT", at(shard.add_host()))
+            follow(starling, shard, {"command": command})
+            shard.write()
+
+
+@pytest.mark.parametrize("role", ["primary", "replica"])
+def test_adding_a_node_to_a_self_managing_cluster_brings_writes_back(starling, role):
+    cluster = Unsharded(cluster_write_acks="2", cluster_replace_after_ms="60000")
+    cluster.write()
+    getattr(cluster, role).crash()
+    cluster.send(cluster.primary.host, "INCR", COUNTER)
+    cluster.run(4 * TIMEOUT_MS)
+    assert any("add a node" in each for each in status_of(starling, cluster)["warnings"])
+    cluster.add_host()
+    cluster.until(lambda: not cluster.owner().node.server.lacks_in_sync_replicas, 10_000)
+    cluster.write()
+
+
+@pytest.mark.parametrize("kind", [Unsharded, Shard])
+def test_check_reports_a_loading_primary(starling, kind):
+    cluster = kind()
+    node = cluster.primary.node
+    node.loading.begin(iter([False]), node.rdb, lambda _: None)
+    done = starling(cluster, f"check {at(cluster.replica)}")
+    (line,) = (each for each in done.out.splitlines() if each.startswith("[ERR]"))
+    assert (done.code, at(cluster.primary) in line, "is loading" in line, done.err) == (1, True, True, "")
