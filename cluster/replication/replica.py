@@ -479,6 +479,8 @@ class PrimaryLink:
                 self._effects.append(DropReplicas())
             self._log("notice", "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.")
             self._go_online()
+            if self._replication.node_id and self._options.cluster_write_acks:
+                self._effects.append(AckDue())  # A new primary serves nothing until it has our ack.
             return
         self._log("notice", f"Full resync from master: {answer.id}:{answer.offset}")
         if 0 <= answer.diverged_at < self._replication.offset:
