@@ -235,6 +235,8 @@ class ServerNode:
             driver = self.core_host.driver = self.driver
             self.health.config_error, self.health.on_changed = lambda: driver.save_error, driver.tick
             self.health.config_pending_ms = lambda: driver.save_pending_ms
+            # Until the next cron, a node whose save has failed would still accept a hand-over.
+            driver.on_save_failed = self.rdb.on_failed = self.health.update
             self.data_proof = DataProof(world, log, self.server, self.aof, self.aof_rewriter, driver)
 
     def _build_standalone_port(self) -> None:
@@ -538,9 +540,10 @@ class ServerNode:
     def pause_writes(self, until_ms: int) -> None:
         """Pauses writes for a failover until the monotonic time `until_ms`. 0 resumes them."""
         if until_ms:
-            # With cluster-write-acks, reads are paused too, because they could be stale once the replica
-            # takes over.
-            self.server.pause("failover", until_ms, everything=self.write_acks.is_on)
+            # With cluster-write-acks, the read lease prevents stale reads. Pausing them only spares clients
+            # an error at the demotion, which is not worth an election that may hang on a sick node's peers.
+            everything = self.write_acks.is_on and not self.server.health.is_sick
+            self.server.pause("failover", until_ms, everything=everything)
         else:
             self.server.unpause("failover")
             self.engine.retry_postponed()

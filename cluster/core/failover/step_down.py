@@ -82,8 +82,16 @@ class StepDown:
         me.health = status.health or (NodeHealth.RECOVERING if self._is_on_probation else NodeHealth.OK)
 
     def config_save_failed(self) -> None:
-        """Ends the wait. While we cannot vote, one more failure could leave no majority to replace anyone."""
-        self._grace_ends_ms = 0
+        """Reacts to a disk error that keeps this node from voting, and from being elected."""
+        self._grace_ends_ms = 0  # One more failure could leave no majority to replace anyone.
+        status = self._manual_status
+        if self._state.me.is_replica and status.is_pending and not status.is_chosen:
+            # Our vote for ourselves would keep the primary from renewing its read lease.
+            self._state.trace(
+                "warning", "Manual failover aborted: the cluster config file cannot be written."
+            )
+            self._manual.abandon()
+            self._candidate.abandon()
 
     def deadline_ms(self) -> int | None:
         state = self._state

@@ -45,6 +45,10 @@ class HealthCheck:
         self.on_changed: Callable[[], None] = lambda: None
 
     def tick(self) -> None:
+        self._stalled_checks = self._stalled_checks + 1 if self._stall() else 0
+        self.update()
+
+    def update(self) -> None:
         server, before = self._node.server, self._node.server.health
         server.health, server.sickness = self._diagnose()
         if server.health is not before:
@@ -54,8 +58,6 @@ class HealthCheck:
 
     def _diagnose(self) -> tuple[NodeHealth, str]:
         node, server = self._node, self._node.server
-        stall = self._stall()
-        self._stalled_checks = self._stalled_checks + 1 if stall else 0
         if node.stuck_scripts.is_stuck:
             return NodeHealth.SCRIPT_STUCK, "a script has run for longer than cluster-script-timeout-ms"
         if server.replication.has_partial_writes:
@@ -66,7 +68,7 @@ class HealthCheck:
             return NodeHealth.SAVE_FAILED, f"the last BGSAVE failed ({node.rdb.last_error})"
         if error := self.config_error():
             return NodeHealth.CONFIG_UNSAVED, f"the cluster config file cannot be written ({error})"
-        if self._stalled_checks >= STALL_CHECKS:
+        if self._stalled_checks >= STALL_CHECKS and (stall := self._stall()):
             return NodeHealth.DISK_STALLED, stall
         return NodeHealth.OK, ""
 

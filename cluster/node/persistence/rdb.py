@@ -33,6 +33,9 @@ _REWRITING = (
 PART_BYTES = 256 * 1024
 _RETRY_MS = 5000
 """The delay before a save point retries a failed background save, as in Redis."""
+_RETRY_MIN_MS = 500
+_RETRY_FACTOR = 20
+"""An earlier retry waits this many times as long as the failed attempt took, including its fork."""
 
 
 def _ignore(_failure: str) -> None:
@@ -63,7 +66,7 @@ class RdbPersistence:
         self._flush_is_due = False
         self._thread_snapshot: int | None = None
         """The number of the snapshot that a thread is writing, or 0 if that has been cancelled."""
-        self._failed_ms = 0
+        self._attempted_ms = self._failed_ms = 0
         self._saved_ms = world.now_ms()
         self.last_save_ms = world.unix_ms()
         self.last_ok = True
@@ -72,6 +75,7 @@ class RdbPersistence:
         self.saves = 0
         self.started_snapshots = self.saved_snapshot = self.failed_snapshot = 0
         """The numbers of the latest saves that have started, succeeded and failed."""
+        self.on_failed: Callable[[], None] = lambda: None
         self.on_ended: Callable[[], None] = lambda: None
         """Called when a background save has ended."""
         self.keys_loaded = 0
@@ -326,7 +330,7 @@ class RdbPersistence:
         fork fails. Otherwise `done` is called later with "" or an error message. `version` is as for
         snapshot().
         """
-        self.is_scheduled = False
+        self.is_scheduled, self._attempted_ms = False, self._world.now_ms()
         self.saves += 1
         number = self.started_snapshots = self.started_snapshots + 1
         progress, path = self.track_child(), (self._options.dir, self._options.dbfilename)
@@ -362,6 +366,7 @@ class RdbPersistence:
             self._log("warning", f"Background saving {outcome}")
             if failure != STOPPED:
                 self._failed(number, failure)
+                self.on_failed()
         else:
             self._saved(self._child_dirty, number)
             self._log("notice", "Background saving terminated with success")
@@ -394,7 +399,15 @@ class RdbPersistence:
     def _may_fork(self) -> bool:
         if self.is_busy or self._server.replication.data_discarded:
             return False
-        return self.last_ok or self._world.now_ms() - self._failed_ms >= _RETRY_MS
+        return self.last_ok or self._world.now_ms() - self._failed_ms >= self._retry_ms()
+
+    def _retry_ms(self) -> int:
+        """A hand-over can move a shard to the node that retries last, so a sick primary retries sooner."""
+        server, options = self._server, self._options
+        if not (options.cluster_sick_failover and server.save_failed and server.replication.primary is None):
+            return _RETRY_MS
+        took_ms = self._failed_ms - self._attempted_ms
+        return min(_RETRY_MS, max(_RETRY_MIN_MS, options.cluster_node_timeout // 2, _RETRY_FACTOR * took_ms))
 
     def save_soon(self) -> None:
         """Starts a background save for imported keys, unless it must wait. The caller then tries again."""

@@ -1,0 +1,154 @@
+"""Tests that the hand-over of a sick primary does no harm if other nodes fail too, on simulated nodes."""
+
+import pytest
+
+from starling.protocol.resp.types import ErrorReply
+from tests.cluster.node.lifecycle.test_health import (
+    await_owner,
+    fail_saves,
+    health,
+    repair,
+    set_priority,
+    sharded,
+)
+from tests.cluster.node.replication.shard import KEY
+from tests.cluster.node.replication.unsharded import Unsharded
+
+pytestmark = pytest.mark.slow
+
+
+def await_pause(cluster):
+    cluster.until(lambda: cluster.primary.node.server.paused(writes=True), 3000)
+
+
+def await_demotion(cluster, host, timeout_ms):
+    cluster.until(lambda: host.node.core.me.is_replica, timeout_ms)
+
+
+@pytest.mark.parametrize("kind", [Unsharded, sharded])
+def test_reads_go_on_while_the_election_hangs(kind):
+    cluster = kind(cluster_write_acks="1")
+    cluster.write()
+    fail_saves(cluster, cluster.primary)
+    await_pause(cluster)
+    for replica in cluster.replicas:
+        replica.disk.fault = "read-only"
+    for _ in range(4):
+        cluster.run(1000)
+        assert cluster.primary.call("LLEN", KEY) == 3
+        assert cluster.primary.node.server.paused(writes=True)
+
+
+@pytest.mark.parametrize("kind", [Unsharded, sharded])
+@pytest.mark.parametrize("fast", ["yes", "no"])
+def test_a_paused_primary_that_misses_its_replacement_serves_no_stale_read(kind, fast):
+    cluster = kind(cluster_write_acks="1", cluster_fast_failover=fast)
+    cluster.write()
+    fail_saves(cluster, cluster.primary)
+    epoch = cluster.primary.node.core.current_epoch
+    cluster.until(lambda: any(each.node.core.current_epoch > epoch for each in cluster.replicas), 3000)
+    cluster.isolate(cluster.primary)
+    cluster.until(lambda: cluster.owner() is not cluster.primary, 1000)
+    assert cluster.primary.call("LLEN", KEY) == 3
+    cluster.until(lambda: cluster.owner().node.core.agreed_in_sync, 8000)
+    assert cluster.owner().call("RPUSH", KEY, "new") == 4
+    assert cluster.primary.node.core.me.owned
+    assert isinstance(cluster.primary.call("LLEN", KEY), ErrorReply)
+
+
+@pytest.mark.parametrize("kind", [Unsharded, sharded])
+def test_a_successor_serves_without_waiting_for_a_periodic_ack(kind):
+    cluster = kind(cluster_write_acks="1")
+    cluster.write()
+    fail_saves(cluster, cluster.primary)
+    await_demotion(cluster, cluster.primary, 3000)
+    cluster.until(lambda: cluster.owner().node.core.agreed_in_sync, 30)
+
+
+@pytest.mark.parametrize(("directive", "retries"), [("yes", 4), ("no", 1)])
+def test_only_a_primary_retries_a_failed_save_within_half_a_node_timeout(directive, retries):
+    cluster = Unsharded(cluster_sick_failover=directive)
+    cluster.write()
+    fail_saves(cluster, *cluster.hosts)
+    for host in cluster.hosts:
+        host.call("CONFIG", "SET", "save", "1 1")
+    primary, replica = cluster.primary.node.rdb, cluster.replica.node.rdb
+    before = primary.saves, replica.saves
+    cluster.run(7000)
+    assert (primary.saves - before[0], replica.saves - before[1]) == (retries, 1)
+
+
+def test_a_save_that_takes_long_to_fail_is_retried_as_rarely_as_in_redis(monkeypatch):
+    cluster = Unsharded()
+    world, rdb = cluster.primary.world, cluster.primary.node.rdb
+    ended = rdb._ended
+    monkeypatch.setattr(
+        rdb, "_ended", lambda *args: world.call_at(world.now_ms() + 300, lambda: ended(*args))
+    )
+    fail_saves(cluster, *cluster.hosts)
+    before = rdb.saves
+    cluster.run(7000)
+    assert rdb.saves == before + 1
+
+
+@pytest.mark.parametrize("has_choice", [False, True])
+def test_a_replica_on_probation_is_the_last_resort_of_a_primary_that_refuses_writes(has_choice):
+    cluster = Unsharded()
+    first = cluster.primary
+    fail_saves(cluster, first)
+    await_demotion(cluster, first, 3000)
+    second = cluster.owner()
+    (third,) = (each for each in cluster.replicas if each is not second)
+    repair(first)
+    first.call("BGSAVE")
+    set_priority(cluster, first, 1)
+    fail_saves(cluster, second, *([] if has_choice else [third]))
+    assert health(first) == "recovering"
+    await_owner(cluster, [third if has_choice else first], 3000)
+
+
+def test_a_primary_counts_its_own_vote_only_if_it_can_save_it():
+    cluster = Unsharded()
+    cluster.run(2000)
+    fail_saves(cluster, cluster.primary)
+    for host in (cluster.primary, cluster.replica):
+        host.disk.fault = "hanging-fsync"
+    assert not cluster.simulation.run_until(lambda: cluster.primary.node.server.paused(writes=True), 3000)
+    cluster.primary.disk.fault = None
+    await_owner(cluster, cluster.replicas[1:], 5000)
+
+
+def test_a_node_is_sick_as_soon_as_its_save_has_failed():
+    cluster = Unsharded()
+    host = cluster.replica
+    host.call("CONFIG", "SET", "save", "3600 1")
+    host.disk.errors.fail("EIO", ["child"])
+    cluster.send(host.host, "BGSAVE")
+    cluster.until(lambda: host.node.server.save_failed, 2000)
+    assert host.node.core.me.health.is_sick
+
+
+@pytest.mark.parametrize("is_sick_already", [False, True])
+def test_a_primary_that_cannot_vote_is_replaced_before_another_one_fails(is_sick_already):
+    cluster = sharded(cluster_write_acks="1")
+    if is_sick_already:
+        fail_saves(cluster, cluster.primary)
+    cluster.primary.disk.fault = "read-only"
+    cluster.primary.call("CLUSTER", "SAVECONFIG")
+    cluster.run(50)
+    cluster.hosts[1].crash()
+    cluster.until(lambda: any(each.node.core.me.owned for each in cluster.hosts[4::3]), 8000)
+    await_owner(cluster, cluster.replicas, 1000)
+
+
+def test_a_brief_shortage_of_descriptors_causes_no_hand_over():
+    cluster = Unsharded()
+    client = cluster.client(cluster.primary.host)
+    client.call("PING")
+    cluster.primary.disk.errors.fail("EMFILE")
+    client.call("CLUSTER", "SAVECONFIG")
+    cluster.run(500)
+    assert cluster.primary.node.server.sickness
+    repair(cluster.primary)
+    cluster.run(2000)
+    assert cluster.owner() is cluster.primary
