@@ -1,9 +1,12 @@
 """Makes a running primary hand over to a better replica, by a manual failover that loses no write.
 
 It does so if it is sick (cluster-sick-failover), or if it has just won an election against a preferred
-replica (ranking.py). Three rules prevent flapping:
+replica (ranking.py). Even without that directive, it does so once its votes and slot claims have waited a
+node timeout for nodes.conf: Redis would block in that fsync, and be failed over.
+
+Three rules prevent flapping:
 - A primary must be sick for a moment first, because a failed write may succeed when it is retried. That does
-  not apply to a stuck script, which has had its time, or to a disk error that keeps the node from voting.
+  not apply to a stuck script, which has had its time, or to a disk that keeps the node from voting.
 - A replica is asked only if it is not sick, and it and a majority of the voters can fsync (disk_check.py). So
   nothing moves, and no client is paused, while all nodes are sick or about to be. A stuck primary serves
   nobody, so it skips the disk check.
@@ -75,7 +78,7 @@ class StepDown:
             self._last_sick_ms = now_ms
         elif now_ms - self._last_sick_ms >= max(self._probation_ms, TIMEOUT_MS):
             self._is_on_probation = self._has_asked = False
-        if me.is_replica or status.health is NodeHealth.SCRIPT_STUCK:
+        if me.is_replica or status.health is NodeHealth.SCRIPT_STUCK or self._is_config_stalled():
             self._grace_ends_ms = 0
         if me.is_replica:
             self._next_ms = self._backoff_ms = 0
@@ -101,7 +104,12 @@ class StepDown:
         return max(state.now_ms, self._grace_ends_ms, self.disk_check.deadline_ms() or self._next_ms)
 
     def _is_unfit(self) -> bool:
-        return self._state.settings.sick_failover and self._state.me.health.is_sick
+        return self._state.me.health.is_sick and (
+            self._state.settings.sick_failover or self._is_config_stalled()
+        )
+
+    def _is_config_stalled(self) -> bool:
+        return not self._state.is_durable and self._state.save_ms > self._state.settings.node_timeout_ms
 
     def _passed_over(self) -> frozenset[str]:
         ids, won_ms = self._candidate.passed_over

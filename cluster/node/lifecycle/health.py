@@ -77,7 +77,10 @@ class HealthCheck:
         node, timeout_ms = self._node, self._node.server.options.cluster_node_timeout
         if node.aof.sync_pending_ms > max(FSYNC_STALL_MIN_MS, timeout_ms):
             return "an fsync of the AOF does not return"
-        if self.config_pending_ms() > 2 * max(FSYNC_STALL_MIN_MS, timeout_ms):
+        # Elections and slot moves wait for a primary's durable changes.
+        core = node.server.core
+        is_awaited = core is not None and not core.is_durable and core.can_be_failed_over()
+        if self.config_pending_ms() > (timeout_ms if is_awaited else 2 * max(FSYNC_STALL_MIN_MS, timeout_ms)):
             return "an fsync of the cluster config file does not return"
         silent_ms = node.aof_rewriter.installing_ms or node.rdb.children.silent_ms
         if node.rdb.is_busy and silent_ms > max(CHILD_STALL_MIN_MS, timeout_ms):

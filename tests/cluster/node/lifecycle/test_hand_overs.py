@@ -152,3 +152,25 @@ def test_a_brief_shortage_of_descriptors_causes_no_hand_over():
     repair(cluster.primary)
     cluster.run(2000)
     assert cluster.owner() is cluster.primary
+
+
+@pytest.mark.parametrize(
+    ("kind", "acks", "directive"), [(sharded, "0", "no"), (sharded, "1", "yes"), (Unsharded, "1", "no")]
+)
+def test_a_primary_whose_config_save_hangs_is_replaced_after_a_node_timeout(kind, acks, directive):
+    cluster = kind(cluster_write_acks=acks, cluster_sick_failover=directive)
+    cluster.primary.disk.fault = "hanging-fsync"
+    cluster.send(cluster.primary.host, "CLUSTER", "SAVECONFIG")
+    cluster.run(2900)
+    assert cluster.owner() is cluster.primary
+    await_owner(cluster, cluster.replicas, 1000)
+
+
+def test_no_client_is_paused_while_all_config_saves_hang():
+    cluster = Unsharded(cluster_sick_failover="no")
+    cluster.run(2000)
+    for host in cluster.hosts:
+        host.disk.fault = "hanging-fsync"
+    cluster.send(cluster.primary.host, "CLUSTER", "SAVECONFIG")
+    assert not cluster.simulation.run_until(lambda: cluster.primary.node.server.paused(writes=True), 7000)
+    cluster.write()
