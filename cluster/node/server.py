@@ -54,6 +54,7 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.shared.directives import preset_directives
 from starling.cluster.node.shared.manager import SharedManager
+from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.standalone.handshake import KEY_BYTES
 from starling.cluster.node.standalone.port import StandalonePort
@@ -114,6 +115,7 @@ class ServerNode:
         if options.cluster_enabled:
             self.core = load_core(world, self.log, options, self.settings, self.bus_port)
         folder = AofFolder(world.files, self.log, options)
+        self.newer_snapshot = NewerSnapshot(folder)
         precedence = self._preset_shared(folder)
         self.server = self._build_server()
         world.report_timings(self.server.statistics.loop, self.server.record_latency)
@@ -150,6 +152,7 @@ class ServerNode:
         options, content = self.options, self.core.shared.content
         precedence = Precedence(self.world.files, self.log, options, content)
         preset_directives(options, content, precedence, folder)
+        self.newer_snapshot.choose_file(self.world.files, options, self.core.me.node_id)
         update_settings(self.settings, options, self.bus_port)
         self.log.configure(options)
         self.world.keepalive_s = options.tcp_keepalive
@@ -584,6 +587,7 @@ class ServerNode:
         is_replica = replication.primary is not None
         database = self.engine.applied_database if is_replica else replication.database
         position = {AUX_FIELD: replication.position().encode()} if self.core is not None else {}
+        position |= self.newer_snapshot.aux
         if replication.divergence.error:
             return position  # Without repl-id, a restart from this file leads to a full sync.
         return position | {

@@ -14,6 +14,7 @@ from starling.cluster.core.shared.editor import APPLY_TIMEOUT_MS
 from starling.cluster.core.shared.io import SpreadUnstored
 from starling.cluster.core.shared.store import SLOW_SAVE_MS
 from starling.cluster.core.shared.unstored import MAY_BE_UNSTORED, serial_key
+from starling.cluster.node.shared.directives import APPENDONLY
 from starling.cluster.node.shared.submitter import Change, Submitter, describe_failures
 from starling.cluster.node.world import World
 from starling.cluster.server.shared.draft import Draft
@@ -80,6 +81,8 @@ class FirstAid:
             return False
         if not draft.written or not MAY_BE_UNSTORED.issuperset(draft.written):
             return False
+        if draft.written.get(APPENDONLY, b"no") != b"no":
+            return False  # A restart would ignore the new AOF.
         # On healthy disks, an answer means that the change is stored, however long an election delays it.
         has_failed = unstored.disk_failed_ms is not None and unstored.disk_failed_ms >= change.since_ms
         if has_failed and now_ms >= change.since_ms + SLOW_SAVE_MS:

@@ -24,6 +24,7 @@ from starling.cluster.node.shared.adoption import plan_adoption
 from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.first_aid import FirstAid
 from starling.cluster.node.shared.libraries import SharedLibraries
+from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
 from starling.cluster.node.shared.precedence import Precedence, directive_values
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
 from starling.cluster.node.world import World
@@ -63,6 +64,7 @@ class SharedHost(Protocol):
     engine: Engine
     data_set: DataSet
     config_changes: ConfigChanges
+    newer_snapshot: NewerSnapshot
 
 
 def _logins(rules: bytes | None) -> set[bytes]:
@@ -182,6 +184,7 @@ class SharedManager:
         self._track_aof()
         # A user whose tombstone was dropped for its age stays deleted.
         self._apply(sorted(key for key in changed if key in entries or before[key].value is not None))
+        self._track_aof()
         if any(kind == Kind.LIBRARY for kind, _ in changed):
             codes = {key: entry.value for key, entry in entries.items() if key[0] == Kind.LIBRARY}
             self._libraries.want(codes, changed)
@@ -237,7 +240,11 @@ class SharedManager:
         """Records which AOF files lack writes because the AOF is off. Returns whether that has changed."""
         precedence, sequence = self._precedence, self._folder.manifest.base_sequence
         before = precedence.outdated_aof
-        if self._host.data_set.is_loaded and sequence != before:
+        if APPENDONLY in self._core.shared.unstored.entries:
+            # A restart turns the AOF on again, and must load it unless there is a newer snapshot.
+            if not self._server.options.appendonly:
+                self._host.newer_snapshot.aof_stopped(self._core.me.node_id)
+        elif self._host.data_set.is_loaded and sequence != before:
             precedence.outdated_aof = None if self._server.options.appendonly else sequence
         return precedence.outdated_aof != before
 

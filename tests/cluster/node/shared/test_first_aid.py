@@ -104,3 +104,35 @@ def test_on_healthy_disks_a_delayed_change_is_answered_only_once_it_is_stored(cl
     cluster.primary.world.pause()
     assert cluster.direct(cluster.replica).call("CLUSTER", "SHARED", "CONFIG", "SET", "timeout", 700) == b"OK"
     assert cluster.replica.node.core.shared.content.get(0, b"timeout").value == b"700"
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+@pytest.mark.parametrize("saves", [False, True])
+def test_after_an_unstored_appendonly_no_a_restart_loads_the_newer_file(saves, is_shared):
+    cluster = Sharing(appendonly="yes", cluster_write_acks="0")
+    if is_shared:
+        assert cluster.share("CONFIG", "SET", "appendonly", "yes") == b"OK"
+    client = cluster.standalone()
+    assert client.call("SET", "key", "in the AOF") == b"OK"
+    cluster.run(2000)
+    set_fault(cluster.hosts, "full")
+    assert client.call("CONFIG", "SET", "appendonly", "no") == b"OK"
+    assert client.call("SET", "key", "in the snapshot") == b"OK"
+    cluster.run(10_000)
+    set_fault(cluster.hosts, None)
+    for host in cluster.hosts:
+        host.node.shutdown(save=saves, now=True, force=False)
+    for _ in range(2):
+        for host in cluster.hosts:
+            host.crash()
+            host.start()
+        cluster.settle()
+        cluster.run(2000)
+        assert cluster.standalone().call("GET", "key") == (b"in the snapshot" if saves else b"in the AOF")
+        assert cluster.values("appendonly") == ["yes"] * 3
+
+
+def test_the_aof_is_turned_on_only_once_a_restart_would_load_it():
+    cluster = Sharing(appendonly="no")
+    set_fault(cluster.hosts, "full")
+    assert cluster.share("CONFIG", "SET", "appendonly", "yes").startswith(b"CLUSTERDOWN")
