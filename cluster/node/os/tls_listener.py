@@ -16,6 +16,7 @@ client that is opening thousands of connections, as after a failover.
 from __future__ import annotations
 
 import asyncio
+import select
 import socket
 import ssl
 from collections.abc import Callable
@@ -54,6 +55,12 @@ class _Waiting:
     @property
     def host(self) -> object:
         return self.peer_name[0] if isinstance(self.peer_name, tuple) else self.peer_name
+
+    @property
+    def has_hung_up(self) -> bool:
+        poll = select.poll()
+        poll.register(self.sock, getattr(select, "POLLRDHUP", select.POLLHUP))
+        return bool(poll.poll(0))
 
     def abort(self) -> None:
         self._listener.drop(self)
@@ -162,6 +169,12 @@ class TlsListener:
             oldest = next(iter(self.silent))
             if (left_s := oldest.since_s + SILENT_S - now_s) > 0:
                 self._advance_within(left_s)
+                break
+            self.drop(oldest)
+        # Clients that time out and retry would keep the node busy with handshakes that they have given up.
+        while self.queued:
+            oldest = next(iter(self.queued))
+            if now_s - oldest.since_s < STALLED_S or not oldest.has_hung_up:
                 break
             self.drop(oldest)
         if self.queued:

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import select
 import selectors
 import socket
 from contextlib import ExitStack
@@ -170,6 +171,24 @@ def test_stalled_handshakes_do_not_delay_another_host(tls_world, monkeypatch):
             tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
         run_until(tls_world, lambda: all(client.link for client in clients))
         assert listener.waiting_count
+
+
+@pytest.mark.skipif(not hasattr(select, "POLLRDHUP"), reason="needs POLLRDHUP")
+def test_clients_that_gave_up_while_they_waited_get_no_handshake(tls_world, monkeypatch):
+    for name, value in {
+        "HANDSHAKES_MAX": 4,
+        "HANDSHAKE_S": 1e6,
+        "STALLED_S": 0,
+        "_FEW_HANDSHAKES": 0,
+    }.items():
+        monkeypatch.setattr(tls_listener, name, value)
+    accepted = Accepted()
+    listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="clients")
+    with ExitStack() as stack:
+        stalled(stack, listener.port, 20, PARTIAL_HELLO)
+        run_until(tls_world, lambda: (len(listener.handshakes), len(listener.queued)) == (3, 17))
+    run_until(tls_world, lambda: not listener.queued)
+    assert len(accepted.all) == 3
 
 
 def test_handshakes_are_aborted_for_others_once_many_have_timed_out(
