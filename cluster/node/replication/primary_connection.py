@@ -69,6 +69,7 @@ class PrimaryConnection:
         primary: tuple[str, int],
         *,
         is_resumed: bool,
+        disk_failed: bool,
         connect_again: Callable[[bool], None],
         drop_replicas: Callable[[], None],
     ) -> None:
@@ -84,6 +85,8 @@ class PrimaryConnection:
         self._rdb_channel: RdbChannel | None = None
         self._buffer: StreamBuffer | None = None
         self._receiver: SyncReceiver | None = None
+        self.disk_failed = disk_failed
+        """Whether a snapshot could not be stored since the last successful full sync from this primary."""
         self._has_whole_snapshot = False
         self._after_load: list[Callable[[], None]] = []
         self._ended: str | None = None
@@ -369,9 +372,15 @@ class PrimaryConnection:
         assert link is not None
         try:
             self._receiver = sync_receiver.begin(
-                host, link, self._full_sync_done, length=length, is_our_history=is_our_history
+                host,
+                link,
+                self._full_sync_done,
+                length=length,
+                is_our_history=is_our_history,
+                disk_failed=self.disk_failed,
             )
         except OSError as error:
+            self.disk_failed = True
             self._machine.full_sync_failed(
                 "Opening the temp file needed for MASTER <-> REPLICA synchronization: "
                 f"{error.strerror or error}"
@@ -390,6 +399,7 @@ class PrimaryConnection:
             self._abandon()
             self._load_failed(error)
         except OSError as error:
+            self.disk_failed = True
             self._machine.full_sync_failed(
                 "Write error or short write writing to the DB dump file needed for MASTER <-> REPLICA "
                 f"synchronization: {error.strerror or error}"
@@ -423,8 +433,10 @@ class PrimaryConnection:
         if self._buffer is not None and not self.is_stopped:
             self._drain_soon(self._buffer)
         if failure is not None:
+            self.disk_failed |= isinstance(failure, sync_receiver.StoreError)
             self._load_failed(failure)
         else:
+            self.disk_failed = False
             host.engine.restart_stream()
             database = aux.get(b"repl-stream-db", b"0")
             if database.isdigit():

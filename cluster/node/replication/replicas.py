@@ -93,6 +93,7 @@ class ReplicaLinks:
             self._host,
             primary,
             is_resumed=is_resumed,
+            disk_failed=self._primary_connection is not None and self._primary_connection.disk_failed,
             connect_again=lambda is_resumed: self.connect(primary, is_resumed=is_resumed),
             drop_replicas=self.drop_replicas,
         )

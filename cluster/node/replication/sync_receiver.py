@@ -44,6 +44,10 @@ not been loaded yet.
 """
 
 
+class StoreError(LoadError):
+    """The snapshot could not be stored on disk."""
+
+
 class NodesConfSaver(Protocol):
     """The part of CoreDriver that reports when nodes.conf is on disk."""
 
@@ -86,12 +90,21 @@ class SyncReceiver(Protocol):
 
 
 def begin(
-    host: ReceiverHost, link: Link, done: SyncCallback, *, length: int | None, is_our_history: bool
+    host: ReceiverHost,
+    link: Link,
+    done: SyncCallback,
+    *,
+    length: int | None,
+    is_our_history: bool,
+    disk_failed: bool,
 ) -> SyncReceiver:
     """Returns a snapshot receiver that uses a file or not, as repl-diskless-load says. Raises OSError."""
     mode = host.options.repl_diskless_load
     is_empty = not any(len(database) for database in host.server.databases)
-    if mode == "swapdb" or (mode == "on-empty-db" and is_empty):
+    # A node that has spoiled its copy by abandoning a script must get a new one even without a disk, or its
+    # shard may refuse writes for good. Others do not risk the memory for two datasets.
+    must_avoid_disk = disk_failed and host.replication.has_partial_writes
+    if must_avoid_disk or mode == "swapdb" or (mode == "on-empty-db" and is_empty):
         return SocketReceiver(
             host, link, done, length or 0, serves_meanwhile=mode == "swapdb" and is_our_history
         )
@@ -201,7 +214,7 @@ class FileReceiver:
                 f"{name} in MASTER <-> REPLICA synchronization: {error_text(error)}",
             )
             self._remove()
-            self._done({}, LoadError(error_text(error)))
+            self._done({}, StoreError(error_text(error)))
             return
         self._is_loading = True
         host.log("notice", "MASTER <-> REPLICA sync: Flushing old data")

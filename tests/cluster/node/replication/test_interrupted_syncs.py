@@ -5,6 +5,7 @@ import pytest
 from starling.cluster.core.admin_commands import Reset
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from tests.cluster.node.lifecycle.test_stuck_scripts import ENDLESS, SETTINGS, await_replacement
 from tests.cluster.node.replication.shard import AOF, KEY, Shard, data_files
 from tests.cluster.node.replication.unsharded import Unsharded
 
@@ -159,16 +160,18 @@ def test_the_new_data_is_saved_only_after_the_new_role(load):
     shard, replicate = newcomer(repl_diskless_load=load, appendonly="yes")
     world, held = shard.replica.world, []
 
-    def hold_first(*job):
+    def hold(*job):
         held.append(job)
-        del world.in_background
+        return lambda _timeout_ms: None
 
-    world.in_background = hold_first
+    world.in_background = hold
     replicate()
     shard.run(1000)
     files = data_files(shard.replica)
     assert not any(KEY.encode() in data for name, data in files.items() if not name.startswith("temp-"))
-    world.in_background(*held[0])
+    del world.in_background
+    for job in held:
+        world.in_background(*job)
     shard.assert_nothing_lost()
 
 
@@ -181,3 +184,18 @@ def test_the_snapshot_of_a_full_sync_survives_a_power_cut(load):
     if load != "disabled":
         shard.run(3000)
     assert KEY.encode() in shard.replica.disk.durable("dump.rdb")
+
+
+@pytest.mark.parametrize("save", ["", "3600 1"])
+@pytest.mark.parametrize("kind", [Shard, Unsharded])
+def test_a_node_that_abandoned_a_script_syncs_without_disk_space(kind, save):
+    cluster = kind(**SETTINGS | {"cluster_write_acks": "1" if kind is Shard else "2", "appendonly": "no"})
+    cluster.write()
+    cluster.primary.call("CONFIG", "SET", "save", save)
+    cluster.primary.disk.errors.fail("ENOSPC", ["open_append", "fork_save"])
+    cluster.send(cluster.primary.host, *ENDLESS)
+    await_replacement(cluster, cluster.primary)
+    cluster.settle(10_000)
+    cluster.run(1000)
+    cluster.write()
+    cluster.assert_nothing_lost()
