@@ -411,7 +411,8 @@ class WriteAcks:
         """
         core = self._core
         assert core is not None
-        if now_ms - self._term_since_ms > core.settings.node_timeout_ms:
+        # The replicas learn of our promotion only after its fsync.
+        if now_ms - self._term_since_ms > core.settings.node_timeout_ms + core.disk_allowance_ms:
             return True
         # Some may not have heard of our promotion yet. If we failed, a set without them would elect nobody.
         shard_id = core.shard_id(core.me)
