@@ -9,10 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import field, replace
 
+from starling.cluster.core.failover.ranking import strict_rank
 from starling.cluster.core.state import State
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import shared_messages as shared
 from starling.protocol.values import value
+
+_ELECTION_START_MS = 1500
+_RANKING_MS = 100
 
 _PROMISE_NOTHING = (
     *(bus.Probe, bus.ProbeRequest, bus.IndirectAck, bus.AddressHint),
@@ -51,6 +55,15 @@ def own_state(state: State) -> OwnState:
     return OwnState(
         me.node_id, state.saved_incarnation, me.is_replica, me.config_epoch, promise_ms, me.claims, layout
     )
+
+
+def optional_save_delay_ms(state: State) -> int:
+    """Returns how long to put off a save that nothing waits for, so that our request for votes does not queue
+    behind it. The other replicas save soon, and thus learn how long that request may take.
+    """
+    if state.me.primary_id not in state.failing:
+        return 0
+    return _RANKING_MS if strict_rank(state) else _ELECTION_START_MS
 
 
 def sendable(state: State, on_disk: OwnState, message: bus.Message) -> bus.Message | None:

@@ -17,7 +17,7 @@ SYNC_DELAY_MS = 100
 """The delay before a retry, and between saves that nothing waits for. A reshard makes hundreds of changes."""
 RECENT_WAIT_MS = 200
 """How long the event loop waits for a write of `nodes.conf.recent`, which hangs on a frozen filesystem."""
-_MEASURE_MS = 100
+_MEASURE_MS = 50
 
 
 class ConfigWriter:
@@ -53,8 +53,8 @@ class ConfigWriter:
     def is_durable(self) -> bool:
         return self.saved >= self.required
 
-    def write(self, text: str, *, durable: bool, skips_recent: bool) -> None:
-        """Records a version. A timer starts its save, which thus covers all changes of a loop iteration."""
+    def write(self, text: str, *, durable: bool, skips_recent: bool, delay_ms: int) -> None:
+        """Records a version. A timer starts its save, after `delay_ms` unless something waits for it."""
         self.written += 1
         required, self.required = self.required, self.written
         self._data = add_version(text, Version(self._run_id, self.written, self.saved))
@@ -69,7 +69,7 @@ class ConfigWriter:
             pass  # nodes.conf has reserved space, and its save reports a lasting error.
         finally:
             if self._wait_for_save is None and (self._timer is None or self.required == self.written):
-                self._schedule(SYNC_DELAY_MS if is_burst and self.is_durable else 0, self._begin)
+                self._schedule(max(delay_ms, SYNC_DELAY_MS * is_burst) if self.is_durable else 0, self._begin)
 
     def _write_recent(self, *, is_burst: bool) -> None:
         number = self.written

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Protocol
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.durability import OwnState, own_state, sendable
+from starling.cluster.core.durability import OwnState, optional_save_delay_ms, own_state, sendable
 from starling.cluster.core.effects import Persist, Send
 from starling.cluster.core.server_reports import ConfigSaved, ConfigSaveFailed
 from starling.cluster.core.shared.io import SaveShared, SharedSaved
@@ -77,7 +77,10 @@ class StateFiles:
             members, self._member_ids = self._member_ids, self._core.member_ids
             # A vote waits for the fsync anyway.
             is_only_promise = effect.durable and (before, members) == (self._written, self._member_ids)
-            self.writer.write(effect.text, durable=effect.durable, skips_recent=is_only_promise)
+            delay_ms = optional_save_delay_ms(self._core)
+            self.writer.write(
+                effect.text, durable=effect.durable, skips_recent=is_only_promise, delay_ms=delay_ms
+            )
         except Exception:
             self._host.fatal("Fatal: can't update cluster config file.")
             raise

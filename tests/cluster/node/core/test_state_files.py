@@ -109,6 +109,26 @@ def test_a_repeated_forced_failover_waits_for_the_voters_that_were_late():
     assert has_successor(cluster)
 
 
+def test_a_request_for_votes_does_not_queue_behind_the_save_of_the_failure():
+    cluster = Shard(cluster_fast_failover="no")
+    cluster.run(2000)
+    set_fault(cluster.hosts, "slow", 3000)
+    cluster.primary.crash()
+    core = cluster.replica.node.core
+    epoch = core.current_epoch
+    cluster.until(lambda: core.current_epoch > epoch, 5 * TIMEOUT_MS)
+    cluster.until(lambda: cluster.hosts[1].node.core.last_vote_epoch > epoch, 7000)
+
+
+def test_a_winner_waits_for_the_replicas_from_which_its_slow_save_hides_the_promotion():
+    cluster = Unsharded()
+    cluster.run(2000)
+    set_fault(cluster.hosts, "slow", 3000)
+    cluster.primary.crash()
+    cluster.until(lambda: has_successor(cluster), 90_000)
+    assert sum("Agreed in-sync set" in line for host in cluster.replicas for line in host.world.lines) == 1
+
+
 def test_a_candidate_learns_to_wait_for_slow_voters():
     cluster = Shard()
     set_fault(cluster.hosts[1:3], "slow", 4000)
