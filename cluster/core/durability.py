@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from dataclasses import field, replace
 
 from starling.cluster.core.failover.ranking import strict_rank
+from starling.cluster.core.failover.saved_data import SavedData
 from starling.cluster.core.state import State
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import shared_messages as shared
@@ -42,6 +43,7 @@ class OwnState:
     claims: int = field(repr=False)
     data_layout: tuple[object, ...] = field(repr=False)
     """All that a restart needs in order to interpret the data files."""
+    proof: SavedData | None = field(repr=False)
 
 
 def own_state(state: State) -> OwnState:
@@ -52,9 +54,8 @@ def own_state(state: State) -> OwnState:
         state.autopilot_saved.is_released,
     )
     promise_ms = state.promises.longest_ms or state.settings.node_timeout_ms
-    return OwnState(
-        me.node_id, state.saved_incarnation, me.is_replica, me.config_epoch, promise_ms, me.claims, layout
-    )
+    identity = me.node_id, state.saved_incarnation, me.is_replica, me.config_epoch
+    return OwnState(*identity, promise_ms, me.claims, layout, state.saved_data)
 
 
 def optional_save_delay_ms(state: State) -> int:

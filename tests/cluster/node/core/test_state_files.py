@@ -45,7 +45,7 @@ def test_service_goes_on_while_no_node_can_save(kind, fault):
 @pytest.mark.parametrize("fault", ["hanging", "read-only"])
 @pytest.mark.parametrize("policy", ["everysec", "always"])
 def test_the_aof_can_be_turned_off_on_disks_that_take_no_write(policy, fault):
-    cluster = Shard(cluster_write_acks="0", cluster_sick_failover="yes", appendonly="yes", appendfsync=policy)
+    cluster = Shard(cluster_write_acks="0", cluster_sick_failover="no", appendonly="yes", appendfsync=policy)
     cluster.write()
     cluster.run(11_000)  # A PING advances the replication offset.
     set_fault(cluster.hosts, fault)
