@@ -18,6 +18,7 @@ SYNC_DELAY_MS = 100
 RECENT_WAIT_MS = 200
 """How long the event loop waits for a write of `nodes.conf.recent`, which hangs on a frozen filesystem."""
 _MEASURE_MS = 50
+_IDLE_MAX_MS = 2000
 
 
 class ConfigWriter:
@@ -120,7 +121,9 @@ class ConfigWriter:
         if error is None:
             self.saved = number
         if self.saved < self.written:
-            self._schedule(SYNC_DELAY_MS if self.is_durable or error else 0, self._begin)
+            # Saves that nothing waits for leave a slow disk idle for a while, so that votes queue less.
+            delay_ms = max(SYNC_DELAY_MS, min(self.last_ms, _IDLE_MAX_MS)) if self.is_durable else 0
+            self._schedule(SYNC_DELAY_MS if error else delay_ms, self._begin)
         self._on_ended(error)
 
     def _schedule(self, delay_ms: int, action: Callable[[], object]) -> None:
