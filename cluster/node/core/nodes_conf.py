@@ -56,6 +56,9 @@ def load_core(world: World, log: Log, options: ServerOptions, settings: Settings
             f"Repair {name} to keep this node's id. Otherwise let a replica take over its slots, and add it "
             f"again from an empty directory. To start a new cluster with its data, delete {name}.",
         )
+        with suppress(OSError):
+            if files.size_bytes(recent := name + RECENT_SUFFIX):
+                log("warning", f"As a last resort, copy {recent} to {name}. It may lack the latest votes.")
         raise StartError("Unrecoverable error: corrupted cluster config file.") from error
     except OtherKindError as error:
         raise StartError(

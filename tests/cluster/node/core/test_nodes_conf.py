@@ -67,6 +67,11 @@ def test_an_empty_file_beside_data_makes_a_new_node_only_once_it_is_deleted() ->
         single.start()
     assert single.logged("this node is not new")
     single.world.kill()
+    assert single.logged("copy nodes.conf.recent to nodes.conf")
+    single.disk.contents["nodes.conf"] = single.disk.contents["nodes.conf.recent"]
+    single.start()
+    assert single.node.core.me.node_id == node_id
+    single.world.kill()
     del single.disk.contents["nodes.conf"]
     single.start()
     assert single.node.core.me.node_id != node_id
