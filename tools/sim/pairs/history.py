@@ -106,7 +106,7 @@ class History:
         sickness.repair_disk(host)
 
     def _cause_incident(self) -> None:
-        """Picks its victim by role. The same node could be the primary in one run only."""
+        """Picks its victim by role, since the same node could be the primary in one run only."""
         state, plan, blocked = self._state, self._plan, self._cluster.network.blocked
         shard = self._shards[plan.spells[0].shard - (plan.incident == "crash-elsewhere")]
         primary = max(shard.primaries() or shard.hosts, key=lambda host: core_of(host).me.config_epoch)
@@ -120,6 +120,9 @@ class History:
             state.later(plan.incident_lasts_ms, blocked.clear)
         else:
             victim = replicas[-1] if plan.incident == "restart-replica" else primary
+            if plan.incident == "crash-elsewhere" and plan.kind not in SCRIPTS:
+                # A disk fault stays with its host. By role, only one run would lose the healthy node.
+                victim = shard.hosts[0]
             state.note("FAULT", f"kill -9 {victim.host}")
             victim.crash()
             state.victims.append(victim)
