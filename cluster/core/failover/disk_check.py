@@ -12,6 +12,8 @@ from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import DiskChecked, DiskCheckRequest
 
+_PREFERRED_MS = 500
+"""How long a replica that has passed waits for a preferred one, from the start of the check."""
 _VALID_MS = 500
 """How long a result counts, if this node was too busy to use it at once."""
 
@@ -33,11 +35,13 @@ class DiskCheck:
         self._replicas: list[Peer] = []
         self._passed: set[str] = set()
         self._ends_ms: int | None = None
+        self._began_ms = 0
 
     def begin(self, replicas: list[Peer], limit_ms: int) -> None:
         """Asks these possible successors and the voters for an fsync."""
         state = self._state
         self._replicas, self._passed, self._ends_ms = replicas, set(), state.now_ms + limit_ms
+        self._began_ms = state.now_ms
         request = DiskCheckRequest(state.me.node_id, state.current_epoch, self._ends_ms)
         for member in {each.node_id: each for each in (*replicas, *state.voters.peers)}.values():
             if member is state.me or member.failing:
@@ -50,10 +54,10 @@ class DiskCheck:
 
     def deadline_ms(self) -> int | None:
         """Returns when to end the running check, if any. That is now once a preferred replica has passed."""
-        if self._ends_ms is None:
-            return None
-        has_best = min(map(preference, self._replicas)) in map(preference, self._electable())
-        return self._state.now_ms if has_best else self._ends_ms
+        if self._ends_ms is None or not (electable := self._electable()):
+            return self._ends_ms
+        has_best = min(map(preference, self._replicas)) in map(preference, electable)
+        return self._state.now_ms if has_best else self._began_ms + _PREFERRED_MS
 
     def end(self) -> list[Peer] | None:
         """Returns the replicas that could be elected quickly, or None if there is no recent check."""

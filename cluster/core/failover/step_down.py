@@ -8,8 +8,7 @@ Three rules prevent flapping:
 - A primary must be sick for a moment first, because a failed write may succeed when it is retried. That does
   not apply to a stuck script, which has had its time, or to a disk that keeps the node from voting.
 - A replica is asked only if it is not sick, and it and a majority of the voters can fsync (disk_check.py). So
-  nothing moves, and no client is paused, while all nodes are sick or about to be. A stuck primary serves
-  nobody, so it skips the disk check.
+  nothing moves, and no client is paused, while all nodes are sick or about to be.
 - A node that was replaced while sick reports RECOVERING until it has been well for a probation period, which
   doubles with each relapse. Meanwhile it is only the last resort of a primary that is stuck, or that refuses
   writes and has not been replaced lately. Otherwise the fault may be one that follows the primary.
@@ -31,6 +30,7 @@ GRACE_MAX_MS = 2000
 HAND_OVER_RETRY_MS = 500
 DISK_LIMIT_MS = 500
 """How long the others' fsyncs may take while this primary still accepts writes. A hand-over pauses them."""
+DISK_LIMIT_MAX_MS = 20_000
 DISK_RETRY_MS = 2000
 BACKOFF_MAX_MS = 60_000
 PROBATION_MS = 10_000
@@ -66,6 +66,8 @@ class StepDown:
 
     def status_reported(self, status: ReplicationStatus) -> None:
         state, me, now_ms = self._state, self._state.me, self._state.now_ms
+        if self._online != status.online_replicas:
+            self.disk_check.end()  # It could wait for a replica that is gone.
         self._online = status.online_replicas
         if self._has_asked and me.is_replica:
             self._has_asked, self._is_on_probation = False, True
@@ -133,15 +135,22 @@ class StepDown:
         successors = self._successors(replicas)
         if not (successors and can_elect_successor(state, set(state.voters.ids))):
             self._prober.probe_all(replicas)  # The acks show when one has recovered.
-        elif state.me.health is NodeHealth.SCRIPT_STUCK:
-            self._ask_best(successors)
         elif electable is None:
-            refuses_writes = state.me.health in _REFUSES_WRITES
-            self.disk_check.begin(successors, TIMEOUT_MS // 2 if refuses_writes else DISK_LIMIT_MS)
+            self.disk_check.begin(successors, self._disk_limit_ms())
         elif electable:
             self._ask_best([each for each in successors if each in electable])
         else:
             self._next_ms = state.now_ms + DISK_RETRY_MS
+
+    def _disk_limit_ms(self) -> int:
+        """The less this primary serves, the slower an election may be."""
+        health = self._state.me.health
+        if health is NodeHealth.SCRIPT_STUCK:
+            return DISK_LIMIT_MAX_MS
+        limit_ms = TIMEOUT_MS // 2 if health in _REFUSES_WRITES else DISK_LIMIT_MS
+        # Slow disks are better than one that hangs, but not than one that is as slow.
+        stalled_ms = self._state.save_ms if self._is_config_stalled() else 0
+        return min(max(limit_ms, stalled_ms // 4), DISK_LIMIT_MAX_MS)
 
     def _successors(self, replicas: list[Peer]) -> list[Peer]:
         """Returns the replicas that may be asked, with the highest offset first."""

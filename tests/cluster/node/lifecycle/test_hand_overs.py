@@ -174,3 +174,25 @@ def test_no_client_is_paused_while_all_config_saves_hang():
     cluster.send(cluster.primary.host, "CLUSTER", "SAVECONFIG")
     assert not cluster.simulation.run_until(lambda: cluster.primary.node.server.paused(writes=True), 7000)
     cluster.write()
+
+
+def test_a_stuck_primary_is_not_paused_until_the_voters_can_save():
+    cluster = Unsharded(cluster_script_timeout_ms="500")
+    cluster.run(2000)
+    for host in cluster.hosts:
+        host.disk.fault = "read-only"
+    cluster.send(cluster.primary.host, "EVAL", "redis.call('INCR', 'k') while true do os.clock() end", "0")
+    assert not cluster.simulation.run_until(lambda: cluster.primary.node.core.is_failing_over, 1500)
+    for host in cluster.hosts:
+        repair(host)
+    await_demotion(cluster, cluster.primary, 3000)
+
+
+def test_a_primary_whose_config_save_hangs_hands_over_to_slow_disks():
+    cluster = Unsharded()
+    cluster.run(2000)
+    for host in cluster.replicas:
+        host.disk.fault, host.disk.slow_ms = "slow", 600
+    cluster.primary.disk.fault = "hanging-fsync"
+    cluster.send(cluster.primary.host, "CLUSTER", "SAVECONFIG")
+    await_demotion(cluster, cluster.primary, 20_000)
