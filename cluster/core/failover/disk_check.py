@@ -14,6 +14,7 @@ from starling.protocol.gossip.messages import DiskChecked, DiskCheckRequest
 
 _PREFERRED_MS = 500
 """How long a replica that has passed waits for a preferred one, from the start of the check."""
+_SLOW_MS = 1000
 _VALID_MS = 500
 """How long a result counts, if this node was too busy to use it at once."""
 
@@ -50,7 +51,16 @@ class DiskCheck:
                 state.send(member, request, reliable=True)
             else:
                 self._passed.add(member.node_id)
-        state.save(durable=True)  # Our own vote needs the same proof.
+        self._save()  # Our own vote needs the same proof.
+
+    def _save(self) -> bool:
+        """Asks for an fsync unless a slow one is pending. Otherwise checks could arrive faster than the disk
+        completes them, and what waits until all changes are durable would wait forever.
+        """
+        if not self._state.is_durable and self._state.save_ms > _SLOW_MS:
+            return False
+        self._state.save(durable=True)
+        return True
 
     def deadline_ms(self) -> int | None:
         """Returns when to end the running check, if any. That is now once a preferred replica has passed."""
@@ -75,7 +85,7 @@ class DiskCheck:
     def receive(self, source: Peer, message: DiskCheckRequest | DiskChecked) -> None:
         state = self._state
         if isinstance(message, DiskCheckRequest):
-            state.save(durable=True)
-            state.answer(source, DiskChecked(state.me.node_id, state.current_epoch, message.number))
+            if self._save():
+                state.answer(source, DiskChecked(state.me.node_id, state.current_epoch, message.number))
         elif message.number == self._ends_ms:
             self._passed.add(source.node_id)
