@@ -10,6 +10,7 @@ from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import DiskChecked, DiskCheckRequest
 
 _PREFERRED_MS = 500
@@ -51,15 +52,17 @@ class DiskCheck:
                 state.send(member, request, reliable=True)
             else:
                 self._passed.add(member.node_id)
-        self._save()  # Our own vote needs the same proof.
+        if self._save():  # Our own vote needs the same proof.
+            self._passed.add(state.me.node_id)
 
     def _save(self) -> bool:
-        """Asks for an fsync unless a slow one is pending. Otherwise checks could arrive faster than the disk
-        completes them, and what waits until all changes are durable would wait forever.
+        """Asks for an fsync unless the disk is known to be slow. A save that clients wait for would queue
+        behind it, and checks could arrive faster than the disk completes them.
         """
-        if not self._state.is_durable and self._state.save_ms > _SLOW_MS:
+        state = self._state
+        if state.me.health is NodeHealth.DISK_STALLED or (not state.is_durable and state.save_ms > _SLOW_MS):
             return False
-        self._state.save(durable=True)
+        state.save(durable=True)
         return True
 
     def deadline_ms(self) -> int | None:
@@ -76,9 +79,8 @@ class DiskCheck:
 
     def _electable(self) -> list[Peer]:
         state = self._state
-        if not can_elect_successor(
-            state, self._passed | {state.me.node_id} if state.is_durable else self._passed
-        ):
+        saved = self._passed if state.is_durable else self._passed - {state.me.node_id}
+        if not can_elect_successor(state, saved):
             return []
         return [each for each in self._replicas if each.node_id in self._passed]
 

@@ -196,3 +196,16 @@ def test_a_primary_whose_config_save_hangs_hands_over_to_slow_disks():
     cluster.primary.disk.fault = "hanging-fsync"
     cluster.send(cluster.primary.host, "CLUSTER", "SAVECONFIG")
     await_demotion(cluster, cluster.primary, 20_000)
+
+
+def test_a_disk_check_queues_no_save_on_a_stalled_disk():
+    cluster = Unsharded(appendonly="yes")
+    cluster.run(2000)
+    stalled = cluster.primary, cluster.replica
+    for host in stalled:
+        host.disk.fault = "hanging-fsync"
+    cluster.write(1)
+    cluster.until(lambda: all(host.node.server.sickness for host in stalled), 8000)
+    cluster.run(3000)
+    assert all(host.node.core.is_durable for host in stalled)
+    assert not cluster.primary.node.core.is_failing_over
