@@ -41,6 +41,9 @@ class History:
         self._state = RunState(self._cluster, frozenset(), list(SLOTS))
         self._shards: list[ShardClients] = []
         self._restarted: set[SimHost] = set()
+        self._stopped: set[SimHost] = set()
+        self._emptied: list[ShardClients] = []
+        """The shards whose last copy the plan has stopped, with settings that promise nothing then."""
         self._has_failure = bool(plan.incident)
         """Whether a node or link was down, so that asynchronous replication may have lost writes."""
         self._with_timeline = with_timeline
@@ -124,9 +127,20 @@ class History:
                 # A disk fault stays with its host. By role, only one run would lose the healthy node.
                 victim = shard.hosts[0]
             state.note("FAULT", f"kill -9 {victim.host}")
+            self._note_stop(victim)
             victim.crash()
             state.victims.append(victim)
             state.later(plan.incident_lasts_ms, state.victims.clear)
+
+    def _note_stop(self, host: SimHost) -> None:
+        self._stopped.add(host)
+        shard = next(each for each in self._shards if host in each.hosts)
+        if "appendonly" in self._plan.settings or self._cluster.write_acks or shard.missing_keys:
+            return
+        others = (each for each in shard.hosts if each is not host and each.world.alive)
+        has_copy = any(each.node.core_host.replication_status().has_keys for each in others)
+        if self._stopped.issuperset(shard.hosts) and not has_copy:
+            self._emptied.append(shard)
 
     def _recover(self) -> None:
         state = self._state
@@ -145,6 +159,7 @@ class History:
             if (running := host.node.server.scripting.running) is not None and running.is_busy:
                 self._state.note("ADMIN", f"SHUTDOWN NOSAVE at {host.host}")
                 self._state.hits["SHUTDOWN NOSAVE"] = 1
+                self._note_stop(host)
                 self._cluster.send(host.host, "SHUTDOWN", "NOSAVE")
                 self._run_for(self._plan.timeout_ms)
                 return f"{host.host} is busy"
@@ -196,7 +211,9 @@ class History:
         # Without the directive, nodes exit on disk errors, and can take every copy with them.
         has_copies = self._is_on or len(self._restarted) <= 1
         if has_copies:
-            state.failures += filter(None, (shard.missing_keys for shard in self._shards))
+            state.failures += filter(
+                None, (it.missing_keys for it in self._shards if it not in self._emptied)
+            )
         if not has_copies or (self._has_failure and not acks):
             state.operations.clear()
         names = {id_of(host): host.host for host in self._cluster.hosts}
