@@ -261,10 +261,10 @@ def test_the_aof_reopens_a_slot_that_is_missing_in_nodes_conf():
     the AOF. After a power cut, only the AOF may have the MIGRATING state.
     """
     run = half_moved(0, appendonly="yes", appendfsync="always")
+    files, mark = run.source.disk.contents, f" [0->-{node_id(run.target)}]".encode()
+    run.until(lambda: mark in files["nodes.conf"])
     run.source_replica.crash()
     run.source.crash()
-    files, mark = run.source.disk.contents, f" [0->-{node_id(run.target)}]".encode()
-    assert mark in files["nodes.conf"]
     files["nodes.conf"] = files["nodes.conf"].replace(mark, b"")
     run.source.start()
     run.settle()
