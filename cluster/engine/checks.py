@@ -389,7 +389,9 @@ def check_data_usable(server: Server, request: Request) -> Reply:
         uses_data = request.any("readonly") or request.any("write") or request.any("runs_scripts")
         return NO_USABLE_DATA if uses_data else PASS
     core = server.core
-    if core is None or replication.primary is None or replication.link_up or not core.me.is_loading:
+    if core is None or replication.primary is None or not core.me.is_loading:
+        return PASS
+    if replication.link_up and replication.offset >= replication.link.primary_offset:
         return PASS
     # This replica is new or has restarted empty, and would deny keys that exist.
     reads_keys = not request.any("pubsub") and keys_of(request.entry, request.argv, request.queued)

@@ -1,0 +1,26 @@
+"""Tests for reads from a replica that restarts from an empty snapshot, on simulated nodes."""
+
+import pytest
+
+from starling.cluster.node.replication.primary_connection import PrimaryConnection
+from tests.cluster.node.replication.shard import Shard
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("acks", ["0", "1"])
+def test_it_denies_no_key_until_the_backlog_arrives(acks, monkeypatch):
+    cluster = Shard(cluster_write_acks=acks)
+    replica = cluster.replica
+    replica.call("SAVE")
+    cluster.write()
+    with monkeypatch.context() as patch:
+        received = PrimaryConnection.received
+        patch.setattr(
+            PrimaryConnection, "received", lambda self, data: received(self, data.partition(b"*")[0])
+        )
+        cluster.restart(replica)
+        cluster.until(lambda: replica.node.replication.link_up, 3000)
+        cluster.run(300)
+        assert cluster.held_by(replica)[:10] == b"MASTERDOWN"
+    replica.call("CLIENT", "KILL", "TYPE", "master")
+    cluster.assert_nothing_lost()
