@@ -110,7 +110,8 @@ def test_the_estimate_matches_what_python_allocates(template: str) -> None:
     local, count = Local(), 1000
     local.call("SET", "{t}", 1)  # allocates the per-slot arrays before measuring
     requests = [template.format(key=f"{{t}}key:{at}", at=at + 1000).split() for at in range(count)]
-    gc.collect()
+    while gc.collect():  # Finalizers can keep an earlier test's garbage alive for another pass.
+        pass
     tracemalloc.start()
     blocks = allocated_blocks()
     for at, request in enumerate(requests):
