@@ -152,7 +152,7 @@ class ServerNode:
         options, content = self.options, self.core.shared.content
         precedence = Precedence(self.world.files, self.log, options, content)
         preset_directives(options, content, precedence, folder)
-        self.newer_snapshot.choose_file(self.world.files, options, self.core.me.node_id)
+        self.newer_snapshot.choose_file(options, self.core.me.node_id)
         update_settings(self.settings, options, self.bus_port)
         self.log.configure(options)
         self.world.keepalive_s = options.tcp_keepalive
@@ -587,7 +587,7 @@ class ServerNode:
         is_replica = replication.primary is not None
         database = self.engine.applied_database if is_replica else replication.database
         position = {AUX_FIELD: replication.position().encode()} if self.core is not None else {}
-        position |= self.newer_snapshot.aux
+        position |= self.newer_snapshot.aux()
         if replication.divergence.error:
             return position  # Without repl-id, a restart from this file leads to a full sync.
         return position | {

@@ -6,12 +6,12 @@ that while the disk fails, so each snapshot names the AOF that it supersedes.
 
 from __future__ import annotations
 
+import zlib
 from contextlib import suppress
 from itertools import islice
 from typing import Final
 
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
-from starling.cluster.node.world import Files
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.rdb.file_reader import FileReader
@@ -19,33 +19,51 @@ from starling.protocol.rdb.file_records import AuxField
 
 _FIELD: Final = b"starling-supersedes-aof"
 _HEAD_BYTES: Final = 1 << 14
+_UNIQUE_BYTES: Final = 128
 
 
 class NewerSnapshot:
     def __init__(self, folder: AofFolder) -> None:
         self._folder = folder
-        self.aux: dict[bytes, bytes] = {}
-        """The auxiliary fields for snapshots. They lose their effect with the next AOF rewrite."""
-
-    def _aof_name(self, node_id: str) -> bytes:
-        """A full sync copies snapshots between nodes, whose sequence numbers are unrelated."""
-        return f"{node_id} {self._folder.manifest.base_sequence}".encode()
+        self._stopped: tuple[str, int] | None = None
 
     def aof_stopped(self, node_id: str) -> None:
-        self.aux = {_FIELD: self._aof_name(node_id)}
+        self._stopped = node_id, self._folder.manifest.base_sequence
 
-    def choose_file(self, files: Files, options: ServerOptions, node_id: str) -> None:
+    def aux(self) -> dict[bytes, bytes]:
+        """Returns the auxiliary fields for a snapshot. There are none once the AOF has been rewritten."""
+        if self._stopped is None or self._stopped[1] != self._folder.manifest.base_sequence:
+            return {}
+        try:
+            return {_FIELD: self._aof_name(self._stopped[0])}
+        except OSError:  # An operator has deleted it to free space.
+            return {_FIELD: b""}
+
+    def _aof_name(self, node_id: str) -> bytes:
+        """Sequence numbers repeat on other nodes and in a new directory. But the base file begins with its
+        time, and the first incremental file with a replication position.
+        """
+        manifest = self._folder.manifest
+        head = b"".join(
+            self._head(self._folder.path(each.name))[:_UNIQUE_BYTES] for each in manifest.files[:2]
+        )
+        return f"{node_id} {manifest.base_sequence} {zlib.crc32(head)}".encode()
+
+    def _head(self, name: str) -> bytes:
+        return b"".join(islice(self._folder.files.read_parts(name, _HEAD_BYTES), 1))
+
+    def choose_file(self, options: ServerOptions, node_id: str) -> None:
         """Turns the AOF off for the load at startup if the snapshot supersedes it."""
         if not options.appendonly:
             return
         with suppress(AofFolderError, CorruptFile, OSError):
             reader = FileReader(options.databases)
-            reader.feed(b"".join(islice(files.read_parts(options.dbfilename, _HEAD_BYTES), 1)))
+            reader.feed(self._head(options.dbfilename))
             for part in reader.parts():
                 if not isinstance(part, AuxField):
                     return
                 if part.name == _FIELD:
-                    self._folder.read_manifest()
-                    if part.value == self._aof_name(node_id):
+                    self._folder.read()
+                    if not self._folder.manifest.files or part.value == self._aof_name(node_id):
                         self.aof_stopped(node_id)
                         options.appendonly = False

@@ -132,6 +132,27 @@ def test_after_an_unstored_appendonly_no_a_restart_loads_the_newer_file(saves, i
         assert cluster.values("appendonly") == ["yes"] * 3
 
 
+def test_a_snapshot_supersedes_only_the_aof_that_was_turned_off():
+    cluster = Sharing(appendonly="yes", appendfsync="always", cluster_write_acks="0")
+    assert cluster.standalone().call("SET", "key", "old") == b"OK"
+    set_fault(cluster.hosts, "full")
+    assert cluster.share("CONFIG", "SET", "appendonly", "no") == b"OK"
+    set_fault(cluster.hosts, None)
+    for host in cluster.hosts:
+        host.node.shutdown(save=True, now=True, force=False)
+        host.crash()
+        # The next AOF gets the same sequence numbers again.
+        host.disk.contents = {name: data for name, data in host.disk.contents.items() if ".aof" not in name}
+    for expected in (b"old", b"new"):
+        for host in cluster.hosts:
+            host.crash()
+            host.start()
+        cluster.settle()
+        cluster.run(2000)
+        assert cluster.standalone().call("GETSET", "key", "new") == expected
+        cluster.run(100)
+
+
 def test_the_aof_is_turned_on_only_once_a_restart_would_load_it():
     cluster = Sharing(appendonly="no")
     set_fault(cluster.hosts, "full")
