@@ -15,6 +15,7 @@ from starling.protocol.gossip.messages import DiskChecked, DiskCheckRequest
 
 _PREFERRED_MS = 500
 """How long a replica that has passed waits for a preferred one, from the start of the check."""
+_REPEAT_MS = 1000
 _SLOW_MS = 1000
 _VALID_MS = 500
 """How long a result counts, if this node was too busy to use it at once."""
@@ -37,22 +38,34 @@ class DiskCheck:
         self._replicas: list[Peer] = []
         self._passed: set[str] = set()
         self._ends_ms: int | None = None
-        self._began_ms = 0
+        self._began_ms = self._repeat_ms = 0
+        self._saved_for = "", 0
 
     def begin(self, replicas: list[Peer], limit_ms: int) -> None:
         """Asks these possible successors and the voters for an fsync."""
         state = self._state
         self._replicas, self._passed, self._ends_ms = replicas, set(), state.now_ms + limit_ms
-        self._began_ms = state.now_ms
+        self._began_ms = self._repeat_ms = state.now_ms
+        self.tick()
+
+    def repeat_deadline_ms(self) -> int | None:
+        return None if self._ends_ms is None else self._repeat_ms
+
+    def tick(self) -> None:
+        """Asks those that have not passed. A voter may have restarted, recovered or been replaced."""
+        state = self._state
+        if self._ends_ms is None or state.now_ms < self._repeat_ms:
+            return
+        self._repeat_ms = state.now_ms + _REPEAT_MS
         request = DiskCheckRequest(state.me.node_id, state.current_epoch, self._ends_ms)
-        for member in {each.node_id: each for each in (*replicas, *state.voters.peers)}.values():
-            if member is state.me or member.failing:
+        for member in {each.node_id: each for each in (*self._replicas, *state.voters.peers)}.values():
+            if member is state.me or member.failing or member.node_id in self._passed:
                 continue
             if member.supports(Capability.DISK_CHECK):
                 state.send(member, request, reliable=True)
             else:
                 self._passed.add(member.node_id)
-        if self._save():  # Our own vote needs the same proof.
+        if state.me.node_id not in self._passed and self._save():  # Our own vote needs the same proof.
             self._passed.add(state.me.node_id)
 
     def _save(self) -> bool:
@@ -87,7 +100,9 @@ class DiskCheck:
     def receive(self, source: Peer, message: DiskCheckRequest | DiskChecked) -> None:
         state = self._state
         if isinstance(message, DiskCheckRequest):
-            if self._save():
+            check = source.node_id, message.number
+            if check == self._saved_for or self._save():  # A second save would delay the election.
+                self._saved_for = check
                 state.answer(source, DiskChecked(state.me.node_id, state.current_epoch, message.number))
         elif message.number == self._ends_ms:
             self._passed.add(source.node_id)

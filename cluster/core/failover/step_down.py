@@ -99,6 +99,10 @@ class StepDown:
             self._candidate.abandon()
 
     def deadline_ms(self) -> int | None:
+        due_ms, repeat_ms = self._due_ms(), self.disk_check.repeat_deadline_ms()
+        return due_ms if due_ms is None or repeat_ms is None else min(due_ms, repeat_ms)
+
+    def _due_ms(self) -> int | None:
         state = self._state
         is_due = (self._is_unfit() or self._passed_over()) and state.can_be_failed_over()
         if not is_due or state.is_comparing_data:
@@ -119,10 +123,11 @@ class StepDown:
 
     def tick(self) -> None:
         state = self._state
-        due_ms = self.deadline_ms()
+        due_ms = self._due_ms()
         if due_ms is None:
             self.disk_check.end()
         if due_ms != state.now_ms:
+            self.disk_check.tick()
             return
         electable = self.disk_check.end()
         self._next_ms = state.now_ms + HAND_OVER_RETRY_MS

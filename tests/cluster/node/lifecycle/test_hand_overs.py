@@ -209,3 +209,10 @@ def test_a_disk_check_queues_no_save_on_a_stalled_disk():
     cluster.run(3000)
     assert all(host.node.core.is_durable for host in stalled)
     assert not cluster.primary.node.core.is_failing_over
+
+
+def test_a_disk_check_asks_the_successor_of_a_voter_that_fails_meanwhile():
+    cluster = sharded(cluster_write_acks="1", cluster_script_timeout_ms="300", cluster_node_timeout="1000")
+    cluster.isolate(cluster.hosts[1])
+    cluster.send(cluster.primary.host, "EVAL", "redis.call('INCR', KEYS[1]) while true do end", "1", KEY)
+    await_demotion(cluster, cluster.primary, 6000)
