@@ -141,13 +141,13 @@ class StateFiles:
     def _save_failed(self, error: Exception) -> None:
         """A node that cannot save its vote must not send it. After a disk error it exits, as Redis does. It
         retries instead after a shortage of descriptors or memory, and with cluster-sick-failover, so that it
-        can hand over, report the cause and recover. It also retries the withdrawal of a proof, until a
-        message has to wait, because turning the AOF off is the remedy for a failing disk.
+        can hand over, report the cause and recover. It also retries the withdrawal of a proof, because
+        turning the AOF off is the remedy for a failing disk.
         """
         is_first, self.error = not self.error, error_text(error)
         text = f"Could not write {self._name}: {self.error}"
         core, on_disk = self._core, self._on_disk
-        is_withdrawal = on_disk and on_disk.proof not in (None, core.saved_data) and not self._held
+        is_withdrawal = on_disk and on_disk.proof not in (None, core.saved_data)
         may_go_on = self.writer.is_durable or is_withdrawal or (on_disk and core.settings.sick_failover)
         if not (is_shortage(error) or (may_go_on and isinstance(error, OSError))):
             self._host.log("warning", text)

@@ -157,3 +157,19 @@ def test_the_aof_is_turned_on_only_once_a_restart_would_load_it():
     cluster = Sharing(appendonly="no")
     set_fault(cluster.hosts, "full")
     assert cluster.share("CONFIG", "SET", "appendonly", "yes").startswith(b"CLUSTERDOWN")
+
+
+@pytest.mark.parametrize("policy", ["everysec", "always"])
+@pytest.mark.parametrize("change", ["appendonly no", "timeout 700"])
+def test_first_aid_on_read_only_disks_ends_no_node_without_sick_failover(change, policy):
+    cluster = Sharing(
+        appendonly="yes", appendfsync=policy, cluster_write_acks="0", cluster_sick_failover="no"
+    )
+    client = cluster.standalone()
+    assert client.call("SET", "key", 1) == b"OK"
+    cluster.run(2000)
+    set_fault(cluster.hosts, "read-only")
+    assert client.call("CONFIG", "SET", *change.split()) == b"OK"
+    cluster.run(5000)
+    assert not any(host.node.is_stopped for host in cluster.hosts)
+    assert client.call("GET", "key") == b"1"
