@@ -16,11 +16,13 @@ from typing import Protocol
 
 from starling.cluster.core.admin_commands import CommandRefused, HandOver
 from starling.cluster.core.core import Core
+from starling.cluster.engine.engine import Engine
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Timer, World
 from starling.cluster.replication.primary import Replica
 from starling.cluster.replication.replication import Replication
+from starling.cluster.server.server import Server
 
 _POLL_MS = 10
 _RETRY_MS = 100
@@ -28,6 +30,12 @@ _GRACE_MS = 500
 """How long a primary that is shutting down stays up after a replica has taken over, to redirect clients. It
 is also how long it waits for news of a takeover after its last replica has disconnected.
 """
+_CATCH_UP_MS = 10_000
+"""A slow hand-over pauses writes this long before its deadline, even between attempts. If it fails, there is
+no time left to wait for the replicas.
+"""
+_SLOW_MS = 500
+FOREVER_MS = 1 << 62
 
 
 class HandoverHost(Protocol):
@@ -35,6 +43,8 @@ class HandoverHost(Protocol):
 
     world: World
     log: Log
+    server: Server
+    engine: Engine
     replication: Replication
     core: Core | None
     config_changes: ConfigChanges
@@ -52,13 +62,14 @@ class Handover:
         self._timer: Timer | None = None
         self._next_attempt_ms = 0
         self._attached_ms = 0
-        self._deadline_ms = 0
+        self._deadline_ms = self._pause_ms = 0
         self._done: Callable[[], object] = lambda: None
 
     def begin(self, deadline_ms: int, done: Callable[[], object]) -> None:
         """Starts the failover. Calls `done` once a replica has taken over, none can, or at `deadline_ms`."""
         self._deadline_ms, self._done = deadline_ms, done
         self._next_attempt_ms = self._attached_ms = 0
+        self._pause_ms = max(self._node.world.now_ms() + _SLOW_MS, deadline_ms - _CATCH_UP_MS)
         self._call_in(0, self._poll)
 
     def cancel(self) -> None:
@@ -80,9 +91,13 @@ class Handover:
             # The new primary may be shut down next, and must not hand the role back to this node.
             core.settings.replica_no_failover = True
             core.settings_changed(self._node.world.now_ms())
+            self._node.server.unpause("shutdown")
+            self._node.engine.retry_postponed()
             self._node.after_requests()
             self._call_in(_GRACE_MS, self._end)
         elif self._node.world.now_ms() < self._deadline_ms and self._try_replicas(core):
+            if self._node.world.now_ms() >= self._pause_ms:
+                self._node.server.pause("shutdown", FOREVER_MS, everything=False)
             self._call_in(_POLL_MS, self._poll)
         else:
             self._node.log("warning", "Unable to find a replica to perform the auto failover on shutdown.")

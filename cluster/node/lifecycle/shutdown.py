@@ -8,9 +8,8 @@ from collections.abc import Callable
 from typing import Protocol
 
 from starling.cluster.core.failover.manual import TIMEOUT_MS
-from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
-from starling.cluster.node.lifecycle.handover import Handover, HandoverHost
+from starling.cluster.node.lifecycle.handover import FOREVER_MS, Handover, HandoverHost
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.data_proof import DataProof
@@ -19,7 +18,6 @@ from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.world import Timer
 from starling.cluster.replication.primary import WAIT_BGSAVE
-from starling.cluster.server.server import Server
 from starling.cluster.spec.options import ServerOptions
 
 _POLL_MS = 10
@@ -27,16 +25,13 @@ _OVERDUE_MS = 2000
 """If a failover to a replica before shutdown is this far past its deadline, the shutdown continues without
 it. That happens only if one of the failover's timer callbacks raised.
 """
-_FOREVER_MS = 1 << 62
 
 
 class ShutdownHost(HandoverHost, Protocol):
     """The attributes and methods of the server node (ServerNode) that a graceful shutdown needs."""
 
     options: ServerOptions
-    server: Server
     service: Service
-    engine: Engine
     write_acks: WriteAcks
     rdb: RdbPersistence
     aof: AofWriter
@@ -116,7 +111,7 @@ class Shutdown:
 
     def _pause_for(self, what: str) -> None:
         self._is_waiting = True
-        self._node.server.pause("shutdown", _FOREVER_MS, everything=self._node.write_acks.is_on)
+        self._node.server.pause("shutdown", FOREVER_MS, everything=self._node.write_acks.is_on)
         self._node.log("notice", f"Waiting for {what} before shutting down.")
 
     def _stop_awaiting_script(self) -> None:

@@ -170,3 +170,21 @@ def test_a_successful_shutdown_failover_gets_no_error_reply() -> None:
         cluster.hosts[0].call("SHUTDOWN", "FAILOVER")
     cluster.until(lambda: not cluster.hosts[0].world.alive, 100)
     assert owns_slots(cluster.hosts[3])
+
+
+@pytest.mark.parametrize("replica_returns", [False, True])
+def test_no_write_is_accepted_so_late_that_a_replica_has_no_time_for_it(replica_returns):
+    cluster = formed()
+    first, replica = cluster.hosts[0], cluster.hosts[3]
+    for host in cluster.hosts:
+        host.call("CONFIG", "SET", "cluster-node-timeout", "60000")
+    writer = cluster.client(first.host)
+    replica.world.pause()
+    sigterm(first)
+    cluster.simulation.run_for(2000)
+    writer.send("SET", KEY, "late")
+    if replica_returns:
+        replica.world.resume()
+        assert writer.reply().startswith(b"MOVED")
+    cluster.until(lambda: not first.world.alive, 9000)
+    assert not first.node.server.stored_count()
