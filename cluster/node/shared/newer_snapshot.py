@@ -6,7 +6,7 @@ that while the disk fails, so each snapshot names the AOF that it supersedes.
 
 from __future__ import annotations
 
-import zlib
+from binascii import hexlify
 from contextlib import suppress
 from itertools import islice
 from typing import Final
@@ -34,23 +34,21 @@ class NewerSnapshot:
         """Returns the auxiliary fields for a snapshot. There are none once the AOF has been rewritten."""
         if self._stopped is None or self._stopped[1] != self._folder.manifest.base_sequence:
             return {}
-        try:
-            return {_FIELD: self._aof_name(self._stopped[0])}
-        except OSError:  # An operator has deleted it to free space.
-            return {_FIELD: b""}
+        return {_FIELD: b" ".join(self._identity(self._stopped[0]))}
 
-    def _aof_name(self, node_id: str) -> bytes:
+    def _identity(self, node_id: str) -> list[bytes]:
         """Sequence numbers repeat on other nodes and in a new directory. But the base file begins with its
         time, and the first incremental file with a replication position.
         """
         manifest = self._folder.manifest
-        head = b"".join(
-            self._head(self._folder.path(each.name))[:_UNIQUE_BYTES] for each in manifest.files[:2]
-        )
-        return f"{node_id} {manifest.base_sequence} {zlib.crc32(head)}".encode()
+        heads = [self._head(self._folder.path(each.name))[:_UNIQUE_BYTES] for each in manifest.files[:2]]
+        return [f"{node_id}/{manifest.base_sequence}/".encode(), *map(hexlify, heads)] if heads else []
 
     def _head(self, name: str) -> bytes:
-        return b"".join(islice(self._folder.files.read_parts(name, _HEAD_BYTES), 1))
+        try:
+            return b"".join(islice(self._folder.files.read_parts(name, _HEAD_BYTES), 1))
+        except OSError:
+            return b""
 
     def choose_file(self, options: ServerOptions, node_id: str) -> None:
         """Turns the AOF off for the load at startup if the snapshot supersedes it."""
@@ -64,6 +62,7 @@ class NewerSnapshot:
                     return
                 if part.name == _FIELD:
                     self._folder.read()
-                    if not self._folder.manifest.files or part.value == self._aof_name(node_id):
+                    # An operator may have deleted or emptied its files to free space.
+                    if all(map(bytes.startswith, part.value.split(b" "), self._identity(node_id))):
                         self.aof_stopped(node_id)
                         options.appendonly = False

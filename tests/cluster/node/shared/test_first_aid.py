@@ -132,7 +132,8 @@ def test_after_an_unstored_appendonly_no_a_restart_loads_the_newer_file(saves, i
         assert cluster.values("appendonly") == ["yes"] * 3
 
 
-def test_a_snapshot_supersedes_only_the_aof_that_was_turned_off():
+@pytest.mark.parametrize("deleted", [".aof", ".incr.aof", "the contents"])
+def test_a_snapshot_supersedes_only_the_aof_that_was_turned_off(deleted):
     cluster = Sharing(appendonly="yes", appendfsync="always", cluster_write_acks="0")
     assert cluster.standalone().call("SET", "key", "old") == b"OK"
     set_fault(cluster.hosts, "full")
@@ -141,8 +142,10 @@ def test_a_snapshot_supersedes_only_the_aof_that_was_turned_off():
     for host in cluster.hosts:
         host.node.shutdown(save=True, now=True, force=False)
         host.crash()
-        # The next AOF gets the same sequence numbers again.
-        host.disk.contents = {name: data for name, data in host.disk.contents.items() if ".aof" not in name}
+        # Without its manifest, the next AOF gets the same sequence numbers again.
+        host.disk.contents = {name: data for name, data in host.disk.contents.items() if deleted not in name}
+        if deleted == "the contents":
+            host.disk.contents.update({name: b"" for name in host.disk.contents if ".incr" in name})
     for expected in (b"old", b"new"):
         for host in cluster.hosts:
             host.crash()
