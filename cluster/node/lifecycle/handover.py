@@ -35,6 +35,7 @@ _CATCH_UP_MS = 10_000
 no time left to wait for the replicas.
 """
 _SLOW_MS = 500
+_PAUSE = "hand-over"
 FOREVER_MS = 1 << 62
 
 
@@ -73,9 +74,10 @@ class Handover:
         self._call_in(0, self._poll)
 
     def cancel(self) -> None:
-        """Stops after an aborted shutdown. A replica that was already asked may still take over."""
+        """Stops after an aborted or failed shutdown. A replica that was asked may still take over."""
         if self._timer is not None:
             self._timer.cancel()
+            self._node.server.unpause(_PAUSE)
             self._node.config_changes.apply("cluster-replica-no-failover")
 
     def _call_in(self, wait_ms: int, call: Callable[[], None]) -> None:
@@ -91,13 +93,13 @@ class Handover:
             # The new primary may be shut down next, and must not hand the role back to this node.
             core.settings.replica_no_failover = True
             core.settings_changed(self._node.world.now_ms())
-            self._node.server.unpause("shutdown")
+            self._node.server.unpause(_PAUSE)
             self._node.engine.retry_postponed()
             self._node.after_requests()
             self._call_in(_GRACE_MS, self._end)
         elif self._node.world.now_ms() < self._deadline_ms and self._try_replicas(core):
             if self._node.world.now_ms() >= self._pause_ms:
-                self._node.server.pause("shutdown", FOREVER_MS, everything=False)
+                self._node.server.pause(_PAUSE, FOREVER_MS, everything=False)
             self._call_in(_POLL_MS, self._poll)
         else:
             self._node.log("warning", "Unable to find a replica to perform the auto failover on shutdown.")

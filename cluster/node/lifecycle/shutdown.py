@@ -127,7 +127,6 @@ class Shutdown:
         """Implements SHUTDOWN ABORT. Returns whether a shutdown was pending."""
         if not self._is_waiting:
             return False
-        self._handover.cancel()
         if self._timer is not None:
             self._timer.cancel()
         self._cancel()
@@ -136,6 +135,7 @@ class Shutdown:
 
     def _cancel(self) -> None:
         self._is_waiting = self._awaits_script = False
+        self._handover.cancel()
         calls, self._abort_callbacks = self._abort_callbacks, []
         for call in calls:
             call()

@@ -188,3 +188,16 @@ def test_no_write_is_accepted_so_late_that_a_replica_has_no_time_for_it(replica_
         assert writer.reply().startswith(b"MOVED")
     cluster.until(lambda: not first.world.alive, 9000)
     assert not first.node.server.stored_count()
+
+
+def test_a_node_whose_final_save_fails_after_the_hand_over_can_be_elected_again():
+    cluster = formed()
+    first, successor = cluster.hosts[0], cluster.hosts[3]
+    first.node.shutdown(save=True, now=False, force=False, failover=True)
+    cluster.until(lambda: first.node.replication.link_up, 1000)
+    cluster.simulation.run_for(300)
+    first.disk.fault = "full"
+    cluster.until(lambda: not first.node.shutdown_manager.is_waiting, 1000)
+    first.disk.fault = None
+    successor.crash()
+    cluster.until(lambda: owns_slots(first), 10_000)
