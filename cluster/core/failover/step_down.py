@@ -2,7 +2,7 @@
 
 It does so if it is sick (cluster-sick-failover), or if it has just won an election against a preferred
 replica (ranking.py). Even without that directive, it does so once its votes and slot claims have waited a
-node timeout for nodes.conf: Redis would block in that fsync, and be failed over.
+node timeout for nodes.conf, or its save has failed: Redis would block or exit, and be failed over.
 
 Three rules prevent flapping:
 - A primary must be sick for a moment first, because a failed write may succeed when it is retried. That does
@@ -62,13 +62,14 @@ class StepDown:
         self._online: tuple[str, ...] = ()
         self._next_ms = self._backoff_ms = self._grace_ends_ms = 0
         self._last_sick_ms = self._probation_ms = 0
-        self._is_on_probation = self._has_asked = False
+        self._is_on_probation = self._has_asked = self._has_save_failed = False
 
     def status_reported(self, status: ReplicationStatus) -> None:
         state, me, now_ms = self._state, self._state.me, self._state.now_ms
         if self._online != status.online_replicas:
             self.disk_check.end()  # It could wait for a replica that is gone.
         self._online = status.online_replicas
+        self._has_save_failed &= not state.is_durable
         if self._has_asked and me.is_replica:
             self._has_asked, self._is_on_probation = False, True
             self._probation_ms = min(max(PROBATION_MS, 2 * self._probation_ms), PROBATION_MAX_MS)
@@ -89,6 +90,7 @@ class StepDown:
     def config_save_failed(self) -> None:
         """Reacts to a disk error that keeps this node from voting, and from being elected."""
         self._grace_ends_ms = 0  # One more failure could leave no majority to replace anyone.
+        self._has_save_failed = True
         status = self._manual_status
         if self._state.me.is_replica and status.is_pending and not status.is_chosen:
             # Our vote for ourselves would keep the primary from renewing its read lease.
@@ -111,7 +113,7 @@ class StepDown:
 
     def _is_unfit(self) -> bool:
         return self._state.me.health.is_sick and (
-            self._state.settings.sick_failover or self._is_config_stalled()
+            self._state.settings.sick_failover or self._has_save_failed or self._is_config_stalled()
         )
 
     def _is_config_stalled(self) -> bool:

@@ -196,3 +196,17 @@ def test_no_write_without_fsync_is_acknowledged_while_the_disk_has_a_proof():
     cluster.run(500)
     cluster.write()
     assert b"savedData" not in primary.disk.contents["nodes.conf"]
+
+
+@pytest.mark.parametrize("is_alone", [True, False])
+def test_a_primary_that_survives_a_failed_save_hands_over_if_the_others_can_save(is_alone):
+    cluster = Shard(
+        cluster_write_acks="0", cluster_sick_failover="no", appendonly="yes", appendfsync="always"
+    )
+    cluster.write()
+    cluster.run(2000)
+    set_fault([cluster.primary] if is_alone else cluster.hosts, "read-only")
+    assert cluster.primary.call("CONFIG", "SET", "appendonly", "no") == b"OK"
+    cluster.run(2 * TIMEOUT_MS)
+    assert cluster.alive() == cluster.hosts
+    assert cluster.owner() is (cluster.replica if is_alone else cluster.primary)
