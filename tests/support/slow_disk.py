@@ -43,7 +43,8 @@ class SlowDisks:
         subprocess.run(["gcc", *flags, "-o", self.library, source, "-ldl"], check=True)
 
     def command(self, program: Sequence[str] = NODE_COMMAND) -> tuple[str, ...]:
-        return ("env", f"LD_PRELOAD={self.library}", *program)
+        # The wrapper tells callers apart by fdatasync(), which STARLING_TEST_PORTABLE hides via PYTHONPATH.
+        return ("env", "-u", "PYTHONPATH", f"LD_PRELOAD={self.library}", *program)
 
     def delay(self, node: int | str, seconds: float) -> None:
         """Makes each fsync of a node take that long, including those that are already waiting."""
