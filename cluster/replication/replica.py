@@ -153,6 +153,7 @@ _PING, _REPLIES, _ANSWER, _HEADER = "ping", "replies", "answer", "header"
 _PAYLOAD, _LOADING, _STREAM, _CLOSED = "payload", "loading", "stream", "closed"
 _SEND_PRIMARY_ID, _MYID, _MYID_VALUE = "REPLCONF cluster-primary-id", "CLUSTER MYID", "its value"
 _JOIN, _MEMBER_LOGIN = "REPLCONF rdb-channel", "AUTH as a member"
+_NO_PASSWORD = b"without any password configured"
 _VALKEY_VERSION = b"9.0.0"
 _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)
 
@@ -411,6 +412,9 @@ class PrimaryLink:
         elif request == _SEND_PRIMARY_ID and line.startswith(b"-"):
             # The server cannot check its ID for us (an older release, or not Starling), so check it here.
             self._request(_MYID, b"CLUSTER", b"MYID")
+        elif _NO_PASSWORD in line and self._replication.primary_id and self._options.requirepass:
+            # A password is being added node by node, and the primary needs a replica to hand over to.
+            self._log("warning", "MASTER has no password yet. Continuing without masterauth.")
         elif line.startswith(b"-") and not line.endswith(b"option: version"):
             self._knows_node_ids &= request != "REPLCONF cluster-node-id"
             text = line.decode("latin-1")
