@@ -28,7 +28,7 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.autopilot.io import AutopilotCommand
 from starling.cluster.core.components import Components
-from starling.cluster.core.failover import shards
+from starling.cluster.core.failover import missed_writes, shards
 from starling.cluster.core.failover.saved_data import SavedData
 from starling.cluster.core.migration.atomic.commands import MigrationCommand
 from starling.cluster.core.peers import Peer
@@ -47,6 +47,7 @@ from starling.cluster.core.server_reports import (
     ReplicaReported,
     ReplicationStatus,
     SeedResolved,
+    WritesSaved,
 )
 from starling.cluster.core.shared.io import SharedCommand
 from starling.protocol.gossip import messages as bus
@@ -126,6 +127,8 @@ class Dispatch(Components):
                 self._crashes.receive_request(peer, message)
             case bus.CrashConfirmed():
                 self._crashes.receive_confirmation(peer, message)
+            case bus.LastWrite():
+                missed_writes.receive(self, peer, message)
             case bus.VoteRequest():
                 self._voter_changes.adopt(message.voters)
                 self._voter.receive_request(peer, message)
@@ -214,6 +217,8 @@ class Dispatch(Components):
                 self._data_loaded(command)
             case DataSaved():
                 self._data_saved(command.saved)
+            case WritesSaved():
+                missed_writes.notify_replicas(self, command)
             case ReplicaReported():
                 self._restart.replica_reported(command)
             case FailoverCommand(mode="TAKEOVER"):
@@ -350,7 +355,8 @@ class Dispatch(Components):
         elif self.restored_ms is not None and (primary := self.primary()) is not None:
             # Loaded data is known to age only while the primary runs.
             self.data_age_ms = primary.pong_received_ms - self.restored_ms
-        self.link_up = command.link_up
+        self.link_up, self.sync_failed = command.link_up, command.sync_failed
+        self.has_missed_writes &= self.me.is_replica and not command.link_up
         self.syncing = command.syncing or command.void
         self.synced = (self.synced or command.link_up) and not command.void
         if command.link_up and (primary := self.primary()) is not None:

@@ -21,7 +21,7 @@ _RANKING_MS = 100
 
 _PROMISE_NOTHING = (
     *(bus.Probe, bus.ProbeRequest, bus.IndirectAck, bus.AddressHint),
-    *(bus.FailureReports, bus.CrashCheck, bus.CrashConfirmed),
+    *(bus.FailureReports, bus.CrashCheck, bus.CrashConfirmed, bus.LastWrite),
     *(bus.RumorAcks, bus.ViewRequest),
     *(bus.Published, bus.ShardPublished, bus.PublishAck),
     *(bus.DiskCheckRequest, bus.TakeOverRequest, bus.PausedOffset, bus.VoteRefused),

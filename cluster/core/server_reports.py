@@ -25,6 +25,7 @@ class ReplicationStatus:
     - `ping_period_ms`: repl-ping-replica-period. An idle primary is silent for that long.
     - `diverged`: this replica could not apply a command from its primary.
     - `online_replicas`: the ids of the replicas that receive this node's stream.
+    - `sync_failed`: this replica's last attempt to sync has failed.
     """
 
     offset: int
@@ -38,6 +39,7 @@ class ReplicationStatus:
     has_keys: bool = False
     health: NodeHealth = NodeHealth.OK
     online_replicas: tuple[str, ...] = ()
+    sync_failed: bool = False
 
 
 @value
@@ -65,6 +67,14 @@ class DataSaved:
     """Reports a change in what this node's files hold."""
 
     saved: SavedData | None
+
+
+@value
+class WritesSaved:
+    """This primary's files have writes up to `offset`, and these replicas do not receive its stream."""
+
+    offset: int
+    unlinked_replicas: tuple[str, ...]
 
 
 @value
@@ -152,6 +162,7 @@ ServerReport: TypeAlias = (
     ReplicationStatus
     | DataLoaded
     | DataSaved
+    | WritesSaved
     | ConfigSaved
     | ConfigSaveFailed
     | ReplicaReported

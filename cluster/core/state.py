@@ -90,6 +90,7 @@ class State:
     - `data_source`: the id and config epoch of that primary, until the next such link or a promotion.
     - `saved_data`: what this node's files hold (failover/saved_data.py).
     - `has_proven_data`: the data loaded at startup had every write that this node had acknowledged.
+    - `has_missed_writes`: this replica could not sync while its primary wrote (failover/missed_writes.py).
     - `restored_ms`: when this replica loaded its shard's data, until it syncs (failover/restored.py).
     - `sync_records`: the in-sync record of each primary, by id (failover/sync_records.py).
     - `granted_votes`: the failover votes behind the vote fences of those records.
@@ -178,7 +179,7 @@ class State:
     def _init_replication(self) -> None:
         self.offset = self.data_age_ms = 0
         self.link_up = True
-        self.diverged = self.syncing = self.synced = False
+        self.diverged = self.syncing = self.synced = self.sync_failed = self.has_missed_writes = False
         self.sync_records: dict[str, SyncRecord] = {}
         self.granted_votes = GrantedVotes()
         self.promises = Promises(self)

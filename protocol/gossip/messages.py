@@ -666,6 +666,14 @@ class CrashConfirmed(Message):
 
 
 @value
+class LastWrite(Message):
+    """Sent by a primary to a replica without a link: the primary's files have writes up to `offset`."""
+
+    kind: ClassVar[str] = "last-write"
+    offset: int
+
+
+@value
 class ElectionEnded(Message):
     """Tells the voting primaries that the sender, a failover candidate, has given up replacing `primary_id`.
 

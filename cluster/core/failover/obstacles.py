@@ -14,6 +14,7 @@ class Obstacle(StrEnum):
     NO_DATA = "no-data"
     NOT_IN_SYNC = "not-in-sync"
     DATA_TOO_OLD = "data-too-old"
+    MISSED_WRITES = "missed-writes"
     APPLY_ERROR = "apply-error"
     VOTER_IN_DOUBT = "voter-in-doubt"
     WAITING_FOR_REPLICA = "waiting-for-replica"
@@ -23,6 +24,8 @@ _DISCONNECTED = "Disconnected from master for longer than allowed."
 LOG_TEXTS = {
     Obstacle.NO_DATA: _DISCONNECTED,
     Obstacle.DATA_TOO_OLD: _DISCONNECTED,
+    Obstacle.MISSED_WRITES: "The master saved writes while this replica could not sync. Start the master "
+    "again, or give them up with CLUSTER FAILOVER FORCE.",
     Obstacle.APPLY_ERROR: "A command from the master could not be applied.",
 }
 
@@ -37,6 +40,8 @@ def data_obstacle(state: State) -> Obstacle | None:
     has_data = state.synced or (state.restored_ms is not None and not settings.write_acks)
     if state.syncing or (not has_data and (settings.write_acks or settings.replica_validity_factor)):
         return Obstacle.NO_DATA
+    if state.has_missed_writes and settings.replica_validity_factor:
+        return Obstacle.MISSED_WRITES
     # An in-sync replica has every acknowledged write at any age, and the voters know who is in sync.
     return Obstacle.DATA_TOO_OLD if is_too_old(state) and not settings.write_acks else None
 

@@ -27,7 +27,7 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.messages import Message, PauseRequest
+from starling.protocol.gossip.messages import LastWrite, Message, PauseRequest
 
 
 class NodeControl(Protocol):
@@ -102,6 +102,8 @@ class NodeCoreHost:
         # Ignore the bus until the data is loaded, so that other nodes do not rely on this one yet.
         if self.driver is not None and self._data_set.is_loaded:
             self._server.clock.refresh()
+            if type(message) is LastWrite:
+                self.driver.tick()  # The core compares it with the present offset and state of the link.
             self.driver.receive(source, message)
 
     def replication_status(self) -> ReplicationStatus:
@@ -128,6 +130,7 @@ class NodeCoreHost:
             has_keys=bool(self._server.stored_count()),
             health=self._server.health,
             online_replicas=tuple(each.node_id for each in ready),
+            sync_failed=bool(replication.link.error) and not replication.link.is_comparing,
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:

@@ -182,7 +182,7 @@ class Shutdown:
             self._cancel()
             return failure
         if node.data_proof is not None:
-            node.data_proof.stop()
+            node.data_proof.stop(has_snapshot=self._wants_save)
         node.aof.stop()
         node.stop(0)
         node.log("warning", "Redis is now ready to exit, bye bye...")

@@ -86,6 +86,7 @@ class AofWriter:
         self.on_synced: Callable[[], None] = lambda: None
         """Called when a background fsync has succeeded."""
         self.on_base_installed: Callable[[], None] = lambda: None
+        self.on_written: Callable[[], None] = lambda: None
 
     # Switching files
 
@@ -268,6 +269,7 @@ class AofWriter:
         self.size_bytes += size
         self._clear_write_error()
         self._sync_if_always()
+        self.on_written()
 
     def _write_next(self, increment: _NextIncrement) -> None:
         """Writes what the next file lacks. It is ahead if the current one has failed. Raises OSError."""

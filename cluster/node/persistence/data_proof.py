@@ -16,6 +16,7 @@ from starling.cluster.core.server_reports import DataSaved
 from starling.cluster.node.persistence.ack_log import AckLog
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
+from starling.cluster.node.persistence.saved_writes import SavedWrites
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
@@ -68,7 +69,8 @@ class DataProof:
         self._may_have_proof = False
         """Whether the version of nodes.conf that is on disk may call the files complete."""
         self._retry_ms = 0
-        aof.on_base_installed = self.update
+        self._writes = SavedWrites(world, server.core, server.replication)
+        aof.on_base_installed, aof.on_written = self.update, self._writes.written
 
     def verify(self, loaded: DataReport) -> SavedData | None:
         """Returns what is true of the data that was loaded at startup."""
@@ -96,6 +98,9 @@ class DataProof:
     def tick(self) -> None:
         self.update()
         self._acks.tick()
+        if self._options.appendonly:
+            self._writes.report()
+            self._writer.settle()
 
     def start(self) -> None:
         """Raises OSError if the files would become outdated while nodes.conf still calls them complete."""
@@ -126,12 +131,14 @@ class DataProof:
             raise OSError(f"can't update cluster config file: {self._writer.save_error}")
         self._save(self._core.saved_data)
 
-    def stop(self) -> None:
+    def stop(self, *, has_snapshot: bool) -> None:
         """Records the last position at a clean shutdown, which a final save or fsync has reached."""
         replication = self._replication
         is_counted = replication.backlog is not None and not replication.awaits_aof
         if self._is_running and is_counted and self._has_all_writes() and not self._is_unfit():
             self._save(SavedData(Coverage.FINAL, replication.position(), self._core.data_source))
+        if self._is_running and (has_snapshot or self._options.appendonly):
+            self._writes.report()
         self._is_running = False
 
     def _has_all_writes(self) -> bool:
@@ -147,6 +154,7 @@ class DataProof:
         """Returns whether the data has a defect that a restart would hide."""
         core = self._core
         is_old = core.me.is_replica and not core.settings.write_acks and is_too_old(core)
+        is_old |= core.has_missed_writes and core.sync_failed
         return is_old or bool(self._replication.divergence.error) or self._rewriter.has_gaps
 
     def _describe(self) -> SavedData | None:

@@ -150,6 +150,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.VoteRefused, ids, versions, versions, st.just("") | ids),
     st.builds(bus.CrashCheck, ids, versions, ids),
     st.builds(bus.CrashConfirmed, ids, versions, ids),
+    st.builds(bus.LastWrite, ids, versions, versions),
     st.builds(bus.ElectionEnded, ids, versions, ids, versions),
     st.builds(bus.Update, ids, versions, claims),
     st.builds(bus.SlotsHandedOver, ids, versions, slots),

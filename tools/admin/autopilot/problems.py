@@ -26,6 +26,7 @@ _OBSTACLES = {
     "no-data": "has not synced since it started or became a replica, so it may lack writes",
     "not-in-sync": "was not in sync",
     "data-too-old": "has data that is too old for cluster-replica-validity-factor",
+    "missed-writes": "could not sync, and lacks writes that its primary has saved",
     "apply-error": "failed to apply a command from its primary",
     "voter-in-doubt": "needs the vote of a primary that may itself have been replaced by a node that is gone",
 }
@@ -33,6 +34,7 @@ _UNRECEIVED = "the writes that are newer than its data"
 _LOSSES = {
     "no-data": "the writes that are newer than its data, even acknowledged ones",
     "not-in-sync": "the writes since it fell out of sync, even acknowledged ones",
+    "missed-writes": "the writes since it last synced",
     "data-too-old": "the writes since it lost its primary",
     "apply-error": "the writes that it failed to apply or had not received",
 }

@@ -1,0 +1,33 @@
+"""Reports a primary's saved writes while a replica does not get them (core/failover/missed_writes.py)."""
+
+from __future__ import annotations
+
+from starling.cluster.core.core import Core
+from starling.cluster.core.server_reports import WritesSaved
+from starling.cluster.node.world import World
+from starling.cluster.replication.replication import Replication
+
+
+class SavedWrites:
+    """A primary without files reports nothing, because even a replica that is behind has more to offer."""
+
+    def __init__(self, world: World, core: Core, replication: Replication) -> None:
+        self._world = world
+        self._core = core
+        self._replication = replication
+        self._reported_links: int | None = None
+
+    def written(self) -> None:
+        """Called before writes are answered. After the first that a replica misses, the cron will do."""
+        if self._reported_links != (links := len(self._replication.replicas)):
+            self.report()
+            self._reported_links = links
+
+    def report(self) -> None:
+        core, replication = self._core, self._replication
+        self._reported_links = None
+        if core.me.is_replica or core.settings.write_acks or core.is_comparing_data:
+            return
+        online = {each.node_id for each in replication.replicas if each.is_online}
+        if unlinked := tuple(each for each in core.replica_index.of(core.me.node_id) if each not in online):
+            core.execute(self._world.now_ms(), WritesSaved(replication.data_offset, unlinked))
