@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 import stat
 from contextlib import closing
 from functools import partial
 from hashlib import sha256
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -29,6 +32,11 @@ OPTIONS = {
     "loglevel": "debug",
     "cluster-write-acks-timeout-ms": "30000",
 }
+
+
+def guide_section(title):
+    guide = (Path(__file__).parents[2] / "docs/security.md").read_text()
+    return guide.split(f"# {title}\n")[1].split("\n#")[0]
 
 
 def accepted(port):
@@ -84,9 +92,11 @@ def test_a_rotation_disturbs_nothing_and_a_lockout_can_be_repaired(tmp_path, cap
 
         assert main(["acl", "setuser", "-a", NEW, cluster.address, "default", "off"]) == 0
         cluster.terminate(other)
-        cluster.node_dir(other).add_config("user rescue on >way-in +@all")
+        recipe = guide_section("After a lockout").replace("HOST:PORT", f"{HOST}:{other}")
+        cluster.node_dir(other).add_config(*re.findall("`(user .*?)`", recipe))
         cluster.local.start(cluster.node_dir(other))
-        repair = ["acl", "setuser", "--user", "rescue", "-a", "way-in", f"{HOST}:{other}", "default", "on"]
+        repair, clean_up = map(shlex.split, re.findall("`starling (.*?)`", recipe.replace("NEW", OLD)))
         until("the repair", lambda: main(repair) == 0, 60, pause_s=0.2)
         cluster.wait_for_roles()
-        assert [accepted(port) for port in ports] == [[NEW]] * 3
+        assert [accepted(port) for port in ports] == [[OLD]] * 3
+        assert main(clean_up) == 0
