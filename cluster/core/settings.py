@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
 from starling.protocol.gossip.health import DEFAULT_PRIORITY
@@ -58,6 +58,16 @@ def _preferred(port: int, tls_port: int, by_tls: bool) -> int:
 NO_STANDALONE_PORTS: Final = StandalonePorts()
 
 
+class Passwords(Protocol):
+    """The hashes of the passwords with which nodes join (membership/password_check.py)."""
+
+    def known(self) -> list[bytes]:
+        """Returns those that this node can offer, the most likely first."""
+
+    def accepted(self) -> list[bytes] | None:
+        """Returns those that admit a node: [] if it needs none, and None while this node cannot tell."""
+
+
 @dataclass(slots=True)
 class Settings:
     """The cluster-* directives. On CONFIG SET the node updates them in place and calls
@@ -97,6 +107,7 @@ class Settings:
     standalone_ports: StandalonePorts = NO_STANDALONE_PORTS
     relay_key: bytes = b""
     secret: Callable[[int], bytes] | None = None
+    passwords: Passwords | None = None
     has_external_port: bool = False
     replicates_by_tls: bool = False
     preferred_endpoint: str = "ip"

@@ -53,6 +53,7 @@ from starling.cluster.node.runtime.errors import ErrorLog
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.shared.directives import preset_directives
+from starling.cluster.node.shared.join_passwords import JoinPasswords, password_hashes
 from starling.cluster.node.shared.manager import SharedManager
 from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
 from starling.cluster.node.shared.precedence import Precedence
@@ -83,6 +84,7 @@ class ServerNode:
     _cron_ticks = _errors_seen = 0
     _is_starting = is_stopped = False
     shared: SharedManager | None = None
+    _join_passwords: JoinPasswords | None = None
 
     def __init__(
         self,
@@ -150,6 +152,7 @@ class ServerNode:
         if self.core is None:
             return None
         options, content = self.options, self.core.shared.content
+        self._configured_hashes = password_hashes(options)
         precedence = Precedence(self.world.files, self.log, options, content)
         preset_directives(options, content, precedence, folder)
         self.newer_snapshot.choose_file(options, self.core.me.node_id)
@@ -160,6 +163,9 @@ class ServerNode:
 
     def _build_shared(self, precedence: Precedence | None, folder: AofFolder) -> None:
         if self.core is not None and precedence is not None:
+            self.settings.passwords = self._join_passwords = JoinPasswords(
+                self.log, self.server, self.core, precedence, self._configured_hashes
+            )
             self.server.sharing = self.shared = SharedManager(self, self.core, precedence, folder)
             self.core_host.on_shared_effect = self.shared.execute
             self.shared.start()
@@ -519,6 +525,8 @@ class ServerNode:
             yield "autopilot", self.autopilot.tick
         if self.shared is not None:
             yield "shared state", self.shared.tick
+        if self._join_passwords is not None:
+            yield "open bus", self._join_passwords.tick
         yield "failover", self.failover.tick
         yield "maintenance notifications", self.server.maintenance.flush
         yield "Sentinel events", self.server.sentinel.flush

@@ -66,6 +66,9 @@ class Capability(IntFlag):
     DISK_CHECK = 1 << 13
     """The node fsyncs on request, to show that it could take part in an election."""
 
+    PASSWORD_CHECK = 1 << 14
+    """On an open bus, the node admits a new member only if that proves to know a password."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = Capability(sum(Capability))

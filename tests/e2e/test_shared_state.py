@@ -17,7 +17,7 @@ TIMEOUT_S = 180
 
 
 class Nodes:
-    """Every node starts without a password, with the user `old` and another maxmemory."""
+    """Every node starts without requirepass, with the user `old` and another maxmemory."""
 
     def __init__(self, start, folder, count):
         first = free_port(2 * count)
@@ -37,7 +37,8 @@ class Nodes:
             folder = self._folder / str(port)
             folder.mkdir(exist_ok=True)
             seeds = (f"{HOST}:{seed}" for seed in self.ports)
-            self._processes[port] = self._start(*arguments.split(), *seeds, folder=folder)
+            login = ("--masterauth", self.password) if self.password and not any(folder.iterdir()) else ()
+            self._processes[port] = self._start(*arguments.split(), *seeds, *login, folder=folder)
 
     def kill(self, *ports, wipes=False):
         for port in ports:

@@ -15,7 +15,7 @@ from rich.table import Table
 
 from starling.tools.admin.access import with_access
 from starling.tools.admin.autopilot.manual_changes import AutopilotInfo, require_no_founders
-from starling.tools.admin.checks.advice import slow_failover, too_few_replicas
+from starling.tools.admin.checks.advice import open_bus, slow_failover, too_few_replicas
 from starling.tools.admin.checks.check import Health
 from starling.tools.admin.checks.check import check as check_cluster
 from starling.tools.admin.checks.links import unsynced_replicas
@@ -174,6 +174,7 @@ def check(
         owners = {member.address for member in cluster.members if member.slots}
         warnings = differences(map(cluster.client, cluster.members), owners)
         warnings += too_few_replicas(cluster.client(each) for each in cluster.members if each.slots)
+        warnings += open_bus(map(cluster.client, cluster.members))
         lines = (*health.lines(), *autopilot.lines(), *warnings)
         unfit = [*unfit_members(cluster), *unsynced_replicas(cluster)]
     for line in lines:

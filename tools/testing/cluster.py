@@ -14,6 +14,7 @@ from typing import Any, Self
 from starling.tools.admin.client import Access, AdminError, ServerError, show
 from starling.tools.admin.common.refusals import Refusal
 from starling.tools.admin.members.form import form, own_view, view
+from starling.tools.admin.members.joining import copy_shared_passwords
 from starling.tools.admin.members.membership import add_node, del_node
 from starling.tools.admin.migration.plan import Assignment, assign_roles
 from starling.tools.admin.nodes.keyspace import database_sizes
@@ -261,6 +262,7 @@ class Cluster(RunningCluster):
 
     def _meet(self, new: Node) -> str:
         """Introduces a node, which the autopilot may give a role at any moment. Returns what is missing."""
+        copy_shared_passwords(self.entry().admin, new.admin)
         me, *known = view(new.admin)
         if not known:
             new.admin.call("CLUSTER", "MEET", *self.entry().admin.address)

@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.members.form import meet_all, own_view
+from starling.tools.admin.members.joining import copy_shared_passwords
 from starling.tools.durable_files import make_folder, write_file
 from starling.tools.up.local import LocalCluster
 from starling.tools.up.node_dir import NodeDir
@@ -44,6 +45,8 @@ def join_nodes(local: LocalCluster, ports: Collection[int], report: Callable[[st
     for node_dir in stopped:
         local.wait_until_serving(node_dir)
     old_first = sorted(local.clients.values(), key=lambda client: client.address[1] in ports)
+    for node_dir in new:
+        copy_shared_passwords(old_first[0], local.client(node_dir))
     meet_all({own_view(client).id: client for client in old_first}, _MEET_TIMEOUT_S, report)
 
 

@@ -11,6 +11,7 @@ from starling.cluster.core.discovery.standing import difference, standing_of
 from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.addresses import is_loopback
 from starling.cluster.core.membership.members import make_node_id
+from starling.cluster.core.membership.password_check import PasswordCheck
 from starling.cluster.core.state import State
 from starling.protocol.gossip.discovery import FOUNDING_NODES_MAX, FirstLayout, Hello, HelloAck, Phase
 
@@ -37,9 +38,10 @@ class _Candidate:
 class Candidates:
     """The blank nodes that could found a cluster with this one. Only a seed hears from any."""
 
-    def __init__(self, state: State, seeds: Seeds) -> None:
+    def __init__(self, state: State, seeds: Seeds, password_check: PasswordCheck) -> None:
         self._state = state
         self._seeds = seeds
+        self._password_check = password_check
         self._candidates: dict[str, _Candidate] = {}
         self._own_host = ""
         self._changed_ms = 0
@@ -53,7 +55,8 @@ class Candidates:
         """Notes the Hello that this blank node has received."""
         state = self._state
         ours = standing_of(state, self._seeds.hash)
-        if hello.standing.phase is not Phase.BLANK or difference(ours, hello.standing):
+        is_fit = hello.standing.phase is Phase.BLANK and not difference(ours, hello.standing)
+        if not (is_fit and self._password_check.admits(source, hello)):
             self._candidates.pop(hello.sender, None)
             return
         known = self._candidates.get(hello.sender)
@@ -113,7 +116,8 @@ class Candidates:
             return founder.reason or f"waits for seed {founder.seed} to found the cluster"
         for node_id, answer in seeds.items():
             if node_id not in self._candidates:
-                return f"seed {answer.seed} has not reached seed {founder.seed}"
+                problem = "lacks the password of" if self._password_check.has_failed else "has not reached"
+                return f"seed {answer.seed} {problem} seed {founder.seed}"
         missing = settings.shape.size - len(self._candidates)
         return f"needs {missing} more node{'s' * (missing > 1)}" if missing > 0 else ""
 

@@ -27,7 +27,16 @@ from starling.cluster.core.membership.members import Membership
 from starling.cluster.core.server_reports import DataSetAside, SeedResolved
 from starling.cluster.core.state import State
 from starling.protocol.gossip.autopilot_state import WARNINGS_MAX
-from starling.protocol.gossip.discovery import FirstLayout, Hello, HelloAck, MeetRefused, Phase, Removed
+from starling.protocol.gossip.discovery import (
+    FirstLayout,
+    Hello,
+    HelloAck,
+    MeetRefused,
+    PasswordProof,
+    PasswordRequest,
+    Phase,
+    Removed,
+)
 from starling.protocol.gossip.messages import Message, Probe
 
 ROUND_MS = 500
@@ -35,7 +44,8 @@ MEMBER_ROUND_MS = 2000
 WARNING_MS = 15_000
 """A warning about another cluster stands for this long after the last contact."""
 
-_MESSAGES = frozenset((Hello, HelloAck, FirstLayout, MeetRefused, Removed))
+_SEEDS_DIFFER = "waits for all seeds to have the same password"
+_MESSAGES = frozenset((Hello, HelloAck, FirstLayout, MeetRefused, Removed, PasswordRequest, PasswordProof))
 
 
 class Discovery:
@@ -52,9 +62,10 @@ class Discovery:
     ) -> None:
         self._state = state
         self._membership = membership
+        self._password_check = membership.password_check
         self._addresses = addresses
         self._seeds = Seeds(state, self._greet)
-        self._candidates = Candidates(state, self._seeds)
+        self._candidates = Candidates(state, self._seeds, self._password_check)
         self._founding = Founding(state, self._seeds, announcer, roles, start_over)
         self._removal = Removal(state, start_over)
         self._round_ms = state.now_ms
@@ -71,7 +82,7 @@ class Discovery:
         """What this node waits for until it is in a founded cluster, or ""."""
         if not self._is_searching():
             return ""
-        return self._reason or "is contacting its seeds"
+        return self._password_check.refusal or self._reason or "is contacting its seeds"
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -213,7 +224,14 @@ class Discovery:
             case HelloAck():
                 self._receive_answer(source, message)
             case FirstLayout() if state.settings.seeds:
-                self._founding.install(message)
+                # Every attempt needs all seeds, so it is enough that they check the founder.
+                is_seed = state.is_blank and state.me.node_id in message.seed_ids
+                if not is_seed or self._password_check.admits(source, message):
+                    self._founding.install(message)
+            case PasswordRequest():
+                self._password_check.receive_request(source, message)
+            case PasswordProof():
+                self._password_check.receive_proof(message)
             case MeetRefused():
                 self._membership.receive_refusal(message)
             case Removed() if self._removal.receive(message):
@@ -247,7 +265,7 @@ class Discovery:
         return HelloAck(
             me.node_id, state.current_epoch, hello.number, hello.seed, hello.target_host,
             standing_of(state, self._seeds.hash), me.hostname, hello.sender in state.peers,
-            self._founding.gone, self.reason,
+            self._founding.gone, _SEEDS_DIFFER if self._password_check.refusal else self.reason,
         )  # fmt: skip
 
     def _receive_answer(self, source: Address, answer: HelloAck) -> None:

@@ -6,7 +6,7 @@ from starling.cluster.core.effects import Address
 from starling.cluster.core.state import State
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.discovery import Hello, Phase, Profile, Standing
-from starling.protocol.gossip.messages import Meet, MemberFact, Message
+from starling.protocol.gossip.messages import Meet, MemberFact, Message, Welcome
 
 _UNSHARDED = ":cluster-unsharded"
 """Ends the cluster name of an unsharded node, so that even releases without the directive stay apart."""
@@ -52,7 +52,7 @@ def address_of(source: Address, message: Message) -> Address:
     """Returns the address that the sender announces in a message, or else the message's source, which may be
     that of a proxy or NAT gateway.
     """
-    if isinstance(message, Hello | Meet):
+    if isinstance(message, Hello | Meet | Welcome):
         sender = message.profile if isinstance(message, Hello) else message.member
         return Address(sender.host or source.host, sender.bus_port, source.by_link)
     return source

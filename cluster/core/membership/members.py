@@ -31,6 +31,7 @@ from starling.cluster.core.gossip.anti_entropy import AntiEntropy
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.membership.addresses import Addresses
 from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.membership.password_check import PasswordCheck
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
@@ -102,6 +103,7 @@ class Membership:
         self._roles = roles
         self._anti_entropy = anti_entropy
         self._listener = listener
+        self.password_check = PasswordCheck(state)
         self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
         self._next_warning_ms = 0
@@ -181,7 +183,7 @@ class Membership:
             if now_ms - peer.handshake_since_ms > timeout_ms:
                 self._state.remove(peer)
                 self._expired[peer.node_id] = _Handshake(peer, now_ms + LATE_WELCOME_MS)
-                if self._state.settings.unsharded and peer.port:
+                if self._state.settings.unsharded and peer.port and not self.password_check.has_failed:
                     reason = "it does not answer. It may be down, or too old to know cluster-unsharded."
                     self._warn(peer.host, peer.bus_port, reason)
             else:
@@ -215,6 +217,8 @@ class Membership:
             return
         if not self._may_join(message):
             self._refuse(source, message)
+            return
+        if not self._is_admitted(source, message):
             return
         if not self._state.me.host:
             self._addresses.learn(message.target_host)
@@ -259,6 +263,12 @@ class Membership:
             return not (isinstance(message, Meet) and message.is_joining)
         # While a cluster that was formed by hand is getting its id, only some of its members have it.
         return not (theirs and state.cluster_id) and state.member(message.sender) is not None
+
+    def _is_admitted(self, source: Address, message: Meet | Welcome) -> bool:
+        """The cluster checks the node that joins it, whichever of them has sent the Meet."""
+        state = self._state
+        is_for_cluster = state.primary_ids or (isinstance(message, Meet) and message.is_joining)
+        return not (state.cluster_id and is_for_cluster) or self.password_check.admits(source, message)
 
     def _refuse(self, source: Address, message: Meet) -> None:
         state = self._state
@@ -316,6 +326,8 @@ class Membership:
             return
         if not self._may_join(message):
             self._give_up(placeholder, message)
+            return
+        if not self._is_admitted(source, message):
             return
         if placeholder.node_id in state.peers:
             state.remove(placeholder)

@@ -60,6 +60,8 @@ KIND_NAMES = {
     72: "first-layout",
     73: "meet-refused",
     74: "removed",
+    75: "password-req",
+    76: "password-proof",
     60: "term-req",
     61: "term-ack",
     62: "poll",
@@ -81,6 +83,7 @@ KIND_NAMES = {
     91: "edit-req",
     92: "edit-ack",
     100: "unstored",
+    101: "last-write",
     110: "disk-check",
     111: "disk-checked",
 }

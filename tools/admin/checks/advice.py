@@ -1,4 +1,4 @@
-"""Points out settings that work, but make a failover worse than an operator would expect."""
+"""Points out settings that work, but are less safe than an operator would expect."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from starling.tools.admin.client import AdminError, Client, info, show
 from starling.tools.admin.common.units import first_few
+from starling.tools.admin.members.joining import has_open_bus, needs_login
 
 _LISTED_MAX = 3
 
@@ -34,6 +35,20 @@ def too_few_replicas(clients: Iterable[Client]) -> list[str]:
             "synced. Give it one more replica."
         )
     return warnings
+
+
+def open_bus(clients: Iterable[Client]) -> list[str]:
+    """Warns if a password protects these nodes, but nothing protects their cluster bus."""
+    for client in clients:
+        with suppress(AdminError):
+            if has_open_bus(client) and needs_login(client):
+                return [
+                    "[WARNING] The cluster has a password, but neither cluster-secret nor tls-cluster. Any "
+                    "host that reaches a bus port can forge messages, and so obtain the data and passwords. "
+                    "docs/security.md shows how to add cluster-secret without downtime."
+                ]
+            break  # Nodes whose bus settings differ cannot communicate, so one answer is enough.
+    return []
 
 
 def slow_failover(client: Client) -> list[str]:

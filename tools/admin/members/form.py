@@ -172,7 +172,8 @@ def wait_until_met(
     except WaitTimeoutError as error:
         raise AdminError(
             f"{error}. Nodes connect through their cluster bus ports, such as {bus_port}. Check that no "
-            "firewall blocks them, and that `bind` covers the announced address (cluster-announce-ip)"
+            "firewall blocks them, and that `bind` covers the announced address (cluster-announce-ip). A "
+            "self-managing cluster also refuses a node that lacks its password, and logs that"
         ) from error
 
 

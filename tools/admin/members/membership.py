@@ -12,6 +12,7 @@ from starling.tools.admin.common.refusals import Refusal, ignoring
 from starling.tools.admin.common.slots import show_ranges
 from starling.tools.admin.common.waiting import wait_until, when_loaded
 from starling.tools.admin.members.form import bus_port_of, require_empty, resolve, view, wait_until_met
+from starling.tools.admin.members.joining import copy_shared_passwords
 from starling.tools.admin.members.saving import save_views
 from starling.tools.admin.migration.migrations import cluster_migrations
 from starling.tools.admin.nodes.keyspace import database_sizes
@@ -34,6 +35,7 @@ def add_node(
         report(f"{show(address)} now has the cluster's functions")
     if _share_secret(entry, client, report):
         report(f"{show(address)} now has the cluster's secret")
+    copy_shared_passwords(entry, client)
     host, port = resolve(address)
     bus_port = bus_port_of(client)
     # Send MEET from every node. One is normally enough, but if the node was removed recently, the others

@@ -49,8 +49,8 @@ def copy_entries(
             continue
         try:
             if kind == USER and shared is None:  # Not earlier, since `reset` depends on acl-pubsub-default.
-                shared = changes.share_together([_command(*key, entries[key]) for key in users])
-            if (command := _command(kind, name, value)) not in (shared or ()):
+                shared = changes.share_together([command_for(*key, entries[key]) for key in users])
+            if (command := command_for(kind, name, value)) not in (shared or ()):
                 changes.apply(*command)
             copied.append((kind, name))
         except AdminError as error:
@@ -64,7 +64,7 @@ def copy_entries(
     return copied
 
 
-def _command(kind: str, name: str, value: str | None) -> tuple[str, ...]:
+def command_for(kind: str, name: str, value: str | None) -> tuple[str, ...]:
     if value is None:
         return "ACL", "DELUSER", name
     if kind == USER:

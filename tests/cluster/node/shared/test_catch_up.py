@@ -7,6 +7,12 @@ from starling.cluster.node.monitoring.readiness import why_not_ready
 pytestmark = pytest.mark.slow
 
 
+def add_host(cluster):
+    """Starts a node that can join, but asks its own clients for no password."""
+    cluster.changed["masterauth"] = "pw"
+    return cluster.add_host()
+
+
 def miss(cluster, *change):
     cluster.replica.crash()
     cluster.run(5000)
@@ -52,7 +58,7 @@ def test_without_a_majority_only_administrators_are_served(cluster):
 def test_connections_from_before_a_node_joined_need_the_password(cluster):
     established = cluster.standalone()
     cluster.share("CONFIG", "SET", "requirepass", "pw")
-    host = cluster.add_host()
+    host = add_host(cluster)
     cluster.isolate(host)
     client, subscriber = cluster.direct(host), cluster.direct(host)
     assert subscriber.call("SUBSCRIBE", "a") == [b"subscribe", b"a", 1]
@@ -65,14 +71,14 @@ def test_connections_from_before_a_node_joined_need_the_password(cluster):
 
 def test_the_first_requests_to_a_new_node_wait_until_it_has_joined(cluster):
     cluster.share("CONFIG", "SET", "requirepass", "pw")
-    assert cluster.add_host().call("ACL", "SETUSER", "intruder", "on").startswith(b"NOAUTH")
+    assert add_host(cluster).call("ACL", "SETUSER", "intruder", "on").startswith(b"NOAUTH")
 
 
 @pytest.mark.parametrize("is_new", [False, True])
 def test_a_node_that_cannot_fetch_the_password_keeps_refusing_clients(cluster, is_new):
     cluster.share("CONFIG", "SET", "requirepass", "pw")
     if is_new:
-        host = cluster.add_host()
+        host = add_host(cluster)
         host.node.core.shared.transfer.receive_chunk = lambda _chunk: None
     else:
         host = cluster.replica

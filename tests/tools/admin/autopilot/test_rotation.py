@@ -4,9 +4,10 @@ from hashlib import sha256
 
 import pytest
 
-from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.network import Network, SimLink
 from tests.cluster.node.replication.shard import Shard
+from tests.support.managed import stable_cluster
 from tests.tools.admin.autopilot.test_subcommands import FIRST
 
 pytestmark = pytest.mark.slow
@@ -78,7 +79,8 @@ def test_blank_nodes_join_and_get_slots_afterwards_and_the_bus_shows_no_secret(s
         f"{rotate} --retire",
     ):
         assert starling(cluster, line).code == 0, line
-    added = [cluster.add_host().node for _ in range(2)]
+    cluster.hosts += [SimHost(cluster, f"10.0.0.{number}", {"requirepass": NEW}) for number in (7, 8)]
+    added = [host.node for host in cluster.hosts[-2:]]
     assert starling(cluster, f"scale {FIRST} -a {NEW} --shards 4 --wait").code == 0
     assert all(node.core.me.owned or node.replication.link_up for node in added)
     assert accepted(cluster) == {(NEW,)}
@@ -86,3 +88,12 @@ def test_blank_nodes_join_and_get_slots_afterwards_and_the_bus_shows_no_secret(s
     secrets = [OLD.encode(), NEW.encode(), digest.digest(), digest.hexdigest().encode(), *member_secrets]
     assert bytes.fromhex(added[0].core.me.node_id) in bus
     assert [each for each in secrets if each in bus] == []
+
+
+@pytest.mark.parametrize("own", ["", NEW])
+def test_add_node_gives_a_blank_node_the_shared_password(starling, own):
+    cluster = stable_cluster(3)
+    assert starling(cluster, f"acl setuser {FIRST} default >{NEW}").code == 0
+    cluster.hosts.append(SimHost(cluster, "10.0.0.4", {"cluster_seeds": "", "requirepass": own}))
+    assert starling(cluster, f"add-node 10.0.0.4:{PORT} {FIRST} -a {NEW}").code == 0
+    assert accepted(cluster) == {(NEW,)}

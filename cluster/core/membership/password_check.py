@@ -1,0 +1,143 @@
+"""Keeps a node that knows none of its passwords out of a self-managing cluster.
+
+A member gets all data and passwords, and can change them. So a node's Meet, Welcome, Hello or FirstLayout has
+no effect until it has answered a PasswordRequest. All of those are repeated, so this needs no timer.
+
+It stops only nodes that follow the protocol. Without cluster-secret or tls-cluster, messages can be forged.
+"""
+
+from __future__ import annotations
+
+import hmac
+from dataclasses import dataclass
+from typing import Final
+
+from starling.cluster.core.discovery.standing import address_of, reply
+from starling.cluster.core.effects import Address
+from starling.cluster.core.state import State
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.discovery import (
+    FOUNDING_NODES_MAX,
+    PROOFS_MAX,
+    Hello,
+    PasswordProof,
+    PasswordRequest,
+)
+from starling.protocol.gossip.messages import Meet, Message
+
+SILENCE_MS: Final = 3000
+"""A node that has sent no proof for this long probably runs an earlier release."""
+REFUSAL_MS: Final = 3000
+"""A refusal stands for this long unless it is repeated."""
+LOG_PERIOD_MS: Final = 60_000
+
+_PROOF_BYTES: Final = 32
+_REMEDY: Final = "the cluster's current password, in requirepass and masterauth or in its ACL file"
+
+
+@dataclass(slots=True)
+class _Applicant:
+    asked_ms: int
+    proofs: frozenset[bytes] | None = None
+    next_log_ms: int = 0
+
+
+def _proof(password_hash: bytes, prover_id: str, verifier_id: str) -> bytes:
+    """The random ids keep a proof from serving any other pair of nodes."""
+    return hmac.digest(password_hash, f"starling join {prover_id} {verifier_id}".encode(), "sha256")
+
+
+class PasswordCheck:
+    """Both sides of the check."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._applicants: dict[str, _Applicant] = {}
+        self._refusing_until_ms = self._refused_until_ms = 0
+        self._next_log_ms = self._next_warning_ms = 0
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether this node has just refused another, or was refused."""
+        return self._state.now_ms < max(self._refusing_until_ms, self._refused_until_ms)
+
+    # The node that asks
+
+    def admits(self, source: Address, message: Message) -> bool:
+        """Returns whether the sender may become a member. If it has yet to prove that, asks it to."""
+        state, sender, passwords = self._state, message.sender, self._state.settings.passwords
+        if passwords is None or sender in state.peers:
+            return True
+        accepted = passwords.accepted()
+        if accepted == [] or self._has_older_member():
+            return True
+        if accepted is None:
+            return False
+        applicant = self._applicants.setdefault(sender, _Applicant(state.now_ms))
+        if len(self._applicants) > FOUNDING_NODES_MAX:
+            del self._applicants[next(iter(self._applicants))]
+        if any(_proof(each, sender, state.me.node_id) in (applicant.proofs or ()) for each in accepted):
+            return True
+        is_refused = applicant.proofs is not None
+        me = state.me
+        host = message.target_host if isinstance(message, Hello | Meet) else me.host
+        request = PasswordRequest(
+            me.node_id, state.current_epoch, state.cluster_id, host, me.bus_port, is_refused
+        )
+        reply(state, source, message, request)
+        if is_refused or state.now_ms - applicant.asked_ms >= SILENCE_MS:
+            self._refusing_until_ms = state.now_ms + REFUSAL_MS
+            self._warn(address_of(source, message), applicant)
+        return False
+
+    def _has_older_member(self) -> bool:
+        """Such a member admits any node anyway, and a node of its release could send no proof."""
+        return any(peer.lacks(Capability.PASSWORD_CHECK) and not peer.failing for peer in self._state.members)
+
+    def _warn(self, address: Address, applicant: _Applicant) -> None:
+        now_ms = self._state.now_ms
+        if now_ms < max(applicant.next_log_ms, self._next_warning_ms):
+            return
+        applicant.next_log_ms, self._next_warning_ms = now_ms + LOG_PERIOD_MS, now_ms + 1000
+        reason = f"it knows no valid password. If it should join, give it {_REMEDY}."
+        if applicant.proofs is None:
+            reason = "it does not prove that it knows a password. If it runs 1.0 or earlier, upgrade it."
+        self._state.trace(
+            "warning", f"Refusing the node at {address.host}:{address.port} (cluster bus): {reason}"
+        )
+
+    def receive_proof(self, message: PasswordProof) -> None:
+        if applicant := self._applicants.get(message.sender):
+            applicant.proofs = frozenset(each[:_PROOF_BYTES] for each in message.proofs)
+
+    # The node that answers
+
+    @property
+    def refusal(self) -> str:
+        """Says that another node has just refused this one, or is ""."""
+        is_refused = self._state.now_ms < self._refused_until_ms
+        return f"is refused, and needs {_REMEDY}" if is_refused else ""
+
+    def receive_request(self, source: Address, request: PasswordRequest) -> None:
+        state, passwords = self._state, self._state.settings.passwords
+        if passwords is None or not self._may_answer(request):
+            return
+        my_id = state.me.node_id
+        proofs = tuple(_proof(each, my_id, request.sender) for each in passwords.known()[:PROOFS_MAX])
+        # The request may have come through a proxy, whose address leads nowhere.
+        for address in dict.fromkeys((source[:2], (request.host or source.host, request.bus_port))):
+            state.send(Address(*address), PasswordProof(my_id, state.current_epoch, proofs), reliable=True)
+        if request.is_refused:
+            self._refused_until_ms = state.now_ms + REFUSAL_MS
+            if state.now_ms >= self._next_log_ms:
+                self._next_log_ms = state.now_ms + LOG_PERIOD_MS
+                who = f"The node at {request.host or source.host}:{request.bus_port} (cluster bus)"
+                state.trace("warning", f"{who} refuses this node. Give this node {_REMEDY}.")
+
+    def _may_answer(self, request: PasswordRequest) -> bool:
+        """A proof allows guessing the password offline, so a member sends none out of its cluster."""
+        state = self._state
+        if state.is_blank:
+            return bool(request.cluster_id) or request.sender in state.seed_ids
+        is_same_cluster = bool(state.cluster_id) and request.cluster_id == state.cluster_id
+        return is_same_cluster or request.sender in state.peers

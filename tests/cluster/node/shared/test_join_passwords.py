@@ -1,0 +1,168 @@
+"""Tests for which nodes can join a self-managing cluster that has a password, but an open cluster bus."""
+
+from hashlib import sha256
+
+import pytest
+
+from starling.cluster.node.monitoring.readiness import why_not_ready
+from starling.protocol.gossip.capabilities import Capability
+from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
+from tests.support.managed import SEEDS, blank_nodes, core_of, id_of, stable_cluster, wait_stable
+
+pytestmark = pytest.mark.slow
+
+UNSHARDED = {"cluster_unsharded": "yes", "cluster_seeds": SEEDS, "cluster_settle_ms": "300"}
+
+
+def login(password):
+    return {"requirepass": password, "masterauth": password}
+
+
+def unsharded(**settings):
+    cluster = SimCluster(1, 3, cluster_node_timeout="1000", **UNSHARDED, **settings)
+    wait_stable(cluster)
+    return cluster
+
+
+def add(cluster, password="", **settings):
+    cluster.hosts.append(SimHost(cluster, f"10.0.0.{len(cluster.hosts) + 1}", login(password) | settings))
+    return cluster.hosts[-1]
+
+
+def call(cluster, password, line):
+    client = cluster.client(cluster.hosts[0].host)
+    client.call("AUTH", password)
+    assert client.call(*line.split()) == b"OK"
+
+
+def joined(cluster, *hosts, after_ms=2000):
+    cluster.simulation.run_until(lambda: False, after_ms)
+    return [
+        any(core_of(each).member(id_of(host)) for each in cluster.hosts) or bool(core_of(host).members)
+        for host in hosts
+    ]
+
+
+def logged(host, text):
+    return sum(text in line for line in host.world.lines)
+
+
+def restart(host, **settings):
+    host.crash()
+    host.settings |= settings
+    host.start()
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+@pytest.mark.parametrize("is_sharded", [False, True])
+def test_only_a_node_with_the_password_joins(is_sharded, is_shared):
+    settings = {} if is_shared else login("pw")
+    cluster = stable_cluster(3, **settings) if is_sharded else unsharded(**settings)
+    members = cluster.hosts[:]
+    if is_shared:
+        call(cluster, "", "CLUSTER SHARED CONFIG SET requirepass pw")
+    proofs = [core_of(host).messages_sent.get("password-proof") for host in members]
+    seedless = {"cluster_seeds": f"10.0.0.99:{PORT}"}
+    refused = [add(cluster), add(cluster, "wrong"), add(cluster, **seedless), add(cluster, **seedless)]
+    assert refused[2].call("CLUSTER", "MEET", members[0].host, str(PORT)) == b"OK"
+    call(cluster, "pw", f"CLUSTER MEET {refused[3].host} {PORT}")
+    assert joined(cluster, *refused, add(cluster, "pw")) == [False] * 4 + [True]
+    for host in refused:
+        assert "current password" in why_not_ready(host.node.server)
+        assert logged(host, "refuses this node") == 1
+    assert any(logged(host, "it knows no valid password") for host in members)
+    assert [core_of(host).messages_sent.get("password-proof") for host in members] == proofs
+    refused[0].call("CONFIG", "SET", "requirepass", "pw", "masterauth", "pw")
+    assert joined(cluster, refused[0]) == [True]
+
+
+def test_a_password_admits_nodes_until_it_is_retired_even_at_a_member_that_missed_that():
+    cluster = unsharded(**login("old"))
+    call(cluster, "old", "CLUSTER SHARED ACL SETUSER default >new")
+    assert joined(cluster, add(cluster, "old"), add(cluster, "new")) == [True, True]
+    (away := cluster.hosts[3]).crash()
+    call(cluster, "new", "CLUSTER SHARED CONFIG SET requirepass new")
+    for host in (others := cluster.alive()):
+        host.crash()
+    away.start()
+    late = add(cluster, "old", cluster_seeds=f"{away.host}:{PORT}")
+    assert joined(cluster, late, after_ms=7000) == [False]
+    del others[0].disk.contents["nodes.conf.shared"]
+    for host in others:
+        host.start()
+    cluster.until(lambda: not any(why_not_ready(host.node.server) for host in (away, *others)), 60_000)
+    assert joined(cluster, late) == [False]
+
+
+def test_a_removed_member_joins_again_with_the_password_in_its_files():
+    cluster = unsharded(cluster_replace_after_ms="2000")
+    spare = add(cluster)
+    assert joined(cluster, spare) == [True]
+    call(cluster, "", "CLUSTER SHARED CONFIG SET requirepass old")
+    spare.crash()
+    call(cluster, "old", "CLUSTER SHARED CONFIG SET requirepass new")
+    cluster.until(lambda: id_of(spare) in core_of(cluster.hosts[0]).removed, 60_000)
+    spare.start()
+    assert joined(cluster, spare, after_ms=4000) == [False]
+    restart(spare, requirepass="new")
+    assert joined(cluster, spare) == [True]
+
+
+def test_the_users_that_can_copy_the_data_admit_a_node_also_by_their_hash():
+    cluster = unsharded()
+    admin = f"admin on #{sha256(b'admin').hexdigest()} +@all"
+    for rules in (admin, "sync on >sync +psync", "app on >app +@read", "gone off >gone +@all", "default off"):
+        call(cluster, "", f"CLUSTER SHARED ACL SETUSER {rules}")
+    hosts = [add(cluster, masteruser=name, masterauth=name) for name in ("sync", "app", "gone", "")]
+    hosts[3].disk.contents["users.acl"] = f"user default off\nuser {admin}\n".encode()
+    restart(hosts[3], aclfile="users.acl")
+    assert joined(cluster, *hosts) == [True, False, False, True]
+
+
+def test_a_cluster_is_founded_without_the_nodes_that_lack_its_password():
+    cluster = blank_nodes(3, **login("pw"))
+    assert joined(cluster, add(cluster), add(cluster, "wrong"), after_ms=5000) == [False, False]
+    assert all(core_of(host).is_ok for host in cluster.hosts[:3])
+
+
+@pytest.mark.parametrize("choose", [min, max], ids=["founder", "other"])
+def test_founding_waits_for_a_seed_that_lacks_the_password(choose):
+    cluster = blank_nodes(3, **login("pw"))
+    restart(seed := choose(cluster.hosts, key=id_of), **login(""))
+    others = [host for host in cluster.hosts if host is not seed]
+    assert not cluster.simulation.run_until(lambda: any(core_of(host).members for host in others), 8000)
+    assert all("password" in why_not_ready(host.node.server) for host in (seed, min(others, key=id_of)))
+    restart(seed, **login("pw"))
+    wait_stable(cluster)
+
+
+def test_the_check_begins_when_no_live_member_is_older():
+    cluster = unsharded(**login("pw"))
+    old, *others = cluster.hosts
+    for host in others:
+        core_of(host).peers[id_of(old)].capabilities &= ~Capability.PASSWORD_CHECK
+    seeds = f"{others[0].host}:{PORT}"
+    assert joined(cluster, add(cluster, cluster_seeds=seeds)) == [True]
+    restart(old)
+    joined(cluster)
+    assert joined(cluster, add(cluster, cluster_seeds=seeds)) == [False]
+
+
+def test_the_cluster_secret_is_enough():
+    cluster = unsharded(cluster_secret="s" * 16, **login("pw"))
+    assert joined(cluster, add(cluster)) == [True]
+    assert not logged(cluster.hosts[0], "cluster-secret")
+
+
+def test_a_cluster_that_is_managed_by_hand_only_warns():
+    cluster = SimCluster(1, 3)
+    cluster.form(3)
+    assert not logged(cluster.hosts[0], "cluster-secret")
+    for host in cluster.hosts:
+        host.call("CONFIG", "SET", "requirepass", "pw")
+    host = add(cluster, cluster_seeds=SEEDS, cluster_shards="3")
+    assert joined(cluster, host, after_ms=5000) == [True]
+    assert logged(cluster.hosts[0], "neither cluster-secret nor tls-cluster") == 1
+    cluster.send(host.host, "CLUSTER", "SHARED", "ACL", "SETUSER", "default", "nopass")
+    joined(cluster, after_ms=10_000)
+    assert cluster.hosts[0].call("PING").startswith(b"NOAUTH")

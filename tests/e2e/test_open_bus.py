@@ -1,0 +1,68 @@
+"""Real nodes that have a password, but no cluster-secret until they follow the guide."""
+
+import re
+import shlex
+import subprocess
+from contextlib import ExitStack, closing
+
+import pytest
+
+from starling.tools.admin.client import Client
+from starling.tools.cli import main
+from starling.tools.up.local import HOST, NODE_COMMAND
+from starling.tools.up.ports import free_port
+from tests.e2e.managed import TIMEOUT_S
+from tests.e2e.test_password_rotation import OLD, OPTIONS, accepted, guide_section, writer
+from tests.e2e.unsharded import UnshardedCluster
+from tests.support.releases import FIRST_SHARING, node_command
+from tests.support.waiting import until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+
+WARNING = "neither cluster-secret nor tls-cluster"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with UnshardedCluster(tmp_path_factory.mktemp("open-bus"), **OPTIONS) as cluster:
+        cluster.wait_for_roles()
+        yield cluster
+
+
+def logs(cluster):
+    return [cluster.node_dir(port).log.read_text() for port in cluster.running_ports()]
+
+
+@pytest.mark.parametrize("is_old", [False, True], ids=["this release", "1.0"])
+def test_a_node_without_the_password_gets_and_changes_nothing(cluster, tmp_path, is_old):
+    primary = cluster.client(cluster.wait_for_roles()[0])
+    primary.call("CLUSTER", "SHARED", "CONFIG", "SET", "requirepass", OLD)
+    primary.call("SET", "key", "value")
+    port, command = free_port(), node_command(FIRST_SHARING, tmp_path) if is_old else NODE_COMMAND
+    seeds = primary.call("CONFIG", "GET", "cluster-seeds")[1].decode()
+    flags = (
+        f"--port {port} --bind {HOST} --cluster-enabled yes --cluster-unsharded yes --cluster-seeds {seeds}"
+    )
+    with ExitStack() as stack:
+        stack.callback(stack.enter_context(subprocess.Popen([*command, *flags.split()], cwd=tmp_path)).kill)
+        outcome = f"Refusing the node at {HOST}:{port + 10000}|has joined at {HOST}:{port}"
+        until("a decision", lambda: re.search(outcome, "".join(logs(cluster))), TIMEOUT_S, pause_s=0.1)
+        assert len(primary.text("CLUSTER", "NODES").splitlines()) == 3
+        client = stack.enter_context(closing(Client((HOST, port), timeout_s=TIMEOUT_S)))
+        assert client.call_all([("CONFIG", "GET", "requirepass"), ("DBSIZE",)]) == [[b"requirepass", b""], 0]
+        assert main(["acl", "setuser", f"{HOST}:{port}", "default", "nopass"]) == 1
+    assert [accepted(each) for each in cluster.running_ports()] == [[OLD]] * 3
+
+
+def test_the_guide_ends_the_warning_without_downtime(cluster):
+    roles = cluster.wait_for_roles()
+    assert [log.count(WARNING) for log in logs(cluster)] == [1] * 3
+    assert WARNING in cluster.starling("check", cluster.address, "-a", OLD)
+    steps = guide_section("Adding the secret to a running cluster").replace("SECRET", "s" * 32)
+    with writer(cluster, roles[1][0], OLD) as client:
+        for line in re.findall("^starling (.*)", steps, re.MULTILINE):
+            client.wait_for_writes(10)
+            assert main(shlex.split(line.replace("HOST:PORT", f"-a {OLD} {cluster.address}"), True)) == 0
+        client.wait_for_writes(10)
+    assert (client.errors, client.lost(), cluster.wait_for_roles()) == ([], [], roles)
+    assert WARNING not in cluster.starling("check", cluster.address, "-a", OLD)
