@@ -1,7 +1,8 @@
 """Restricts clients while the node may have missed a shared change, such as the deletion of their user.
 
 That normally lasts a few round trips, so requests just wait. Without a majority it does not end, and
-administrators are let in under the users that the node has, so that they can repair the cluster.
+administrators are let in under the users that the node has, so that they can repair the cluster. So are
+probes, and everyone during the load. Such a login reaches no data until the node has caught up.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.session.acl.member import MEMBER
+from starling.cluster.session.acl.user import User
 from starling.cluster.session.acl.users import DEFAULT
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.session.waiters import Waiter
@@ -33,16 +35,37 @@ _HARMLESS: Final = frozenset(
 _FOR_REPAIRS: Final = ("cluster|", "shutdown", "script|kill", "function|kill")
 _FOR_KNOWN_ADMINS: Final = ("config|", "acl|", "client|", "save", "bgsave", "bgrewriteaof")
 """These also need a stored copy of the users. No command that reveals data is in either list."""
+_FOR_PROBES: Final = (
+    *("ping", "info", "role", "quit", "reset", "hello", "select", "command"),
+    *("client|setname", "client|setinfo", "client|id", "client|info", "client|getname"),
+    *("client|capa", "client|maint_notifications", "client|no-touch"),
+    *("cluster|info", "cluster|myid", "cluster|nodes", "cluster|slots", "cluster|shards"),
+)
+"""All that a user who is no administrator can run with a password that may have been retired."""
 _ADMIN_COMMANDS: Final = ("cluster|failover", "cluster|autopilot")
 
 
-def _login_name(spec: CommandSpec, argv: list[bytes]) -> bytes | None:
-    """Returns the user that the request logs in as, if any."""
+def _login(spec: CommandSpec, argv: list[bytes]) -> tuple[bytes | None, bytes]:
+    """Returns the user that the request logs in as, if any, and the password."""
     if spec.name == "auth":
-        return argv[1] if len(argv) > 2 else DEFAULT
+        return argv[1] if len(argv) > 2 else DEFAULT, argv[-1]
     if spec.name == "hello":
-        return next((argv[at + 1] for at in range(2, len(argv) - 2) if argv[at].lower() == b"auth"), None)
-    return None
+        # As in HELLO itself, the last AUTH counts, and a client name is not an option.
+        found: tuple[bytes | None, bytes] = None, b""
+        args = iter(argv[2:])
+        for option in args:
+            value = next(args, b"")
+            if option.lower() == b"auth":
+                found = value, next(args, b"")
+        return found
+    return None, b""
+
+
+def _is_probe(user: User) -> bool:
+    """Whether the user may run INFO, or has a list of commands that includes PING."""
+    return any(
+        each.permits("info") or (each.permits("ping") and not each.by_default) for each in user.selectors
+    )
 
 
 class ClientAdmission:
@@ -55,6 +78,8 @@ class ClientAdmission:
         self._since_ms = self._started_ms = world.now_ms()
         self._trusted_id = 0
         """The highest ID of the clients that connected while the node was up to date."""
+        self._logins: dict[int, dict[bytes, bytes]] = {}
+        """By client ID and user, the passwords that were accepted since then."""
 
     def begin(self) -> None:
         if not self.is_active:
@@ -70,6 +95,7 @@ class ClientAdmission:
     def end(self) -> None:
         if self.is_active:
             self.is_active = False
+            self._logins.clear()
             self._server.refresh()
             self._server.runner.retry_soon()
 
@@ -78,14 +104,42 @@ class ClientAdmission:
         if not self.is_active:
             return
         for session in list(self._server.sessions.values()):
-            if session.id > self._trusted_id and session.user in names:
+            if session.user in names and not self._is_still_valid(session):
                 self._server.authenticate_as_default(session)
                 if session.kind is not Kind.NORMAL or session.monitors or isinstance(session.waiting, Waiter):
                     self._server.runner.close_client(session)
 
+    def _is_still_valid(self, session: Session) -> bool:
+        name = session.user.encode(errors="surrogateescape")
+        password = self._logins.get(session.id, {}).get(name)
+        if password is None:
+            return session.id <= self._trusted_id
+        return self._server.users.log_in(name, password) is not None
+
+    def _is_provisional(self, session: Session) -> bool:
+        name = session.user.encode(errors="surrogateescape")
+        is_client = session.id in self._logins and session.kind is Kind.NORMAL and name != MEMBER
+        return is_client and self.knows_of_shared_state() and not self._is_admin(name)
+
     def check(self, session: Session, spec: CommandSpec, argv: list[bytes]) -> Reply:
-        core, login = self._core, _login_name(spec, argv)
-        if login == MEMBER or (login is None and self._never_waits(session, spec)):
+        login, password = _login(spec, argv)
+        user = None if login is None else self._server.users.log_in(login, password)
+        # A password that this node does not know may be a new one, so its client is asked to retry.
+        may_log_in = user is not None and (self._server.loading or _is_probe(user))
+        reply = self._decide(session, spec, argv, login, may_log_in=may_log_in)
+        if reply is None and user is not None:
+            sessions = self._server.sessions
+            if len(self._logins) > 2 * len(sessions):
+                self._logins = {key: each for key, each in self._logins.items() if key in sessions}
+            self._logins.setdefault(session.id, {})[user.name] = password
+        return reply
+
+    def _decide(
+        self, session: Session, spec: CommandSpec, argv: list[bytes], login: bytes | None, *, may_log_in: bool
+    ) -> Reply:
+        core = self._core
+        is_barred = login is None and spec.name not in _FOR_PROBES and self._is_provisional(session)
+        if login == MEMBER or (login is None and not is_barred and self._never_waits(session, spec)):
             return None
         if not core.members and not core.shared.content.version:
             # Tools that start a cluster log in to each node before they start the next.
@@ -93,6 +147,7 @@ class ClientAdmission:
             return LATER if is_early and login != DEFAULT else None
         is_loading, waited_ms = self._server.loading, self._world.now_ms() - self._since_ms
         is_repair = self._is_repair(session, spec, argv) if login is None else self._is_admin(login)
+        is_repair = may_log_in or (is_repair and not is_barred)
         is_sharing = self.knows_of_shared_state()
         is_admin = is_repair or (not is_sharing and "admin" in spec.categories)
         wait_ms = CLIENT_WAIT_MS if core.is_ok and not is_admin else ADMIN_WAIT_MS
