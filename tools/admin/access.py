@@ -13,9 +13,11 @@ from typing import Annotated, Any, TypeAlias
 
 import typer
 
+from starling.cluster.node.config.secret_sources import invisible_characters
 from starling.cluster.node.config.text_files import decode_text
 from starling.tools.admin.client import Access, Address, AdminError, ServerError, parse_address
 from starling.tools.admin.urls import is_url, parse_url
+from starling.tools.output import print_error
 
 ADDRESS_PARAMETERS = ("where", "node", "nodes", "to", "source", "weight", "primary_id")
 """The subcommands' parameters that take HOST:PORT, and therefore a URL."""
@@ -79,6 +81,14 @@ def read_secret(path: Path) -> str:
         return ""
 
 
+@functools.cache
+def checked_password(password: str, source: Path | str) -> str:
+    """Returns the password unchanged, and warns once about invisible characters in it."""
+    for warning in invisible_characters(password, str(source)):
+        print_error(f"[WARNING] {warning}")
+    return password
+
+
 def login_of(user: str | None, password: str | None) -> tuple[str, ...]:
     """Returns the arguments for AUTH. As in redis-cli, the password defaults to REDISCLI_AUTH. For the
     default user, a readable file that STARLING_AUTH_FILE names comes first, because it can follow a rotation.
@@ -87,10 +97,10 @@ def login_of(user: str | None, password: str | None) -> tuple[str, ...]:
     """
     secret = password
     if secret is None and user is None and (file := os.environ.get("STARLING_AUTH_FILE")):
-        secret = read_secret(Path(file)) or None
+        secret = checked_password(read_secret(Path(file)), file) or None
     if secret is None and "REDISCLI_AUTH" in os.environ:
         # A node ignores the final line break of a password that came from a file, so the tools must too.
-        secret = os.environ["REDISCLI_AUTH"].rstrip("\r\n")
+        secret = checked_password(os.environ["REDISCLI_AUTH"].rstrip("\r\n"), "REDISCLI_AUTH")
     if user is not None and secret is None:
         raise MissingPasswordError("a user needs a password: pass --password or set REDISCLI_AUTH")
     return tuple(arg for arg in (user, secret) if arg is not None)

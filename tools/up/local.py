@@ -12,7 +12,7 @@ from functools import partial
 from itertools import chain
 from pathlib import Path
 
-from starling.tools.admin.access import login_of, read_secret
+from starling.tools.admin.access import checked_password, login_of, read_secret
 from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.client import Access, Address, AdminError, Client, ServerError, UnreachableError
 from starling.tools.admin.common.waiting import WaitTimeoutError, when_loaded
@@ -164,7 +164,7 @@ class LocalCluster:
     def _access_to(self, node_dir: NodeDir) -> Access:
         password, tls = self.setting(node_dir, "requirepass"), self._tls_of(node_dir)
         if (file := self.setting(node_dir, "requirepass-file")) and not self._explicit.get("requirepass"):
-            password = read_secret(node_dir.folder / file)
+            password = checked_password(read_secret(node_dir.folder / file), file)
         login = self._login or ((password,) if password else ())
         return Access(login, tls.context() if tls else None, partial(self._other_passwords, password))
 

@@ -7,6 +7,8 @@ password. The same holds for `masterauth` and `cluster-secret`.
 
 from __future__ import annotations
 
+import re
+import unicodedata
 from collections.abc import Callable, Mapping
 
 from starling.cluster.spec.option_kinds import OptionError
@@ -14,6 +16,8 @@ from starling.cluster.spec.options import DIRECTIVES, SECRET_FILES, ServerOption
 
 VARIABLES = {name: f"STARLING_{name.upper().replace('-', '_')}" for name in SECRET_FILES}
 """The environment variable of each directive that can also be read from a file."""
+_BLANK_GLYPHS = re.compile(r"[\u034f\u115f\u1160\u2800\u3164\ufe00-\ufe0f\uffa0]")
+"""The characters that show nothing, although Unicode classes them as letters, marks or symbols."""
 
 
 def load_secrets(
@@ -33,11 +37,11 @@ def load_secrets(
                 text = read(path).rstrip("\r\n")
             except OSError as error:
                 raise OptionError(f"Can't read {source}: {error.strerror}") from error
-            _set_secret(options, name, text, source)
+            warnings += _set_secret(options, name, text, source)
         elif options.value(option):
             source = f"the {name} directive"
         elif variable in environment:
-            _set_secret(options, name, environment[variable].rstrip("\r\n"), variable)
+            warnings += _set_secret(options, name, environment[variable].rstrip("\r\n"), variable)
             continue
         else:
             continue
@@ -46,13 +50,35 @@ def load_secrets(
     return warnings
 
 
-def _set_secret(options: ServerOptions, name: str, text: str, source: str) -> None:
+def invisible_characters(secret: str, source: str) -> list[str]:
+    """Returns a warning if the secret is not what an editor shows. Trimming it would lock out the clients
+    that read the same file.
+    """
+    text = secret.replace("\udca0", "\xa0")  # This is the no-break space of a Latin-1 file.
+    for at, char in enumerate(text):
+        if char.isspace() and at in (0, len(text) - 1):
+            what = f"{'trailing' if at else 'leading'} white space"
+        elif char != " " and (char.isspace() or _is_invisible(char)):
+            what = "an invisible character"
+        else:
+            continue
+        return [f"{source} has {what} (U+{ord(char):04X}), which counts as part of the password."]
+    return []
+
+
+def _is_invisible(char: str) -> bool:
+    return unicodedata.category(char) in ("Cc", "Cf") or bool(_BLANK_GLYPHS.match(char))
+
+
+def _set_secret(options: ServerOptions, name: str, text: str, source: str) -> list[str]:
     option = DIRECTIVES[name]
     if not text.strip():
         raise OptionError(f"{source} is empty. Put a secret in it, or remove it to run without {name}.")
     if not option.several and ("\n" in text or "\r" in text):
         raise OptionError(f"{source} has more than one line. It must hold only the password.")
+    secrets = text.split() if option.several else [text]
     try:
-        options.set_external(name, text.split() if option.several else [text])
+        options.set_external(name, secrets)
     except OptionError as error:
         raise OptionError(f"{source}: {error}") from error
+    return invisible_characters("".join(secrets), source)

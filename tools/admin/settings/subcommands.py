@@ -11,7 +11,7 @@ from typing import Annotated
 
 import typer
 
-from starling.tools.admin.access import read_secret, with_access
+from starling.tools.admin.access import checked_password, read_secret, with_access
 from starling.tools.admin.checks.settings import OVERRIDDEN, deviations, differing, drift
 from starling.tools.admin.client import Access, AdminError, ServerError, parse_address, show
 from starling.tools.admin.common.units import counted
@@ -282,7 +282,7 @@ def _new_password(file: Path | None) -> str:
     password = read_secret(file) if file else sys.stdin.read().rstrip("\r\n")
     if not password.strip() or "\n" in password or "\r" in password:
         raise AdminError(f"{file or 'stdin'} must be readable and hold one line: the new password")
-    return password
+    return checked_password(password, file or "stdin")
 
 
 def _shared(changes: Changes, kind: str) -> Entries:
