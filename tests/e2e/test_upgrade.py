@@ -37,7 +37,7 @@ class MixedCluster(RunningCluster):
         self._old_command = old_command
         self.ports = self.local.layout.ports
         self.upgraded = set()
-        self._failover_gap_s = NODE_TIMEOUT_S if "cluster-write-acks" in options else 0
+        self._failover_gap_s = NODE_TIMEOUT_S if options.get("cluster-write-acks", "0") != "0" else 0
         self._next_failover_s = 0.0
 
     @contextmanager
