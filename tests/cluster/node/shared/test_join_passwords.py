@@ -166,3 +166,17 @@ def test_a_cluster_that_is_managed_by_hand_only_warns():
     cluster.send(host.host, "CLUSTER", "SHARED", "ACL", "SETUSER", "default", "nopass")
     joined(cluster, after_ms=10_000)
     assert cluster.hosts[0].call("PING").startswith(b"NOAUTH")
+
+
+@pytest.mark.parametrize("is_sharded", [False, True])
+def test_a_primary_that_returns_blank_and_without_the_password_is_failed_over(is_sharded):
+    cluster = stable_cluster(6, 1, **login("pw")) if is_sharded else unsharded(**login("pw"))
+    primary = next(host for host in cluster.hosts if core_of(host).me.owned & 1)
+    client = cluster.client(primary.host)
+    assert [client.call("AUTH", "pw"), client.call("SET", "", "in slot 0")] == [b"OK"] * 2
+    joined(cluster)
+    primary.crash()
+    primary.disk.contents.clear()
+    restart(primary, **login(""))
+    assert joined(cluster, primary, after_ms=6000) == [False]
+    assert [host.node.server.stored_count() for host in cluster.hosts if core_of(host).me.owned & 1] == [1]
