@@ -13,6 +13,7 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.config import file as config_file
 from starling.cluster.node.config.acl_file import read_text
 from starling.cluster.node.config.changes import ConfigChanges
+from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.node.core.driver import CoreDriver
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.atomic import handshake
@@ -39,13 +40,14 @@ from starling.protocol.resp.types import Reply
 
 
 class ProcessInfo(NamedTuple):
-    """What INFO and CONFIG STARTUP report about the process. A simulated node has the defaults."""
+    """How the process was started, also for INFO and CONFIG STARTUP. A simulated node has the defaults."""
 
     executable: str = ""
     config_path: str = ""
     os_name: str = ""
     multiplexing_api: str = "simulated"
     startup: Startup = Startup((), "", {})
+    sources: ConfigSources | None = None
 
 
 class NodeEngineHost:
@@ -247,8 +249,10 @@ class NodeEngineHost:
 
     def write_users(self, text: str) -> None:
         if self._server.sharing is not None:
-            self._server.sharing.before_saving(with_users=True)
+            self._server.sharing.before_saving()
         self._world.files.write_atomically(self._options.aclfile, text.encode(errors="surrogateescape"))
+        if self._server.sharing is not None:
+            self._server.sharing.after_saving(directives=False, users=True)
 
     def secret(self, size_bytes: int) -> bytes:
         return self._world.secret(size_bytes)
@@ -257,15 +261,14 @@ class NodeEngineHost:
         # Users from an ACL file are saved by ACL SAVE instead.
         lines = () if self._options.aclfile else self._server.users.saved_lines()
         self._options.user = tuple(tuple(line.split(" ")) for line in lines)
-        options = self._options
-        if self._server.sharing is not None and self.config_path:
-            try:
-                options = self._server.sharing.before_saving(with_users=not options.aclfile)
-            except OSError as error:
-                return f"Rewriting config file: {error.strerror}"
-        return config_file.rewrite(
+        sharing = self._server.sharing if self.config_path else None
+        options = self._options if sharing is None else sharing.before_saving()
+        error = config_file.rewrite(
             self._world.files, self.config_path, options, include_defaults=include_defaults
         )
+        if sharing is not None and not error:
+            sharing.after_saving(directives=True, users=not options.aclfile)
+        return error
 
     def crash(self, exit_code: int) -> None:
         self._world.abort(exit_code)

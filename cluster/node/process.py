@@ -18,6 +18,7 @@ from starling.cluster.node.config.changes import DESCRIPTORS_RESERVED
 from starling.cluster.node.config.file import ConfigError, UnreadableConfigError
 from starling.cluster.node.config.library_files import load_libraries
 from starling.cluster.node.config.secret_sources import VARIABLES
+from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.node.config.startup import load_options
 from starling.cluster.node.core.keepalive import KeepAlive
 from starling.cluster.node.engine_host import ProcessInfo
@@ -110,7 +111,8 @@ def main(argv: list[str]) -> int:
     service = OsService(world, options, log, supervisor=supervisor, config_path=config_path)
     try:
         service.begin()
-        return _run(world, options, log, service, config_path, startup)
+        sources = ConfigSources(options, line, startup.directory, startup.environment)
+        return _run(world, options, log, service, _describe_process(config_path, startup, sources))
     except Exception as error:
         # A daemon has no stderr for Python to print the traceback to.
         ErrorLog(log, world.now_ms).report("the main program", error)
@@ -187,28 +189,26 @@ def _greet(log: Log, *, has_config: bool, warnings: list[str]) -> None:
         log("warning", "Using the pure-Python build: the sources have changed since `make compiled`.")
 
 
-def _run(
-    world: OsWorld, options: ServerOptions, log: Log, service: OsService, config_path: str, startup: Startup
-) -> int:
+def _describe_process(config_path: str, startup: Startup, sources: ConfigSources) -> ProcessInfo:
     system = os.uname()
+    return ProcessInfo(
+        executable=str(Path(startup.directory, sys.argv[0])),
+        config_path=config_path,
+        os_name=f"{system.sysname} {system.release} {system.machine}",
+        multiplexing_api=MULTIPLEXING_API,
+        startup=startup,
+        sources=sources,
+    )
+
+
+def _run(world: OsWorld, options: ServerOptions, log: Log, service: OsService, process: ProcessInfo) -> int:
+    startup = process.startup
     _allow_clients(world, options, log)
     if not options.cluster_enabled and (options.cluster_seeds or options.cluster_shards):
         log("warning", "WARNING cluster-seeds and cluster-shards are ignored without 'cluster-enabled yes'")
     try:
         load_libraries([path for (path,) in options.load_library], log)
-        node = ServerNode(
-            world,
-            options,
-            log=log,
-            service=service,
-            process=ProcessInfo(
-                executable=str(Path(startup.directory, sys.argv[0])),
-                config_path=config_path,
-                os_name=f"{system.sysname} {system.release} {system.machine}",
-                multiplexing_api=MULTIPLEXING_API,
-                startup=startup,
-            ),
-        )
+        node = ServerNode(world, options, log=log, service=service, process=process)
         node.engine_host.on_restart = partial(_restart, startup)
         _limit_gc(world)
         _handle_signals(world, node)

@@ -118,10 +118,10 @@ class ServerNode:
             self.core = load_core(world, self.log, options, self.settings, self.bus_port)
         folder = AofFolder(world.files, self.log, options)
         self.newer_snapshot = NewerSnapshot(folder)
-        precedence = self._preset_shared(folder)
+        precedence = self._preset_shared(folder, process)
         self.server = self._build_server()
         world.report_timings(self.server.statistics.loop, self.server.record_latency)
-        load_users(self.server.users, world.files, options)
+        acl_text = load_users(self.server.users, world.files, options)
         self.engine = Engine(self.server)
         self.write_acks = WriteAcks(self.server)
         self.open_slots = OpenSlots(world, self.server, self.core, self.write_acks) if self.core else None
@@ -145,15 +145,15 @@ class ServerNode:
         self._build_bus()
         self._build_standalone_port()
         self._attach_engine_host(process)
-        self._build_shared(precedence, folder)
+        self._build_shared(precedence, folder, acl_text)
 
-    def _preset_shared(self, folder: AofFolder) -> Precedence | None:
+    def _preset_shared(self, folder: AofFolder, process: ProcessInfo) -> Precedence | None:
         """Applies the stored shared directives, which decide among other things which file is loaded."""
         if self.core is None:
             return None
         options, content = self.options, self.core.shared.content
         self._configured_hashes = password_hashes(options)
-        precedence = Precedence(self.world.files, self.log, options, content)
+        precedence = Precedence(self.world, self.log, options, content, process.sources)
         preset_directives(options, content, precedence, folder)
         self.newer_snapshot.choose_file(options, self.core.me.node_id)
         update_settings(self.settings, options, self.bus_port)
@@ -161,14 +161,14 @@ class ServerNode:
         self.world.keepalive_s = options.tcp_keepalive
         return precedence
 
-    def _build_shared(self, precedence: Precedence | None, folder: AofFolder) -> None:
+    def _build_shared(self, precedence: Precedence | None, folder: AofFolder, acl_text: str) -> None:
         if self.core is not None and precedence is not None:
             self.settings.passwords = self._join_passwords = JoinPasswords(
                 self.log, self.server, self.core, precedence, self._configured_hashes
             )
             self.server.sharing = self.shared = SharedManager(self, self.core, precedence, folder)
             self.core_host.on_shared_effect = self.shared.execute
-            self.shared.start()
+            self.shared.start(acl_text)
 
     def _build_server(self) -> Server:
         is_sharded = self.options.cluster_enabled and not self.options.cluster_unsharded
@@ -626,6 +626,8 @@ class ServerNode:
         if self.core is not None and self.driver is not None and exit_code == 0:
             self.core.execute(self.world.now_ms(), SaveConfig())
             self.driver.wait_until_saved(FINAL_SAVE_MS)
+        if self.shared is not None and exit_code == 0:
+            self.shared.stop()
         if self.driver is not None:
             self.driver.stop()
         self.loading.stop()

@@ -10,7 +10,7 @@ from starling.cluster.commands.helptext import help_of, wrong_subcommand
 from starling.cluster.commands.sharing import share_afterwards, share_or_run, shares_changes
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
-from starling.cluster.server.shared.entries import ACL_SAVED_BY, user_value, user_values
+from starling.cluster.server.shared.entries import ACL_SAVED_BY, user_value
 from starling.cluster.session.acl.rules import (
     CATEGORIES,
     channels_text,
@@ -238,25 +238,17 @@ def acl_load(ctx: Context) -> Reply:
         raise CommandError(f"ERR Error loading ACLs, opening file '{path}': {error.strerror}") from error
     except UserError as error:
         raise _reply(error) from error
-    is_edited = server.sharing is None or server.sharing.take_own_users(loaded)
-    if shares_changes(ctx) and not is_edited and _was_saved_elsewhere(ctx):
-        return OK  # After a failover, this node's older file must not undo what ACL SAVE has saved.
-    local = user_values(server.users)
+    sharing = server.sharing
+    plan = None if sharing is None else sharing.take_own_users(loaded, text)
 
     def load_here() -> Reply:
         server.users.replace(text, path)
-        if server.sharing is not None and not shares_changes(ctx):
-            server.sharing.reapply_users()
+        if sharing is not None:
+            sharing.reapply_users()
         server.acl_changed()
         return OK
 
-    return share_or_run(ctx, lambda draft: draft.replace_users(user_values(loaded), local), load_here)
-
-
-def _was_saved_elsewhere(ctx: Context) -> bool:
-    core = ctx.server.core
-    assert core is not None
-    return core.shared.content.get(*ACL_SAVED_BY).value not in (None, core.me.node_id.encode())
+    return load_here() if plan is None else share_or_run(ctx, plan, load_here)
 
 
 @command(
@@ -280,6 +272,7 @@ def acl_save(ctx: Context) -> Reply:
         return OK
 
     def record_saver(draft: Draft) -> None:
+        """Keeps a later primary of release 1.0 from loading its older file."""
         draft.written[ACL_SAVED_BY] = core.me.node_id.encode()
 
     return share_afterwards(ctx, [record_saver], OK)

@@ -17,8 +17,11 @@ def read_text(files: Files, path: str) -> str:
     return decode_text(found)
 
 
-def load_users(users: Users, files: Files, options: ServerOptions) -> None:
-    """Loads the users from `aclfile` or `user` directives. Raises StartError if invalid or both are set."""
+def load_users(users: Users, files: Files, options: ServerOptions) -> str:
+    """Loads the users from `aclfile` or `user` directives, and returns the ACL file's text.
+
+    Raises StartError if they are invalid or both are set.
+    """
     if options.aclfile and options.user:
         raise StartError(
             "Configuring Redis with users defined in redis.conf and at the same setting an ACL file path is "
@@ -29,8 +32,9 @@ def load_users(users: Users, files: Files, options: ServerOptions) -> None:
     users.require_password(options.requirepass, is_external=options.is_external("requirepass"))
     try:
         users.load(options.user)
+        text = read_text(files, path) if path else ""
         if path:
-            users.replace(read_text(files, path), path)
+            users.replace(text, path)
     except OSError as error:
         raise StartError(
             "Aborting Redis startup because of ACL errors: Error loading ACLs, opening file "
@@ -38,3 +42,4 @@ def load_users(users: Users, files: Files, options: ServerOptions) -> None:
         ) from error
     except UserError as error:
         raise StartError(f"Aborting Redis startup because of ACL errors: {error}") from error
+    return text

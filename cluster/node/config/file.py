@@ -41,10 +41,12 @@ class CommandLine:
     reads_stdin: bool
     lines: str
 
+    def directives(self) -> set[str]:
+        return set(filter(None, map(_directive_of, self.lines.split("\n"))))
+
     def has_secret(self) -> bool:
         """Whether any of the directives holds a password."""
-        names = map(_directive_of, self.lines.split("\n"))
-        return any(name == "user" or DIRECTIVES[name].secret for name in names if name)
+        return any(name == "user" or DIRECTIVES[name].secret for name in self.directives())
 
 
 def read_command_line(arguments: list[str]) -> CommandLine:

@@ -5,41 +5,38 @@ Each member lists its edits in an internal entry of its own, so no bus message h
 
 from __future__ import annotations
 
-from typing import Final
-
 from starling.cluster.core.core import Core
 from starling.cluster.core.shared.content import Kind
+from starling.cluster.node.shared.edits import version_of
+from starling.cluster.node.shared.history import ADOPTED, EDITS_PREFIX, edit_token, edits_key, listed_edits
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.server.shared.draft import Draft
 from starling.cluster.session.acl.rules import as_text
 from starling.cluster.spec.options import why_not_shared
-
-_PREFIX: Final = b"edited "
 
 
 def plan_adoption(core: Core, precedence: Precedence, draft: Draft) -> None:
     """Shares the edits that all other live members list too, and lists the rest."""
     content, remaining = draft.content, []
     edits = precedence.edits(content)
-    lists = [
-        set((content.get(Kind.INTERNAL, _PREFIX + peer.node_id.encode()).value or b"").split())
-        for peer in (core.members if edits else ())
-        if not peer.failed
-    ]
+    peers = [peer for peer in (core.members if edits else ()) if not peer.failed]
+    lists = [set(listed_edits(content, peer.node_id)) for peer in peers]
     for key in sorted(edits, reverse=True):  # Users come first, because requirepass changes one.
-        token = f"{precedence.fingerprints[key]}@{edits[key]}".encode()
-        name, value = as_text(key[1]), precedence.own[key]
+        token = edit_token(key, edits[key], version_of(content, key))
+        name, value = as_text(key[1]), edits[key]
         if not all(token in each for each in lists):
             remaining.append(token)
-        elif key[0] == Kind.USER:
+        elif key[0] == Kind.USER or value is None:
             draft.written[key] = value
         elif not why_not_shared(name, as_text(value)):
             draft.set_directives({name: as_text(value)})
-    own_key, listed = (Kind.INTERNAL, _PREFIX + core.me.node_id.encode()), b" ".join(remaining) or None
+    if draft.written:
+        draft.written[ADOPTED] = core.me.node_id.encode()
+    own_key, listed = edits_key(core.me.node_id), b" ".join(remaining) or None
     if content.get(*own_key).value == listed:
         return
     for key, entry in content.entries.items():
-        is_list = key[0] == Kind.INTERNAL and key[1].startswith(_PREFIX) and entry.value
-        if is_list and core.member(as_text(key[1].removeprefix(_PREFIX))) is None:
+        is_list = key[0] == Kind.INTERNAL and key[1].startswith(EDITS_PREFIX) and entry.value
+        if is_list and core.member(as_text(key[1].removeprefix(EDITS_PREFIX))) is None:
             draft.written[key] = None
     draft.written[own_key] = listed

@@ -36,7 +36,7 @@ def preset_directives(
         with suppress(AofFolderError, OSError):
             folder.read_manifest()
             sequence = folder.manifest.base_sequence
-            options.appendonly = sequence != precedence.outdated_aof and bool(had_aof or sequence)
+            options.appendonly = sequence != precedence.file.outdated_aof and bool(had_aof or sequence)
 
 
 def apply_directive(server: Server, changes: ConfigChanges, name: str, value: bytes) -> str:

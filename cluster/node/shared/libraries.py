@@ -17,7 +17,10 @@ from starling.cluster.server.shared.entries import label
 
 
 class SharedLibraries:
-    def __init__(self, server: Server, core: Core, engine: Engine) -> None:
+    """`own` has the versions of the shared libraries that were replaced while nothing could be shared."""
+
+    def __init__(self, server: Server, core: Core, engine: Engine, own: dict[str, int]) -> None:
+        self._own = own
         self._server = server
         self._core = core
         self._engine = engine
@@ -41,18 +44,34 @@ class SharedLibraries:
         self.want(self._wanted, list(self.local))
 
     def outdated(self) -> list[Key]:
-        return [key for key, code in self._wanted.items() if key not in self.local and self.code(key) != code]
+        return [key for key in self._differing() if key not in self.local]
+
+    def _differing(self) -> list[Key]:
+        content = self._core.shared.content
+        keys = (key for key, code in self._wanted.items() if self.code(key) != code)
+        return [key for key in keys if self._own.get(key[1].hex()) != content.get(*key).version]
+
+    def track_own(self) -> bool:
+        """Makes FUNCTION writes last in a cluster that is managed by hand. Returns whether there were any."""
+        is_tracked = self._wanted and not self._server.loading and not self._core.is_managed
+        keys = self._differing() if is_tracked else []
+        self._own |= {key[1].hex(): self._core.shared.content.get(*key).version for key in keys}
+        return bool(keys)
 
     def _may_write(self) -> bool:
         server, core = self._server, self._core
         if server.replication.primary is not None or not core.acts_as_primary or not core.shared.is_current:
             return False
-        return (core.is_ok or not core.me.owned) and not (
-            server.loading
-            or server.scripting.is_suspended
-            or server.paused(writes=True)
-            or server.slot_state.holds_writes
-            or server.slot_state.import_stage.name
+        return (
+            core.is_managed
+            and (core.is_ok or not core.me.owned)
+            and not (
+                server.loading
+                or server.scripting.is_suspended
+                or server.paused(writes=True)
+                or server.slot_state.holds_writes
+                or server.slot_state.import_stage.name
+            )
         )
 
     def sync(self) -> None:

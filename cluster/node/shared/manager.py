@@ -25,11 +25,11 @@ from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.first_aid import FirstAid
 from starling.cluster.node.shared.libraries import SharedLibraries
 from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
-from starling.cluster.node.shared.precedence import Precedence, directive_values
+from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
-from starling.cluster.server.shared.draft import Plan
+from starling.cluster.server.shared.draft import Draft, Plan
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     MEMBER_LOGIN,
@@ -38,6 +38,7 @@ from starling.cluster.server.shared.entries import (
     directive_value,
     is_public,
     label,
+    password_rule,
     shared_entries,
     user_value,
     user_values,
@@ -48,9 +49,10 @@ from starling.cluster.session.acl.users import Users
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandSpec
 from starling.cluster.spec.options import ServerOptions
-from starling.protocol.resp.types import Reply
+from starling.protocol.resp.types import OK, Reply
 
 _RETRY_MS: Final = 1000
+_FINAL_SAVE_MS: Final = 500
 _LIBRARY_WAIT_MS: Final = 1000
 """How long a node delays its report for a library to arrive from its primary, or for a write pause to end."""
 
@@ -87,7 +89,7 @@ class SharedManager:
         self._precedence = precedence
         self._folder = folder
         self._admission = ClientAdmission(host.world, server, core, precedence)
-        self._libraries = SharedLibraries(server, core, host.engine)
+        self._libraries = SharedLibraries(server, core, host.engine, precedence.file.own_libraries)
         self._submitter = Submitter(host.world, server, core, precedence)
         self._content = EMPTY
         self._entries: dict[Key, Entry] = {}
@@ -98,14 +100,21 @@ class SharedManager:
         self._reported: SharedApplied | None = None
         self._report_by_ms = self._retry_at_ms = 0
         self._is_unsaved = False
-        self._users_in_file = user_values(server.users)
 
     # Called by the node
 
-    def start(self) -> None:
+    def start(self, acl_text: str) -> None:
         """Applies the stored users before the ports open."""
-        self._precedence.take_users(self._core.shared.content, self._server.users)
+        self._precedence.take_users(self._core.shared.content, self._server.users, acl_text)
         self._update()
+
+    def stop(self) -> None:
+        """Dates the last edits, since the next start cannot tell them from the work of a start script."""
+        if self._content.version:
+            self._precedence.tracker.read_files()
+            self._precedence.file.wait(_FINAL_SAVE_MS)
+            self._save()
+            self._precedence.file.wait(_FINAL_SAVE_MS)
 
     def data_loaded(self) -> None:
         self._admission.restart_wait()
@@ -139,7 +148,7 @@ class SharedManager:
         if not (self._content.version or self._content.entries):
             return
         self.sync_libraries()
-        if self._track_aof():
+        if self._track_aof() | (self._host.data_set.is_loaded and self._libraries.track_own()):
             self._save()
         if self._host.world.now_ms() >= self._retry_at_ms:
             self._retry_at_ms = self._host.world.now_ms() + _RETRY_MS
@@ -155,17 +164,18 @@ class SharedManager:
     # Applying
 
     def _update(self) -> None:
-        shared = self._core.shared
+        shared, tracker = self._core.shared, self._precedence.tracker
+        tracker.follow(shared.content, self._core.me.node_id, self._current)
         is_loaded = self._host.data_set.is_loaded
         is_current = shared.is_current and (is_loaded or not self._admission.knows_of_shared_state())
         if not is_current:
             self._admission.begin()
-        elif self._core.members or shared.content.version:
-            self._precedence.caught_up(shared.content)
+        elif (self._core.members or shared.content.version) and not tracker.has_history:
+            tracker.caught_up(self._precedence.own)
         if shared.in_force is not self._content:
             self._take_content()
         if is_current and not shared.content.version:
-            self._precedence.remove_file()
+            self._precedence.file.remove()
         if is_loaded:
             self._save()
             self.sync_libraries()
@@ -238,19 +248,19 @@ class SharedManager:
 
     def _track_aof(self) -> bool:
         """Records which AOF files lack writes because the AOF is off. Returns whether that has changed."""
-        precedence, sequence = self._precedence, self._folder.manifest.base_sequence
-        before = precedence.outdated_aof
+        file, sequence = self._precedence.file, self._folder.manifest.base_sequence
+        before = file.outdated_aof
         if APPENDONLY in self._core.shared.unstored.entries:
             # A restart turns the AOF on again, and must load it unless there is a newer snapshot.
             if not self._server.options.appendonly:
                 self._host.newer_snapshot.aof_stopped(self._core.me.node_id)
         elif self._host.data_set.is_loaded and sequence != before:
-            precedence.outdated_aof = None if self._server.options.appendonly else sequence
-        return precedence.outdated_aof != before
+            file.outdated_aof = None if self._server.options.appendonly else sequence
+        return file.outdated_aof != before
 
     def _save(self) -> None:
-        if self._content.version and self._precedence.has_history:
-            self._precedence.save(self._host.world, self._saved)
+        if self._content.version and self._precedence.tracker.has_history:
+            self._precedence.save(self._core.shared.content, self._saved)
 
     def _saved(self, error: Exception | None) -> None:
         if error and not self._is_unsaved:
@@ -284,7 +294,7 @@ class SharedManager:
         self._unstored = names
 
     def _report(self) -> None:
-        if self._precedence.is_saving:
+        if self._precedence.file.is_saving:
             return  # A restart after the answer must know, for example, that the AOF is outdated.
         failures = self._failures | self._libraries.failures
         if pending := [key for key in self._libraries.outdated() if key not in failures]:
@@ -331,25 +341,43 @@ class SharedManager:
     def keep_libraries(self, keys: Iterable[Key]) -> None:
         self._libraries.local.update(keys)
 
-    def take_own_users(self, loaded: Users) -> bool:
-        before, self._users_in_file = self._users_in_file, user_values(loaded)
-        self._precedence.take_users(self._content, loaded)
+    def take_own_users(self, loaded: Users, text: str) -> Plan:
+        before = user_values(self._server.users)
+        self._precedence.take_users(self._content, loaded, text)
         self._save()
-        return before != self._users_in_file
+
+        def plan(draft: Draft) -> Reply:
+            draft.written |= self._precedence.loaded_users(draft.content, before)
+            return OK
+
+        return plan
 
     def reapply_users(self) -> None:
         self._apply([key for key in self._entries if key[0] == Kind.USER])
         self._log_conflicts()
 
-    def before_saving(self, *, with_users: bool) -> ServerOptions:
+    def before_saving(self) -> ServerOptions:
         options, precedence = copy(self._server.options), self._precedence
-        for key, entry in self._entries.items():
-            if key[0] == Kind.DIRECTIVE and not is_public(key) and self._current(key) == entry.value:
-                options.assign(key[1].decode(), as_text(precedence.own[key]))
-        if with_users:
-            self._users_in_file = user_values(self._server.users)
-        precedence.will_write(
-            self._core.shared.content, directive_values(options) | (self._users_in_file if with_users else {})
-        )
-        self._save()
+        found = precedence.tracker.configuration if precedence.tracker.read_files() else None
+        for key in {*self._entries, REQUIREPASS} if DEFAULT_USER in self._entries else self._entries:
+            is_secret = key[0] == Kind.DIRECTIVE and key in precedence.own and not is_public(key)
+            if is_secret and self._current(key) == precedence.wanted(self._content, key):
+                name = key[1].decode()
+                kept = precedence.own[key] if found is None else directive_value(found.options, name)
+                options.assign(name, as_text(kept))
         return options
+
+    def after_saving(self, *, directives: bool, users: bool) -> None:
+        kinds, changed = [Kind.DIRECTIVE] * directives + [Kind.USER] * users, {}
+        for key, entry in shared_entries(self._core.shared.content).items():
+            is_applied = key not in self._failures and (key[0] == Kind.USER or self._host.data_set.is_loaded)
+            if key[0] in kinds and is_applied and key != REQUIREPASS and self._current(key) != entry.value:
+                changed[key] = self._current(key)
+        password = self._current(REQUIREPASS) or b""
+        if DEFAULT_USER in self._entries and credentials(self._current(DEFAULT_USER)) == [
+            password_rule(password)
+        ]:
+            changed[REQUIREPASS] = password
+        self._precedence.tracker.saved(kinds, changed)
+        self._save()
+        self._precedence.file.wait(_FINAL_SAVE_MS)

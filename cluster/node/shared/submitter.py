@@ -14,7 +14,7 @@ from starling.cluster.core.shared.content import SIZE_MAX, Key, Kind, encode_edi
 from starling.cluster.core.shared.io import EditShared, SharedAnswered
 from starling.cluster.core.shared.unstored import MAY_BE_UNSTORED, serial_key
 from starling.cluster.node.clients.addresses import is_local
-from starling.cluster.node.shared.precedence import Precedence, replaced_key
+from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.server.shared.draft import Draft, Plan
@@ -25,6 +25,7 @@ from starling.cluster.server.shared.entries import (
     REQUIREPASS,
     credentials,
     label,
+    user_value,
 )
 from starling.cluster.session.acl.member import renewed
 from starling.cluster.session.session import Session
@@ -143,6 +144,7 @@ class Submitter:
         becomes_protected = _is_protected(draft) and not was_protected
         if becomes_protected and not all(is_local((peer.host, peer.bus_port)) for peer in core.members):
             raise CommandError(_PROTECTED)
+        self._precedence.tracker.read_files()
         can_batch = _is_independent(draft)
         self._add_internal_entries(draft)
         sent = [(list(draft.written), reply), *(self._add_waiting(draft) if can_batch else ())]
@@ -154,7 +156,7 @@ class Submitter:
 
     def new_draft(self) -> Draft:
         server = self._server
-        return Draft(self._core.shared.in_force, server.options, server.users, self._precedence.own)
+        return Draft(self._core.shared.in_force, server.options, server.users, self._precedence)
 
     def _add_waiting(self, batch: Draft) -> Iterator[tuple[list[Key], Reply]]:
         """Adds the next changes of other users, since a round of agreement takes several disk writes."""
@@ -176,10 +178,10 @@ class Submitter:
 
     def _add_internal_entries(self, draft: Draft) -> None:
         written, content = draft.written, draft.content
-        for key in [*written, REQUIREPASS] if DEFAULT_USER in written else list(written):
-            fingerprint = self._precedence.fingerprints.get(key, "").encode() or None
-            if content.get(*replaced_key(key)).value != fingerprint:
-                written[replaced_key(key)] = fingerprint
+        for key in list(written):
+            if key[0] in (Kind.DIRECTIVE, Kind.USER) and key != REQUIREPASS:
+                user = self._server.users.get(key[1]) if key[0] == Kind.USER else None
+                self._precedence.record_replaced(draft, key, user_value(user))
             if key in MAY_BE_UNSTORED and serial_key(key) not in written:
                 serial = self._core.shared.unstored.next_serial(key, self._world.unix_ms())
                 written[serial_key(key)] = serial.to_bytes(8)

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import TypeAlias
+from typing import Protocol, TypeAlias
 
 from starling.cluster.core.shared.content import Content, Key, Kind
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     REQUIREPASS,
     UNSHARED,
-    credentials,
     directive_value,
     password_rule,
-    shared_entries,
     shared_entry,
     user_value,
     with_credentials,
@@ -26,15 +24,18 @@ from starling.cluster.spec.options import BY_NAME, ChangeRefused, ServerOptions
 from starling.protocol.resp.types import OK, Reply
 
 
+class OwnValues(Protocol):
+    own: dict[Key, bytes]
+    """The values that this node has loaded."""
+
+    def has_password(self) -> bool:
+        """Whether this node's configuration gives the default user a password, or will after a restart."""
+
+
 class Draft:
-    """A change under construction. Its methods raise CommandError, or return their command's reply.
+    """A change under construction. Its methods raise CommandError, or return their command's reply."""
 
-    `own` has the values that this node was started with.
-    """
-
-    def __init__(
-        self, content: Content, options: ServerOptions, users: Users, own: Mapping[Key, bytes]
-    ) -> None:
+    def __init__(self, content: Content, options: ServerOptions, users: Users, own: OwnValues) -> None:
         self.content = content
         self.written: dict[Key, bytes | None] = {}
         self._options = options
@@ -45,7 +46,7 @@ class Draft:
         """Returns the value with this change so far, or `local` if it is not shared."""
         if key in self.written:
             new = self.written[key]
-            return self._own.get(key) if new == (None if key[0] == Kind.DIRECTIVE else UNSHARED) else new
+            return self._own.own.get(key) if new == (None if key[0] == Kind.DIRECTIVE else UNSHARED) else new
         entry = shared_entry(self.content, key)
         return local if entry is None else entry.value
 
@@ -72,10 +73,9 @@ class Draft:
     def unset_directives(self, names: Iterable[str]) -> Reply:
         for name in names:
             key = Kind.DIRECTIVE, BY_NAME[name].name.encode()
-            if key == REQUIREPASS and shared_entry(self.content, key):
-                own = self._own[DEFAULT_USER]
-                rules = with_credentials(self.default_user(), credentials(own))
-                self.written[DEFAULT_USER] = UNSHARED if rules == own else rules
+            # The password in a node's configuration may be a retired one, so none returns to that.
+            if key == REQUIREPASS and shared_entry(self.content, key) and not self._own.has_password():
+                self.written[DEFAULT_USER] = with_credentials(self.default_user(), [b"nopass"])
             self.written[key] = None
         return OK
 
@@ -103,13 +103,6 @@ class Draft:
             count += bool(self.value((Kind.USER, name), user_value(self._users.get(name))))
             self.written[Kind.USER, name] = None  # Another node's ACL file may have the user.
         return count
-
-    def replace_users(self, values: Mapping[Key, bytes], local: Iterable[Key]) -> Reply:
-        """Deletes all other users: the shared ones, and this node's `local` ones."""
-        shared = (key for key, entry in shared_entries(self.content).items() if entry.value)
-        self.written |= {key: None for key in (*shared, *local, *self.written) if key[0] == Kind.USER}
-        self.written.update(values)
-        return OK
 
 
 Plan: TypeAlias = Callable[[Draft], Reply]

@@ -41,13 +41,14 @@ class Sharing(Protocol):
     def keep_libraries(self, keys: Iterable[Key]) -> None:
         """Exempts libraries that a client has changed on this node from sync_libraries()."""
 
-    def take_own_users(self, loaded: Users) -> bool:
-        """Takes the users of ACL LOAD as this node's own. Returns whether the file was edited."""
+    def take_own_users(self, loaded: Users, text: str) -> Plan:
+        """Takes the users of ACL LOAD as this node's own. Returns the plan that shares what was edited."""
 
     def reapply_users(self) -> None:
         """Lets the shared users replace those that were not edited, as a restart does."""
 
-    def before_saving(self, *, with_users: bool) -> ServerOptions:
-        """Records that this node itself writes its current values to its files, so that they will not count
-        as edited. Returns the directives to write, without the shared passwords.
-        """
+    def before_saving(self) -> ServerOptions:
+        """Must precede a write of the node's files. Returns the directives, without shared passwords."""
+
+    def after_saving(self, *, directives: bool, users: bool) -> None:
+        """Records that of the values just written, only the local changes are edits."""

@@ -101,6 +101,8 @@ def _report_own_values(nodes: list[NodeSettings], names: set[str]) -> None:
     opened = [each.node for each in nodes if is_open(each.values.get(USER, {}).get("default"))]
     if has_password and opened:
         say(f"[WARNING] Clients now need no password on {counted(len(opened), 'node')}.")
+    elif has_password:
+        say("The valid passwords stay as they are. To change them, use `starling config set`.")
 
 
 @config.command("get")

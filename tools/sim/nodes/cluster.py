@@ -44,7 +44,7 @@ class SimHost:
     def start(self) -> None:
         """Starts a new node process, which loads the files on this simulated machine's disk."""
         self.world = self._new_world()
-        self.node = ServerNode(self.world, self._cluster.options(**self.settings))
+        self.node = self._cluster.new_node(self)
         self.node.start()
         self.world.on_log = lambda line: self._cluster.on_log(self, line)
 
@@ -154,6 +154,9 @@ class SimCluster:
         """Starts another node, which has not joined the cluster yet."""
         self.hosts.append(SimHost(self, f"10.0.0.{len(self.hosts) + 1}"))
         return self.hosts[-1]
+
+    def new_node(self, host: SimHost) -> ServerNode:
+        return ServerNode(host.world, self.options(**host.settings))
 
     def options(self, **overrides: str) -> ServerOptions:
         """Builds a node's configuration from the defaults, the cluster's settings and `overrides`."""

@@ -54,7 +54,7 @@ def test_every_shared_directive_survives_being_shared_and_a_restart(cluster):
     cluster.restart_with(cluster.replica)
     assert differences(cluster.replica) == {}
     assert cluster.share("CONFIG", "UNSET", *names) == b"OK"
-    assert cluster.share("LIST") == []
+    assert cluster.share("LIST", "DIRECTIVE") == []
     assert cluster.replica.node.options.get(names) == values
 
 
@@ -165,16 +165,6 @@ def test_passwords_stay_out_of_logs_and_rewritten_files(cluster):
     assert "hunter2" not in str((shown, monitor.replies, [each.world.lines for each in cluster.hosts]))
     assert [name for name, data in host.disk.contents.items() if b"hunter2" in data] == ["nodes.conf.shared"]
     assert cluster.values("requirepass") == ["hunter2"] * 3
-
-
-def test_acl_load_on_the_standalone_port_restores_what_was_saved(cluster):
-    cluster.use_acl_file(b"user old on\n")
-    client = cluster.standalone()
-    for request in ("SETUSER saved", "DELUSER old", "SAVE", "SETUSER unsaved", "LOAD"):
-        assert client.call("ACL", *request.split()) in (b"OK", 1)
-    cluster.fail_over()
-    assert cluster.standalone().call("ACL", "LOAD") == b"OK"
-    assert [host.call("ACL", "USERS") for host in cluster.hosts] == [[b"default", b"saved"]] * 3
 
 
 def test_waiting_changes_of_different_users_share_one_round_of_agreement(cluster):

@@ -4,6 +4,7 @@ import pytest
 
 from tests.cluster.node.autopilot.managed import Managed
 from tests.cluster.node.shared.cluster import codes, differences, library
+from tests.support.managed import stable_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -88,3 +89,21 @@ def test_libraries_change_while_shards_are_added_and_removed():
         cluster.until_stable()
         assert_everywhere(cluster, library(shards))
     assert not any(host.node.server.statistics.unexpected_errors for host in cluster.hosts)
+
+
+def test_a_library_that_is_deleted_without_the_autopilot_stays_deleted():
+    cluster = stable_cluster(3, appendonly="yes", appendfsync="always")
+    for name in ("kept", "gone"):
+        assert cluster.hosts[0].call("CLUSTER", "SHARED", "FUNCTION", "LOAD", library(1, name, name))
+    for host in cluster.hosts:
+        host.call("CONFIG", "SET", "cluster-shards", "0")
+    cluster.until(lambda: all(host.node.core.shared.why_unavailable for host in cluster.hosts), 30_000)
+    for host in cluster.hosts:
+        assert host.call("FUNCTION", "DELETE", "gone") == b"OK"
+    for shards in "03":
+        for host in cluster.hosts:
+            host.crash()
+            host.settings["cluster_shards"] = shards
+            host.start()
+        cluster.simulation.run_for(10_000)
+        assert [codes(host) for host in cluster.hosts] == [[library(1, "kept", "kept")]] * 3

@@ -47,7 +47,8 @@ def test_an_edit_wins_on_its_node_until_the_value_is_shared_again(cluster):
 
 
 @pytest.mark.parametrize("wipes", [False, True])
-def test_an_edit_on_all_members_becomes_the_shared_value(cluster, wipes):
+def test_an_edit_on_all_members_becomes_the_shared_value(wipes):
+    cluster = Sharing(maxmemory="1gb", cluster_secret="s" * 16)
     cluster.share("CONFIG", "SET", "maxmemory", "2gb", "requirepass", "old")
     cluster.restart_with(*cluster.hosts, wipes=wipes, maxmemory="3gb", requirepass="new")
     cluster.until(lambda: not any(map(differences, cluster.hosts)), 20_000)
@@ -74,7 +75,8 @@ def test_an_acl_file_changes_only_edited_users_and_revives_none(cluster):
     for load in (lambda: host.call("ACL", "LOAD"), lambda: cluster.restart_with(host)):
         load()
         assert host.call("ACL", "USERS") == [b"added", b"default", b"edited", b"same"]
-        assert user(host, "edited").enabled and not user(host, "same").enabled
+        assert user(host, "edited").selectors[0].permits("get")
+        assert not user(host, "edited").enabled and not user(host, "same").enabled
 
 
 def test_a_node_that_restarts_with_the_new_password_still_accepts_the_old_one():
@@ -120,8 +122,8 @@ def test_removing_a_shared_user_from_the_file_is_not_ignored_silently(cluster):
         host.disk.contents["users.acl"] = b""
     cluster.replicas[0].call("ACL", "LOAD")
     cluster.restart_with(cluster.replicas[1])
-    for host in cluster.replicas:
-        assert sum("user 'app' was removed" in line for line in host.world.lines) == 1
+    assert user(cluster.replicas[0], "app") is None
+    assert sum("user 'app' was removed" in line for line in cluster.replicas[1].world.lines) == 1
 
 
 @pytest.mark.parametrize("damage", [lambda _: b"", lambda data: data[:-9], lambda data: bytes(len(data))])

@@ -1,0 +1,94 @@
+"""Reads a running node's configuration again, to find out what it would start with now."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from copy import copy
+from glob import glob, has_magic
+from pathlib import Path
+from typing import NamedTuple
+
+from starling.cluster.node.config import file as config_file
+from starling.cluster.node.config.file import CommandLine, ConfigError
+from starling.cluster.node.config.secret_sources import load_secrets
+from starling.cluster.node.config.text_files import read_text_file
+from starling.cluster.spec.options import SECRET_FILES, OptionError, ServerOptions
+
+
+class Configuration(NamedTuple):
+    options: ServerOptions
+    acl_text: str
+
+
+def _paths(pattern: Path) -> list[Path]:
+    is_pattern = has_magic(str(pattern)) and not pattern.exists()
+    return [*map(Path, sorted(glob(str(pattern))))] if is_pattern else [pattern]  # noqa: PTH207 - absolute
+
+
+def _read_files(pattern: Path) -> str:
+    paths = _paths(pattern)
+    if not all(map(Path.is_file, paths)):  # A pipe would block, or look empty.
+        raise OSError(0, f"{pattern} is not a regular file")
+    return "\n".join(map(read_text_file, paths))
+
+
+class ConfigSources:
+    """`started` has the directives as the node read them, in the working directory `folder`."""
+
+    def __init__(
+        self,
+        started: ServerOptions,
+        line: CommandLine,
+        folder: str,
+        environment: Mapping[str, str],
+        read: Callable[[Path], str] = _read_files,
+    ) -> None:
+        self.started = copy(started)
+        self.started.given = set(started.given)
+        self._line = line
+        self._folder = Path(folder)
+        self._environment = environment
+        self._read = read
+        self._flags = line.directives()
+        self._last: Configuration | None = None
+        self._texts: dict[Path, str] = {}
+
+    def is_in_files(self, name: str) -> bool:
+        """Whether a directive comes from the files, and not from a flag or the environment."""
+        is_variable = self.started.is_external(name) and not self.started.value(SECRET_FILES[name])
+        return not (is_variable or name in self._flags)
+
+    def read(self) -> Configuration:
+        """Returns the same object while no file has changed. Raises OSError, also for an invalid file."""
+        if self._line.reads_stdin:
+            raise OSError(0, "standard input cannot be read again")
+        last, self._last = self._last, None
+        is_same = last is not None and all(self._read(path) == text for path, text in self._texts.items())
+        self._last = last if last is not None and is_same else self._parse()
+        return self._last
+
+    def _parse(self) -> Configuration:
+        options, folders, self._texts = ServerOptions(), [str(self._folder)], {}
+
+        def read(name: str) -> str:
+            if not name:
+                return ""
+            path = Path(*folders, name)
+            self._texts[path] = self._read(path)
+            return self._texts[path]
+
+        try:
+            config_file.load(options, read(self._line.path), read, folders.append, arguments=self._line.lines)
+            load_secrets(options, self._environment, read)
+        except (ConfigError, OptionError):
+            raise OSError(0, "the configuration is invalid") from None
+        return Configuration(options, read(options.aclfile))
+
+    def are_older_than(self, path: str) -> bool:
+        """Whether all files were last written before this one, as far as that can be found out."""
+        try:
+            self.read()
+            written_ns = Path(path).stat().st_mtime_ns
+            return all(each.stat().st_mtime_ns < written_ns for one in self._texts for each in _paths(one))
+        except OSError:
+            return False

@@ -1,0 +1,251 @@
+"""Finds out which parts of a node's configuration were written after the shared values that they rival.
+
+The node reads its files whenever the shared state changes, so what it finds new in them later is later. That
+needs no clock. Where it could not watch, as with flags, a value is later unless the cluster has replaced it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Mapping
+from typing import Final
+
+from starling.cluster.core.shared.content import Content, Key, Kind
+from starling.cluster.node.config.sources import ConfigSources, Configuration
+from starling.cluster.node.shared.history import former, replaced_key, was_adopted_from
+from starling.cluster.node.shared.own_file import OUTDATED, Dated, OwnFile
+from starling.cluster.node.shared.own_values import (
+    Fingerprints,
+    Part,
+    fingerprints,
+    rival,
+    stated_directives,
+    stated_users,
+    whole_fingerprint,
+)
+from starling.cluster.node.world import World
+from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, shared_entry
+from starling.cluster.session.acl.users import UserError
+
+_READ_WAIT_MS: Final = 250
+"""A disk that hangs must not stop the event loop."""
+
+
+def version_of(content: Content, key: Key) -> int:
+    """Returns the version of the shared entry that an own value rivals, or 0."""
+    entry = shared_entry(content, rival(key))
+    return 0 if entry is None else entry.version
+
+
+def _shared(content: Content, key: Key) -> Fingerprints:
+    entry = shared_entry(content, rival(key))
+    return {} if entry is None else fingerprints(rival(key), entry.value)
+
+
+class EditTracker:
+    """Keeps the dates in `file` true. `configuration` is what the files had when they were last readable."""
+
+    def __init__(self, world: World, file: OwnFile, sources: ConfigSources | None, content: Content) -> None:
+        self._world = world
+        self._file = file
+        self._sources = sources
+        self._content = content
+        self.has_history = file.exists
+        self.configuration: Configuration | None = None
+        self._stated: dict[Key, Fingerprints] = {}
+        self._is_reading = False
+
+    def _date(self, key: Key, part: Part, items: list[str], last: Dated | None, *, is_seen: bool) -> Dated:
+        """Dates a part that follows `last`. It `is_seen` if it is known to be later than the shared value."""
+        if last is not None and last.fingerprints == items:
+            return last
+        version, shared = version_of(self._content, key), _shared(self._content, key)
+        kept = set(items).intersection(last.fingerprints if last else ())
+        if items == shared.get(part) or not version:
+            return Dated(items, version)
+        if last is not None and last.version == version and last.is_certain:
+            return Dated(items, version, retired=last.retired)
+        replaced = set() if is_seen else set(former(self._content, rival(key)))
+        retired = (kept | replaced).intersection(items).difference(shared.get(part, ()))
+        is_old = retired.issuperset(items) or replaced.issuperset(set(items) - kept or items)
+        if (items and is_old) or (Part.ABSENT in shared and not is_seen):
+            return Dated(items)
+        return Dated(items, version, retired=tuple(sorted(retired)))
+
+    # At the start
+
+    def start(self, kind: Kind, stated: Mapping[Key, Fingerprints], own: Mapping[Key, bytes]) -> list[Key]:
+        """Dates the directives or the users that the node starts with. Returns those that were taken out."""
+        file, missing = self._file, []
+        for key in [key for key in {**file.loaded, **file.written} if key[0] == kind and key not in stated]:
+            removal = file.written.pop(key, {}).get(Part.ABSENT)
+            was_loaded = file.loaded.pop(key, None)
+            if removal is not None and removal.is_certain and removal.version > 0:
+                file.loaded[key], file.written[key] = {Part.ABSENT: removal}, {Part.ABSENT: removal}
+            elif was_loaded and Part.ABSENT not in was_loaded:
+                missing.append(key)
+        are_files_old = self._are_files_old()
+        for key, found in stated.items():
+            dates = {part: self._date_at_start(key, part, items) for part, items in found.items()}
+            if file.is_from_1_0:
+                dates = self._migrated(key, dates, whole_fingerprint(key, own), are_files_old=are_files_old)
+            file.loaded[key], file.written[key] = dates, dict(dates)
+        if kind == Kind.USER:
+            file.was_readable = self._sources is not None
+        return missing
+
+    def _is_in_files(self, key: Key) -> bool:
+        name = "user" if key[0] == Kind.USER else key[1].decode()
+        return self._sources is not None and self._sources.is_in_files(name)
+
+    def _date_at_start(self, key: Key, part: Part, items: list[str]) -> Dated:
+        if not self.has_history:
+            return Dated(items)
+        written, loaded = (dates.get(key, {}).get(part) for dates in (self._file.written, self._file.loaded))
+        # A start script may write the files from a template, which says nothing about the template's age.
+        for known in (written, loaded):
+            if known is not None and known.fingerprints == items:
+                return known
+        is_seen = self._file.was_readable and self._is_in_files(key) and part != Part.PASSWORDS
+        return self._date(key, part, items, written, is_seen=is_seen)
+
+    def _are_files_old(self) -> bool:
+        """Release 1.0 did not watch its files, so their modification times are all that is known."""
+        sources = self._sources
+        if sources is None or not self._file.is_from_1_0:
+            return False
+        return sources.are_older_than(f"{sources.started.cluster_config_file}.shared")
+
+    def _migrated(
+        self, key: Key, dates: dict[Part, Dated], whole: str, *, are_files_old: bool
+    ) -> dict[Part, Dated]:
+        if (known := self._file.whole.get(whole)) is not None:
+            return {
+                part: Dated(each.fingerprints, known[0] or OUTDATED, known[1]) for part, each in dates.items()
+            }
+        # Release 1.0 kept no list of retired passwords, and does not say which part of a user has changed.
+        if rival(key)[0] == Kind.USER or (are_files_old and self._is_in_files(key)):
+            return {part: Dated(each.fingerprints) for part, each in dates.items()}
+        return dates
+
+    def caught_up(self, own: Mapping[Key, bytes]) -> None:
+        """Dates the values of a node with an empty disk, which has only the cluster's history to go by."""
+        self.has_history, content = True, self._content
+        for key, dates in self._file.loaded.items():
+            is_replaced = content.get(*replaced_key(key)).value == whole_fingerprint(key, own).encode()
+            if is_replaced or not version_of(content, key):
+                continue
+            for part, each in dates.items():
+                if part != Part.PASSWORDS or former(content, rival(key)):
+                    dated = self._date(key, part, each.fingerprints, None, is_seen=False)
+                    is_shared = each.fingerprints == _shared(content, key).get(part)
+                    dates[part] = dated._replace(is_certain=is_shared)
+                    if self._file.written.get(key, {}).get(part) == each:
+                        self._file.written[key][part] = dates[part]
+
+    # While the node runs
+
+    def read_files(self) -> bool:
+        """Dates what is new in the files. Returns whether they were readable."""
+        sources, last = self._sources, self.configuration
+        found: list[Configuration] = []
+        if sources is not None and not self._is_reading:
+            self._is_reading = True
+            self._world.in_background(lambda: found.append(sources.read()), self._has_read)(_READ_WAIT_MS)
+        is_readable = bool(found)
+        if is_readable and found[0] is not last:
+            try:
+                self._stated = stated_directives(found[0].options) | stated_users(*found[0])
+                self.configuration = found[0]
+                self._see(self._stated)
+            except UserError:
+                is_readable = False
+        self._file.was_readable = is_readable
+        return is_readable
+
+    def _has_read(self, _error: Exception | None) -> None:
+        self._is_reading = False
+
+    def _see(self, stated: Mapping[Key, Fingerprints]) -> None:
+        written = self._file.written
+        for key, found in stated.items():
+            dates = written.setdefault(key, {})
+            dates.pop(Part.ABSENT, None)
+            for part, items in found.items():
+                dates[part] = self._date(key, part, items, dates.get(part), is_seen=self._file.was_readable)
+        # The dates of a missing line are kept, since the file may be only half written.
+        for key in written.keys() - stated.keys() - {DEFAULT_USER}:
+            if key[0] == Kind.USER:
+                written[key].setdefault(
+                    Part.ABSENT, Dated([], version_of(self._content, key), is_certain=False)
+                )
+
+    def load_users(self, stated: Mapping[Key, Fingerprints]) -> None:
+        """Takes the users of ACL LOAD, for which a removed line is an edit too."""
+        file, self.configuration = self._file, None
+        self._see(stated)
+        for key in [key for key in {**file.loaded, **file.written} if key[0] == Kind.USER]:
+            dates = file.written.pop(key, {})
+            file.loaded.pop(key, None)
+            dates = {part: dates[part] for part in stated.get(key, [Part.ABSENT]) if part in dates}
+            if (removal := dates.pop(Part.ABSENT, None)) and removal.version == version_of(
+                self._content, key
+            ):
+                dates[Part.ABSENT] = removal._replace(is_certain=True)
+            if dates:
+                file.loaded[key], file.written[key] = dates, dict(dates)
+
+    def saved(self, kinds: Container[Kind], changed: Mapping[Key, bytes | None]) -> None:
+        """Called when the node has written its files. Only its `changed` values are edits."""
+        written, content = self._file.written, self._content
+        before = {key: dict(dates) for key, dates in written.items()}
+        if not self.read_files():
+            return
+        for key in list(written):
+            if key[0] in kinds and key not in self._stated:
+                del written[key]
+            else:
+                for part, each in written[key].items():
+                    if each != before.get(key, {}).get(part):
+                        written[key][part] = Dated(each.fingerprints)
+        for key, value in changed.items():
+            stated, shared = self._stated.get(key, {}), _shared(content, key)
+            if not stated and key != REQUIREPASS:
+                written[key] = {Part.ABSENT: Dated([], version_of(content, key))}
+            for part, items in fingerprints(key, value).items():
+                if stated.get(part) == items != shared.get(part):
+                    written[key][part] = Dated(items, version_of(content, key))
+
+    def follow(self, content: Content, node_id: str, in_force: Callable[[Key], bytes | None]) -> None:
+        """Outdates what a new version replaces. `in_force` returns the node's values before that version."""
+        before = self._content
+        if content is before:
+            return
+        keys = {key for key, _ in before.entries.items() ^ content.entries.items()}
+        keys = {key for key in keys if key[0] in (Kind.DIRECTIVE, Kind.USER) and key != REQUIREPASS}
+        if keys:
+            self.read_files()
+        self._content = content
+        for key in keys | {REQUIREPASS} if DEFAULT_USER in keys else keys:
+            if key in self._file.loaded or key in self._file.written:
+                old = _shared(before, key) or fingerprints(rival(key), in_force(rival(key)))
+                version = version_of(before, key)
+                self._outdate(key, version, old, is_own=was_adopted_from(content, key, version, node_id))
+
+    def _outdate(self, key: Key, old_version: int, old: Fingerprints, *, is_own: bool) -> None:
+        """A change replaces the parts that it alters. Setting the same value again replaces all.
+
+        If the new value `is_own`, an earlier edit of this node, it replaces none of the node's later ones.
+        """
+        version, new = version_of(self._content, key), _shared(self._content, key)
+        for dates in (self._file.loaded.get(key, {}), self._file.written.get(key, {})):
+            for part, each in dates.items():
+                if each.version != old_version:
+                    continue
+                if part == Part.ABSENT or part not in new:
+                    dates[part] = Dated(each.fingerprints)
+                elif each.fingerprints == new[part]:
+                    dates[part] = Dated(each.fingerprints, version)
+                elif is_own or (old != new and old.get(part) == new[part]):
+                    dates[part] = each._replace(version=version)
+                else:
+                    dates[part] = Dated(each.fingerprints)

@@ -1,0 +1,72 @@
+"""The internal entries that list the members' edits, and the values that the cluster has replaced."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from starling.cluster.core.shared.content import Content, Key, Kind
+from starling.cluster.node.shared.own_values import Fingerprints, Part, fingerprints, rival, whole_fingerprint
+from starling.cluster.server.shared.draft import Draft
+from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, shared_entry
+
+EDITS_PREFIX: Final = b"edited "
+ADOPTED: Final[Key] = Kind.INTERNAL, b"adopted-by"
+"""Has the id of the last member that shared an edit because all members had it."""
+_KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 16, Part.ENABLED: 2}
+
+
+def edits_key(node_id: str) -> Key:
+    return Kind.INTERNAL, EDITS_PREFIX + node_id.encode()
+
+
+def listed_edits(content: Content, node_id: str) -> list[bytes]:
+    return (content.get(*edits_key(node_id)).value or b"").split()
+
+
+def edit_token(key: Key, value: bytes | None, version: int) -> bytes:
+    """Returns how a member lists that it has edited this version of an entry."""
+    return f"{whole_fingerprint(key, {key: value})}@{version}".encode()
+
+
+def was_adopted_from(content: Content, key: Key, old_version: int, node_id: str) -> bool:
+    """Whether an entry's value is an edit that this member had too."""
+    adopted, listed = content.get(*ADOPTED), listed_edits(content, node_id)
+    keys = (DEFAULT_USER, REQUIREPASS) if rival(key) == DEFAULT_USER else (key,)
+    return adopted.version == content.get(*keys[0]).version and (
+        adopted.value == node_id.encode()
+        or any(edit_token(each, content.get(*each).value, old_version) in listed for each in keys)
+    )
+
+
+def replaced_key(key: Key) -> Key:
+    """Returns the key of release 1.0's history: the whole fingerprint of the last author's own value."""
+    return Kind.INTERNAL, b"replaced %d %b" % key
+
+
+def _former_key(key: Key) -> Key:
+    return Kind.INTERNAL, b"former %d %b" % key
+
+
+def former(content: Content, key: Key) -> list[str]:
+    """Returns the fingerprints of an entry's replaced parts, newest first."""
+    return (content.get(*_former_key(key)).value or b"").decode(errors="replace").split()
+
+
+def record_former(draft: Draft, key: Key, own: Iterable[Fingerprints]) -> None:
+    """Remembers what a change replaces: the shared value, and the author's `own` ones.
+
+    A directive starts afresh once all members have an edit, so that their configuration can be rolled back.
+    """
+    content, value, kept = draft.content, draft.written[key], []
+    if value is not None and not (ADOPTED in draft.written and key[0] == Kind.DIRECTIVE):
+        entry, new = shared_entry(content, key), fingerprints(key, value)
+        old = [*own] if entry is None else [fingerprints(key, entry.value), *own]
+        replaced = [
+            one for each in old for part, items in each.items() if items != new.get(part) for one in items
+        ]
+        found = dict.fromkeys(replaced + former(content, key))
+        for part, count in _KEPT.items():
+            kept += [each for each in found if each.startswith(part)][:count]
+    if kept != former(content, key):
+        draft.written[_former_key(key)] = " ".join(kept).encode() or None

@@ -1,0 +1,127 @@
+"""The file nodes.conf.own, in which a node remembers when the values of its configuration were written."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from starling.cluster.core.shared.content import Key
+from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.shared.own_values import Part
+from starling.cluster.node.world import World
+
+OUTDATED: Final = -1
+
+
+class Dated(NamedTuple):
+    """A part of an own value, which was written after this `version` of the shared entry.
+
+    Unless that `is_certain`, the part applies only once all members have it. `retired` are those of its
+    passwords that are older than the edit.
+    """
+
+    fingerprints: list[str]
+    version: int = OUTDATED
+    is_certain: bool = True
+    retired: tuple[str, ...] = ()
+
+
+Dates: TypeAlias = dict[Key, dict[Part, Dated]]
+
+
+def _encode(dates: Dates) -> list[Any]:
+    return [(kind, name.hex(), found) for (kind, name), found in sorted(dates.items())]
+
+
+def _decode(stored: list[Any]) -> Dates:
+    return {
+        (int(kind), bytes.fromhex(name)): {
+            Part(part): Dated([*items], int(version), is_certain, (*retired,))
+            for part, (items, version, is_certain, retired) in found.items()
+        }
+        for kind, name, found in stored
+    }
+
+
+class OwnFile:
+    """The attributes are the file's content. It exists only while the cluster has shared state."""
+
+    def __init__(self, world: World, log: Log, path: str) -> None:
+        self._world = world
+        self._path = path
+        self.loaded: Dates = {}
+        """What the node has loaded, at its start or by ACL LOAD."""
+        self.written: Dates = {}
+        """What it has last seen in its files."""
+        self.was_readable = False
+        """Whether it could read its files when it last tried."""
+        self.own_libraries: dict[str, int] = {}
+        """The shared libraries that were changed without the autopilot, with their versions."""
+        self.outdated_aof: int | None = None
+        """The sequence number of the AOF's base file when the AOF was last seen switched off."""
+        self.whole: dict[str, tuple[int, bool]] = {}
+        """Release 1.0's dates of whole values, with 0 for OUTDATED. They are kept up for a downgrade."""
+        self.is_from_1_0 = False
+        self._saved = b""
+        self._wait: Callable[[int | None], None] | None = None
+        try:
+            self._read()
+        except (OSError, ValueError, TypeError, LookupError, AttributeError) as error:
+            log("warning", f"Ignoring {path}, so the shared values override all edits: {error}")
+
+    def _read(self) -> None:
+        if data := self._world.files.read(self._path):
+            stored = json.loads(data)
+            self.outdated_aof = stored["outdated-aof"]
+            self.whole = {name: (int(each[0]), each[1]) for name, each in stored["values"].items()}
+            self.is_from_1_0 = "loaded" not in stored
+            if not self.is_from_1_0:
+                self.was_readable, self.own_libraries = stored["readable"], dict(stored["libraries"])
+                self.loaded, self.written = _decode(stored["loaded"]), _decode(stored["written"])
+            self._saved = data
+
+    @property
+    def exists(self) -> bool:
+        return bool(self._saved)
+
+    @property
+    def is_saving(self) -> bool:
+        return self._wait is not None
+
+    def wait(self, timeout_ms: int) -> None:
+        if self._wait is not None:
+            self._wait(timeout_ms)
+
+    def remove(self) -> None:
+        if self._saved and not self.is_saving:
+            with suppress(OSError):
+                self._world.files.remove(self._path)
+                self._saved = b""
+
+    def save(self, done: Callable[[Exception | None], None]) -> None:
+        """Writes the file in the background and calls `done`, unless it is up to date or being written."""
+        if self.is_saving:
+            return
+        stored = {
+            "outdated-aof": self.outdated_aof,
+            "names": [],  # Release 1.0 requires the key.
+            "values": self.whole,
+            "readable": self.was_readable,
+            "libraries": self.own_libraries,
+            "loaded": _encode(self.loaded),
+            "written": _encode(self.written),
+        }
+        data, files = json.dumps(stored).encode(), self._world.files
+
+        def written(error: Exception | None) -> None:
+            self._wait = None
+            if error is None:
+                self._saved = data
+            done(error)
+
+        if data != self._saved:
+            self._wait = self._world.in_background(
+                lambda: files.write_atomically(self._path, data, private=True), written
+            )

@@ -1,0 +1,107 @@
+"""Divides the values of a node's configuration into the parts that can be edited separately.
+
+An edit of a user's permissions must not bring back the old password or the `on` that its line still has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from hashlib import sha256
+from typing import TypeAlias
+
+from starling.cluster.core.shared.content import Key, Kind
+from starling.cluster.server.shared.entries import (
+    DEFAULT_USER,
+    REQUIREPASS,
+    credentials,
+    directive_value,
+    password_rule,
+    user_values,
+    with_credentials,
+)
+from starling.cluster.session.acl.users import Users
+from starling.cluster.spec.options import DIRECTIVES, ServerOptions
+
+
+class Part(StrEnum):
+    VALUE = "v"
+    """A directive's value, or a user's permissions."""
+    ENABLED = "e"
+    PASSWORDS = "p"
+    ABSENT = "a"
+    """The only part of something that was removed."""
+
+
+Parts: TypeAlias = dict[Part, list[bytes]]
+Fingerprints: TypeAlias = dict[Part, list[str]]
+
+
+def rival(key: Key) -> Key:
+    """Returns the shared entry that an own value competes with."""
+    return DEFAULT_USER if key == REQUIREPASS else key
+
+
+def parts(key: Key, value: bytes | None) -> Parts:
+    if value is None:
+        return {Part.ABSENT: []}
+    if key == REQUIREPASS:
+        return {Part.PASSWORDS: [password_rule(value)]}
+    if key[0] != Kind.USER:
+        return {Part.VALUE: [value]}
+    enabled, _, permissions = with_credentials(value, []).partition(b" ")
+    return {Part.ENABLED: [enabled], Part.PASSWORDS: credentials(value), Part.VALUE: [permissions]}
+
+
+def user_of(found: Parts) -> bytes:
+    """Reverses parts() for a user."""
+    return with_credentials(b" ".join(found[Part.ENABLED] + found[Part.VALUE]), found[Part.PASSWORDS])
+
+
+def fingerprint(part: Part, item: bytes) -> str:
+    return part + sha256(item).hexdigest()[:12]
+
+
+def fingerprints(key: Key, value: bytes | None) -> Fingerprints:
+    found = parts(key, value).items()
+    return {part: sorted(fingerprint(part, item) for item in items) for part, items in found}
+
+
+def whole_fingerprint(key: Key, values: Mapping[Key, bytes | None]) -> str:
+    """Returns the fingerprint by which members compare their edits, and release 1.0 recognizes them."""
+    value = values.get(key) or b""
+    if key == DEFAULT_USER and (password := values.get(REQUIREPASS)) is not None:
+        implied = password_rule(password)
+        value = with_credentials(value, [rule for rule in credentials(value) if rule != implied])
+    return sha256(b"%d %b %b" % (*key, value)).hexdigest()[:24]
+
+
+def directive_values(options: ServerOptions) -> dict[Key, bytes]:
+    names = (name for name, option in DIRECTIVES.items() if option.shared)
+    return {(Kind.DIRECTIVE, name.encode()): directive_value(options, name) for name in names}
+
+
+def stated_directives(options: ServerOptions) -> dict[Key, Fingerprints]:
+    """An empty password is left out: it is a template's placeholder, and must not open a cluster."""
+    return {
+        key: fingerprints(key, value)
+        for key, value in directive_values(options).items()
+        if ((name := key[1].decode()) in options.given or options.is_external(name))
+        and (value or not DIRECTIVES[name].secret)
+    }
+
+
+def stated_users(options: ServerOptions, acl_text: str) -> dict[Key, Fingerprints]:
+    """Returns the users as their lines define them, without the effect of any directive. Raises UserError."""
+    users = Users().parse(acl_text, options.aclfile)
+    users.load(options.user)
+    found = {key: fingerprints(key, value) for key, value in user_values(users).items()}
+    lines = [
+        *(line.split()[:2] for line in acl_text.split("\n")),
+        *(["user", each[0]] for each in options.user),
+    ]
+    if ["user", "default"] not in lines:
+        del found[DEFAULT_USER]
+    elif users.default.needs_password and not users.default.passwords:
+        del found[DEFAULT_USER][Part.PASSWORDS]  # That is how a password from requirepass-file is saved.
+    return found

@@ -1,0 +1,180 @@
+"""Tests that an edit of the configuration wins if it is the latest change, and only then."""
+
+import pytest
+
+from tests.cluster.node.shared.cluster import differences, user
+from tests.cluster.node.shared.configured import ACL, CONF, Configured
+
+pytestmark = pytest.mark.slow
+
+SOURCES = ("line", "file", "flag", "variable", "user")
+
+
+def with_password(source):
+    """Returns a cluster with the password A, and a function that writes another where that came from."""
+    cluster = {
+        "line": lambda: Configured("requirepass A"),
+        "file": lambda: Configured("requirepass-file pw", files={"pw": "A"}, acl=["user app on"]),
+        "flag": lambda: Configured(flags=["--requirepass", "A"]),
+        "variable": lambda: Configured(environment={"STARLING_REQUIREPASS": "A"}),
+        "user": lambda: Configured(acl=["user default on >A +@all"]),
+    }[source]()
+    return cluster, {
+        "line": lambda new: cluster.edit("requirepass ", new),
+        "file": lambda new: cluster.edit("", new, "pw"),
+        "flag": lambda new: setattr(cluster, "flags", ["--requirepass", new]),
+        "variable": lambda new: cluster.environment.update(STARLING_REQUIREPASS=new),
+        "user": lambda new: cluster.edit("user default ", f"on >{new} +@all", ACL),
+    }[source]
+
+
+@pytest.mark.parametrize("how", ["crash", "blank"])
+@pytest.mark.parametrize("source", SOURCES)
+def test_a_password_that_was_written_down_and_then_retired_stays_retired(source, how):
+    cluster, write = with_password(source)
+    cluster.rotate("B")
+    write("B")
+    cluster.rotate("C")
+    cluster.roll(how)
+    assert cluster.valid() == ["C"] * 3
+    assert set(differences(cluster.replica).values()) == {"overridden"}
+    write("D")
+    cluster.roll(how)
+    assert cluster.valid() == ["D"] * 3
+
+
+@pytest.mark.parametrize("source", SOURCES)
+def test_an_edit_can_be_rolled_back(source):
+    cluster, write = with_password(source)
+    cluster.rotate("B")
+    for password in "CB":
+        write(password)
+        cluster.roll("crash")
+        assert cluster.valid() == [password] * 3
+
+
+@pytest.mark.parametrize(("how", "valid"), [("clean", "B"), ("crash", "C")])
+def test_a_retired_password_returns_only_if_the_node_has_seen_the_edit(how, valid):
+    cluster, write = with_password("line")
+    cluster.rotate("B")
+    cluster.rotate("C")
+    write("B")
+    cluster.roll(how)
+    assert cluster.valid() == [valid] * 3
+
+
+def test_the_edit_of_one_line_does_not_renew_another():
+    cluster = Configured("timeout 100", "hz 11")
+    cluster.do("CONFIG SET timeout 200 hz 12")
+    cluster.edit("timeout ", "300")
+    cluster.do("CONFIG SET timeout 400 hz 13")
+    cluster.edit("hz ", "12")
+    cluster.roll("crash")
+    assert (cluster.values("timeout"), cluster.values("hz")) == (["400"] * 3, ["12"] * 3)
+
+
+@pytest.mark.parametrize("written", "BC")
+def test_the_user_line_of_a_rewrite_does_not_outlast_a_rotation(written):
+    cluster, write = with_password("line")
+    for host in cluster.hosts:
+        cluster.do("CONFIG REWRITE", host)
+    cluster.rotate("B")
+    write(written)
+    cluster.roll("crash")
+    assert cluster.valid() == [written] * 3
+
+
+def test_a_rewrite_does_not_put_the_retired_password_back_into_the_file():
+    cluster, write = with_password("line")
+    cluster.rotate("B")
+    write("B")
+    cluster.do("CONFIG REWRITE", cluster.replica)
+    assert "requirepass B" in cluster.lines(cluster.replica, CONF)
+
+
+@pytest.mark.parametrize("is_standalone", [False, True])
+def test_acl_load_changes_only_what_was_edited(is_standalone):
+    lines = ["user app on >A +get", "user gone on >A", "user removed on >A"]
+    cluster = Configured("requirepass-file pw", files={"pw": "A"}, acl=lines)
+    cluster.rotate("B")
+    cluster.edit("", "B", "pw")
+    for request in (
+        "SETUSER app resetpass >B",
+        "DELUSER gone",
+        "SETUSER added on >B",
+        "SETUSER removed +get",
+    ):
+        cluster.do(f"ACL {request}")
+
+    def load(**edits):
+        for name, rules in edits.items():
+            cluster.edit(f"user {name} ", rules, ACL)
+        for host in [None] if is_standalone else cluster.hosts:
+            cluster.do("ACL LOAD", host)
+        cluster.run(3000)
+        return [set(cluster.valid(name)) for name in ("default", "app", "gone", "added", "removed")]
+
+    assert load(app="on >A +set", gone="on >A +set", removed=None) == [{"B"}, {"B"}, {""}, {"B"}, {""}]
+    assert all(user(host, "app").selectors[0].permits("set") for host in cluster.hosts)
+    assert load(app="on >A >C +set", removed="on >A") == [{"B"}, {"C"}, {""}, {"B"}, {"A"}]
+    cluster.fail_over()
+    assert load() == [{"B"}, {"C"}, {""}, {"B"}, {"A"}]
+
+
+@pytest.mark.parametrize("source", SOURCES)
+def test_unsetting_requirepass_keeps_the_valid_password(source):
+    cluster, _ = with_password(source)
+    cluster.rotate("B")
+    cluster.do("CLUSTER SHARED CONFIG UNSET requirepass", cluster.replica)
+    assert cluster.valid() == ["B"] * 3
+    cluster.do("CONFIG REWRITE")
+    cluster.roll()
+    assert cluster.valid() == ["B"] * 3
+
+
+def test_a_saved_local_change_lasts_even_if_it_leaves_no_new_line():
+    cluster = Configured("hz 11")
+    cluster.do("CONFIG SET hz 12 timeout 100")
+    cluster.do("ACL SETUSER app on >A")
+    for host in cluster.hosts:
+        for request in ("CONFIG SET hz 11 timeout 0", "ACL DELUSER app", "CONFIG REWRITE"):
+            cluster.do(request, host)
+    for how in ("crash", "blank"):
+        cluster.roll(how)
+        assert {*cluster.values("hz"), *cluster.values("timeout"), *cluster.valid("app")} == {"11", "0", ""}
+
+
+def test_a_template_that_replaces_a_saved_file_at_each_start_is_no_edit():
+    cluster = Configured("hz 11", "user app on >A")
+    for request in ("CONFIG SET hz 12", "ACL SETUSER app resetpass >B", "ACL SETUSER new on >B"):
+        cluster.do(request)
+    for host in cluster.hosts:
+        cluster.do("CONFIG REWRITE", host)
+        cluster.stop(host, "clean")
+        del host.disk.contents[CONF]
+        cluster.restart_with(host)
+    assert {*cluster.values("hz"), *cluster.valid("app"), *cluster.valid("new")} == {"12", "B"}
+
+
+@pytest.mark.parametrize("text", [b"", b"typo 1", b"user app +typo"])
+def test_a_file_that_is_broken_for_a_while_is_no_edit(text):
+    cluster, _ = with_password("line")
+    files = cluster.replica.disk.contents
+    files[CONF], whole = text, bytes(files[CONF])
+    cluster.rotate("B")
+    files[CONF] = whole
+    cluster.roll()
+    assert cluster.valid() == ["B"] * 3
+
+
+def test_an_edit_survives_that_the_one_before_it_becomes_shared():
+    cluster = Configured("hz 11")
+    cluster.do("CONFIG SET hz 12")
+    for host in cluster.hosts:
+        cluster.edit("hz ", "13", hosts=[host])
+        cluster.restart_with(host)
+        cluster.edit("hz ", "14", hosts=[host])
+    cluster.run(3000)
+    assert cluster.values("hz") == ["13"] * 3
+    cluster.roll()
+    assert cluster.values("hz") == ["14"] * 3

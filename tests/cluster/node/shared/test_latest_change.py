@@ -1,0 +1,183 @@
+"""Mixes an operator's habits at random, and checks that the latest deliberate change wins.
+
+STARLING_SEQUENCES=5000 makes it a long search.
+"""
+
+import os
+
+import pytest
+from hypothesis import HealthCheck, Phase, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
+
+from tests.cluster.node.shared.cluster import differences, user
+from tests.cluster.node.shared.configured import ACL, CONF, Configured
+
+pytestmark = pytest.mark.slow
+
+FIRST = 100
+COMMANDS = {
+    "timeout": "CONFIG SET timeout {}",
+    "default": "CONFIG SET requirepass {}",
+    "app": "ACL SETUSER app resetpass >{}",
+    "keys": "ACL SETUSER app resetkeys ~{}",
+}
+names, nodes = st.sampled_from([*COMMANDS]), st.integers(0, 2)
+
+
+class Oracle:
+    """A command applies at once. An edit applies on a node that loads it, unless a command came later."""
+
+    def __init__(self):
+        self.changes, self.reached = [FIRST], [0, 0, 0]
+        self.undated = {}
+
+    def edit(self, value):
+        self.changes.append(value)
+
+    def load(self, node):
+        if self.undated.get(node) != self.changes[-1]:
+            self.reached[node] = len(self.changes) - 1
+
+    def command(self, value):
+        self.changes, self.reached = [value], [0, 0, 0]
+
+    def blank(self, node):
+        """A node with an empty disk cannot date its files, and may wait until the others have the same."""
+        self.reached[node], self.undated[node] = 0, self.changes[-1]
+
+    def allowed(self, node):
+        return self.changes[self.reached[node] :]
+
+
+class Habits(RuleBasedStateMachine):
+    @initialize(has_acl_file=st.booleans(), has_password_file=st.booleans())
+    def start(self, has_acl_file, has_password_file):
+        self.has_acl_file, self.has_password_file = has_acl_file, has_password_file
+        users = [f"user app on >{FIRST} ~{FIRST}"]
+        self.cluster = Configured(
+            f"timeout {FIRST}",
+            "requirepass-file pw" if has_password_file else f"requirepass {FIRST}",
+            *([] if has_acl_file else users),
+            acl=[*users, f"user default on >{FIRST} +@all"][: 2 - has_password_file]
+            if has_acl_file
+            else None,
+            files={"pw": str(FIRST)},
+            hz="2",
+        )
+        self.oracles, self.last = {name: Oracle() for name in COMMANDS}, FIRST
+        self.change("default", 0)
+
+    def new_value(self):
+        self.last += 1
+        return self.last
+
+    def write(self, name, value):
+        cluster, file = self.cluster, ACL if self.has_acl_file else CONF
+        if name == "timeout":
+            cluster.edit("timeout ", str(value))
+        elif name == "default":
+            cluster.edit(*("", str(value), "pw") if self.has_password_file else ("requirepass ", str(value)))
+        else:
+            marks = ">#" if name == "app" else "~"
+            for host in cluster.hosts:
+                (line,) = (each for each in cluster.lines(host, file) if each.startswith("user app "))
+                rules = (f"{marks[0]}{value}" if each[0] in marks else each for each in line.split()[2:])
+                cluster.edit("user app ", " ".join(rules), file, [host])
+
+    @rule(name=names)
+    def edit_files(self, name):
+        self.write(name, self.new_value())
+        self.oracles[name].edit(self.last)
+
+    @rule(name=names)
+    def write_down(self, name):
+        self.write(name, self.oracles[name].changes[-1])
+
+    @rule(name=names, node=nodes)
+    def change(self, name, node):
+        self.cluster.do("CLUSTER SHARED " + COMMANDS[name].format(self.new_value()), self.cluster.hosts[node])
+        self.oracles[name].command(self.last)
+
+    @rule()
+    def rotate(self):
+        self.cluster.rotate(self.new_value())
+        self.oracles["default"].command(self.last)
+
+    @rule(node=nodes, saves_users=st.booleans())
+    def save(self, node, saves_users):
+        # As in Redis, that would overwrite an edit which the node has not loaded.
+        if all(len(each.allowed(node)) == 1 for each in self.oracles.values()):
+            request = "ACL SAVE" if saves_users and self.has_acl_file else "CONFIG REWRITE"
+            self.cluster.do(request, self.cluster.hosts[node])
+
+    @rule(node=st.none() | nodes)
+    def acl_load(self, node):
+        if self.has_acl_file:
+            hosts = self.cluster.hosts
+            self.cluster.do("ACL LOAD", None if node is None else hosts[node])
+            for each in range(3) if node is None else [node]:
+                self.oracles["app"].load(each)
+                self.oracles["keys"].load(each)
+
+    @rule(node=nodes, how=st.sampled_from(["clean", "crash", "blank"]))
+    def restart(self, node, how):
+        host = self.cluster.hosts[node]
+        self.cluster.stop(host, how)
+        self.cluster.restart_with(host)
+        self.has_started(node, is_blank=how == "blank")
+
+    def has_started(self, node, *, is_blank=False):
+        for each in self.oracles.values():
+            (each.blank if is_blank else each.load)(node)
+
+    @rule()
+    def fail_over(self):
+        node = self.cluster.hosts.index(self.cluster.owner())
+        self.cluster.fail_over()
+        self.has_started(node)
+
+    def in_force(self, name, host):
+        if name == "timeout":
+            return [host.node.options.timeout]
+        if name == "keys":
+            rules = b" ".join(user(host, "app").rules()).split()
+            return [int(each[1:]) for each in rules if each.startswith(b"~")]
+        return [
+            each for each in range(FIRST, self.last + 1) if user(host, name).accepts_password(b"%d" % each)
+        ]
+
+    def wrong(self):
+        return [
+            (name, node, found, oracle.allowed(node))
+            for name, oracle in self.oracles.items()
+            for node, host in enumerate(self.cluster.hosts)
+            if len(found := self.in_force(name, host)) != 1 or found[0] not in oracle.allowed(node)
+        ]
+
+    @invariant()
+    def no_node_has_an_earlier_value(self):
+        assert not self.wrong()
+
+    @rule()
+    def restart_node_by_node(self):
+        for node in range(3):
+            self.restart(node, "crash")
+            assert not self.wrong()
+        for each in self.oracles.values():
+            each.command(each.changes[-1])
+        hosts = self.cluster.hosts
+        self.cluster.until(
+            lambda: not self.wrong() and all("edited" not in differences(each).values() for each in hosts),
+            10_000,
+        )
+
+
+TestHabits = Habits.TestCase
+TestHabits.settings = settings(
+    max_examples=int(os.environ.get("STARLING_SEQUENCES", "30")),
+    stateful_step_count=12,
+    suppress_health_check=list(HealthCheck),
+    report_multiple_bugs=False,
+    phases=[Phase.generate],  # Shrinking would take many minutes.
+)
