@@ -5,8 +5,10 @@ Each member lists its edits in an internal entry of its own, so no bus message h
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from starling.cluster.core.core import Core
-from starling.cluster.core.shared.content import Kind
+from starling.cluster.core.shared.content import Key, Kind
 from starling.cluster.node.shared.edits import version_of
 from starling.cluster.node.shared.history import ADOPTED, EDITS_PREFIX, edit_token, edits_key, listed_edits
 from starling.cluster.node.shared.precedence import Precedence
@@ -15,9 +17,10 @@ from starling.cluster.session.acl.rules import as_text
 from starling.cluster.spec.options import why_not_shared
 
 
-def plan_adoption(core: Core, precedence: Precedence, draft: Draft) -> None:
-    """Shares the edits that all other live members list too, and lists the rest."""
-    content, remaining = draft.content, []
+def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draft: Draft) -> None:
+    """Shares the edits that all other live members list too, and lists the rest and the `local` changes."""
+    content = draft.content
+    remaining = [b"local@%d" % content.get(*key).version for key in sorted(local)]
     edits = precedence.edits(content)
     peers = [peer for peer in (core.members if edits else ()) if not peer.failed]
     lists = [set(listed_edits(content, peer.node_id)) for peer in peers]

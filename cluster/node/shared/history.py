@@ -29,6 +29,12 @@ def edit_token(key: Key, value: bytes | None, version: int) -> bytes:
     return f"{whole_fingerprint(key, {key: value})}@{version}".encode()
 
 
+def is_listed(content: Content, version: int) -> bool:
+    """Whether any member lists that it differs from an entry with this version."""
+    lists = (each.value for (_, name), each in content.entries.items() if name.startswith(EDITS_PREFIX))
+    return any(b"@%d " % version in each + b" " for each in lists if each)
+
+
 def was_adopted_from(content: Content, key: Key, old_version: int, node_id: str) -> bool:
     """Whether an entry's value is an edit that this member had too."""
     adopted, listed = content.get(*ADOPTED), listed_edits(content, node_id)

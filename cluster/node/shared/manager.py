@@ -156,7 +156,7 @@ class SharedManager:
             if self._is_unsaved:
                 self._save()
             if not self._submitter.queue and not self.is_stale:
-                plan = partial(plan_adoption, self._core, self._precedence)
+                plan = partial(plan_adoption, self._core, self._precedence, self._local_directives())
                 self._submitter.submit(None, plan, lambda _reply: None)
                 self._first_aid.store()
         self._report()
@@ -245,6 +245,10 @@ class SharedManager:
         return (
             user_value(self._server.users.get(key[1])) if key[0] == Kind.USER else self._libraries.code(key)
         )
+
+    def _local_directives(self) -> list[Key]:
+        keys = (key for key in self._entries if key[0] == Kind.DIRECTIVE)
+        return [key for key in keys if self._current(key) != self._precedence.wanted(self._content, key)]
 
     def _track_aof(self) -> bool:
         """Records which AOF files lack writes because the AOF is off. Returns whether that has changed."""

@@ -14,6 +14,7 @@ from starling.cluster.core.shared.content import SIZE_MAX, Key, Kind, encode_edi
 from starling.cluster.core.shared.io import EditShared, SharedAnswered
 from starling.cluster.core.shared.unstored import MAY_BE_UNSTORED, serial_key
 from starling.cluster.node.clients.addresses import is_local
+from starling.cluster.node.shared.history import is_listed
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
@@ -24,6 +25,7 @@ from starling.cluster.server.shared.entries import (
     MEMBER_LOGIN,
     REQUIREPASS,
     credentials,
+    directive_value,
     label,
     user_value,
 )
@@ -48,6 +50,7 @@ class Change:
     plan: Plan
     done: Callable[[Reply], None]
     since_ms: int
+    since_version: int
 
     def withdraw(self) -> None:
         """Keeps the change from being answered or sent again. The coordinator may still store it."""
@@ -100,7 +103,9 @@ class Submitter:
         return [each for each in sessions if each is not None and each.waiting is not None]
 
     def submit(self, session: Session | None, plan: Plan, done: Callable[[Reply], None]) -> None:
-        self.queue.append(Change(session, plan, done, self._world.now_ms()))
+        self.queue.append(
+            Change(session, plan, done, self._world.now_ms(), self._core.shared.content.version)
+        )
         self._send_next()
 
     def answered(self, answer: SharedAnswered) -> None:
@@ -141,6 +146,8 @@ class Submitter:
             return reply
         if not core.shared.is_current:  # The client's own login may be outdated.
             raise CommandError(f"TRYAGAIN Nothing was changed: this node waits for {core.shared.waits_for}")
+        if all(self._is_done(change, *each) for each in draft.written.items()):
+            return reply
         becomes_protected = _is_protected(draft) and not was_protected
         if becomes_protected and not all(is_local((peer.host, peer.bus_port)) for peer in core.members):
             raise CommandError(_PROTECTED)
@@ -153,6 +160,22 @@ class Submitter:
         core.execute(self._world.now_ms(), EditShared(self._request_id, edits))
         self._sent = sent
         return reply
+
+    def _is_done(self, change: Change, key: Key, value: bytes | None) -> bool:
+        """Whether a write needs no round of agreement, as when many clients send the same at their start."""
+        shared, session = self._core.shared, change.session
+        entry = shared.content.get(*key)
+        if session is None or entry.value != value or key in shared.unstored.entries:
+            return False
+        if entry.version > change.since_version:
+            return True
+        # Setting a value again resets the members that differ, and CLUSTER SHARED outdates unloaded edits.
+        return (
+            session.origin.is_standalone
+            and key[0] == Kind.DIRECTIVE
+            and directive_value(self._server.options, key[1].decode()) == value
+            and not is_listed(shared.content, entry.version)
+        )
 
     def new_draft(self) -> Draft:
         server = self._server

@@ -205,3 +205,28 @@ def test_a_write_that_waited_for_agreement_does_not_wait_for_the_periodic_ack(cl
         began_ms = now_ms()
         assert client.call("EXEC") == [number + 1, b"OK"]
         assert now_ms() - began_ms < 400
+
+
+@pytest.mark.parametrize(
+    "request_text", ["CONFIG SET hz 20", "CLUSTER SHARED CONFIG SET hz 20", "ACL SETUSER a on"]
+)
+def test_a_thousand_equal_changes_need_no_round_of_agreement_each(cluster, request_text):
+    request, shared = request_text.split(), cluster.owner().node.core.shared
+    connect = cluster.direct if request[0] == "CLUSTER" else partial(Client, cluster)
+    clients = [connect(cluster.owner()) for _ in range(1000)]
+    for client in clients:
+        client.send(*request)
+    assert {client.reply() for client in clients} == {b"OK"}
+    assert shared.content.version == 1
+
+
+def test_a_config_set_that_changes_nothing_is_answered_at_once(cluster):
+    client, shared = cluster.standalone(), cluster.owner().node.core.shared
+    for _ in range(3):
+        assert client.call("CONFIG", "SET", "hz", 20) == b"OK"
+    assert shared.content.version == 1
+    for host in (cluster.replicas[1], cluster.primary):
+        host.call("CONFIG", "SET", "hz", "30")
+        cluster.run(2000)
+        client.call("CONFIG", "SET", "hz", 20)
+        assert cluster.values("hz") == ["20"] * 3
