@@ -11,7 +11,7 @@ from typing import Final
 
 from starling.cluster.core.shared.content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources, Configuration
-from starling.cluster.node.shared.history import former, replaced_key, was_adopted_from
+from starling.cluster.node.shared.history import former, is_listed, replaced_key, was_adopted_from
 from starling.cluster.node.shared.own_file import OUTDATED, Dated, OwnFile
 from starling.cluster.node.shared.own_values import (
     Fingerprints,
@@ -122,6 +122,8 @@ class EditTracker:
             return {
                 part: Dated(each.fingerprints, known[0] or OUTDATED, known[1]) for part, each in dates.items()
             }
+        # The first upgraded node lists its edit, which makes the others' shared file the newer one.
+        are_files_old &= not is_listed(self._content, version_of(self._content, key))
         # Release 1.0 kept no list of retired passwords, and does not say which part of a user has changed.
         if rival(key)[0] == Kind.USER or (are_files_old and self._is_in_files(key)):
             return {part: Dated(each.fingerprints) for part, each in dates.items()}
