@@ -62,6 +62,9 @@ class EditTracker:
         kept = set(items).intersection(last.fingerprints if last else ())
         if items == shared.get(part) or not version:
             return Dated(items, version)
+        restored = self._file.overwritten.get(key, {}).pop(part, None)
+        if restored is not None and restored.fingerprints == items:
+            return restored  # Config management has undone a save.
         if last is not None and last.version == version and last.is_certain:
             return Dated(items, version, retired=last.retired)
         replaced = set() if is_seen else set(former(self._content, rival(key)))
@@ -203,12 +206,15 @@ class EditTracker:
         if not self.read_files():
             return
         for key in list(written):
-            if key[0] in kinds and key not in self._stated:
+            dates = written[key] = written[key] if key in self._stated or key[0] not in kinds else {}
+            old = before.get(key, {})
+            dates |= {part: Dated(each.fingerprints) for part, each in dates.items() if each != old.get(part)}
+            for part, each in old.items() if key in self._file.loaded else ():
+                # Taking a saved permission out again must remain an edit.
+                if each != dates.get(part) and (key[0], part) != (Kind.USER, Part.VALUE):
+                    self._file.overwritten.setdefault(key, {}).setdefault(part, each)
+            if not dates:
                 del written[key]
-            else:
-                for part, each in written[key].items():
-                    if each != before.get(key, {}).get(part):
-                        written[key][part] = Dated(each.fingerprints)
         for key, value in changed.items():
             stated, shared = self._stated.get(key, {}), _shared(content, key)
             if not stated and key != REQUIREPASS:

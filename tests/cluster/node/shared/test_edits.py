@@ -178,3 +178,20 @@ def test_an_edit_survives_that_the_one_before_it_becomes_shared():
     assert cluster.values("hz") == ["13"] * 3
     cluster.roll()
     assert cluster.values("hz") == ["14"] * 3
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_config_management_that_undoes_a_save_makes_no_edit(restarts):
+    cluster = Configured("hz 11", acl=["user app on >A", "user gone on >A"])
+    for request in ("CONFIG SET hz 12", "ACL SETUSER app resetpass >B", "ACL DELUSER gone"):
+        cluster.do(request)
+    for host in cluster.hosts:
+        cluster.do("CONFIG REWRITE", host)
+        cluster.do("ACL SAVE", host)
+    if restarts:
+        cluster.roll()
+    for host in cluster.hosts:
+        host.disk.contents.update({name: text.encode() for name, text in cluster.template.items()})
+    cluster.do("ACL LOAD")
+    cluster.roll()
+    assert {*cluster.values("hz"), *cluster.valid("app"), *cluster.valid("gone")} == {"12", "B", ""}
