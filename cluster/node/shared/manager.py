@@ -369,6 +369,12 @@ class SharedManager:
                 name = key[1].decode()
                 kept = precedence.own[key] if found is None else directive_value(found.options, name)
                 options.assign(name, as_text(kept))
+        implied = Users()
+        implied.require_password(options.requirepass)
+        is_implied = self._current(DEFAULT_USER) == user_value(implied.default)
+        if is_implied and self._core.is_managed and DEFAULT_USER not in self._entries:
+            # The line would override a later edit of requirepass.
+            options.user = tuple(line for line in options.user if line[0] != "default")
         return options
 
     def after_saving(self, *, directives: bool, users: bool) -> None:

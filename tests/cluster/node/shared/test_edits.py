@@ -195,3 +195,12 @@ def test_config_management_that_undoes_a_save_makes_no_edit(restarts):
     cluster.do("ACL LOAD")
     cluster.roll()
     assert {*cluster.values("hz"), *cluster.valid("app"), *cluster.valid("gone")} == {"12", "B", ""}
+
+
+@pytest.mark.parametrize("line", ["", "requirepass A"])
+def test_a_rewrite_does_not_hide_a_later_requirepass_that_was_never_shared(line):
+    cluster = Configured(line)
+    cluster.do("CONFIG REWRITE")
+    cluster.edit("requirepass ", "B")
+    cluster.roll()
+    assert cluster.valid() == ["B"] * 3
