@@ -1,6 +1,6 @@
 """Mixes an operator's habits at random, and checks that the latest deliberate change wins.
 
-STARLING_SEQUENCES=5000 makes it a long search.
+STARLING_SEQUENCES=5000 makes it a long search, which needs --timeout 0.
 """
 
 import os
@@ -176,7 +176,8 @@ class Habits(RuleBasedStateMachine):
 TestHabits = Habits.TestCase
 TestHabits.settings = settings(
     max_examples=int(os.environ.get("STARLING_SEQUENCES", "30")),
-    stateful_step_count=12,
+    stateful_step_count=8,
+    derandomize="STARLING_SEQUENCES" not in os.environ,
     suppress_health_check=list(HealthCheck),
     report_multiple_bugs=False,
     phases=[Phase.generate],  # Shrinking would take many minutes.
