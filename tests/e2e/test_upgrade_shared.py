@@ -4,6 +4,8 @@ from contextlib import closing
 
 import pytest
 
+from starling.cluster.core.shared.store import decode_file
+from starling.cluster.node.shared.history import EDITS_PREFIX
 from starling.tools.admin.client import Access, Client, config
 from starling.tools.up.local import HOST
 from tests.e2e.test_upgrade import MixedSeededCluster, MixedUnshardedCluster
@@ -44,6 +46,11 @@ def edit_files(cluster, line):
         cluster.node_dir(port).add_config(line)
 
 
+def lists_edits(node_dir):
+    content = decode_file((node_dir.folder / "nodes.conf.shared").read_bytes())[0]
+    return any(name.startswith(EDITS_PREFIX) and each.value for (_, name), each in content.entries.items())
+
+
 def make_history(cluster):
     """Leaves retired values in the files, one rewritten file, and an edit that has become shared."""
     for change in CHANGES:
@@ -55,6 +62,8 @@ def make_history(cluster):
         cluster.local.start(cluster.node_dir(port))
     cluster.wait_until_ok(60)
     until("the edit to be shared", lambda: shared_value(cluster, b"acllog-max-len") == b"3", 60)
+    # An edit under 1.0 counts as the latest change only if it is newer than the stored shared state.
+    until("the last save", lambda: not any(map(lists_edits, cluster.local.node_dirs)), 60)
 
 
 @pytest.mark.timeout(900)
