@@ -235,25 +235,31 @@ class EditTracker:
         self._content = content
         for key in keys | {REQUIREPASS} if DEFAULT_USER in keys else keys:
             if key in self._file.loaded or key in self._file.written:
-                old = _shared(before, key) or fingerprints(rival(key), in_force(rival(key)))
-                version = version_of(before, key)
-                self._outdate(key, version, old, is_own=was_adopted_from(content, key, version, node_id))
+                version, current = version_of(before, key), fingerprints(rival(key), in_force(rival(key)))
+                old = _shared(before, key) or current
+                is_own = was_adopted_from(content, key, version, node_id)
+                self._outdate(key, version, old, self._later_edits(key, old, current) if is_own else [])
 
-    def _outdate(self, key: Key, old_version: int, old: Fingerprints, *, is_own: bool) -> None:
-        """A change replaces the parts that it alters. Setting the same value again replaces all.
+    def _later_edits(self, key: Key, old: Fingerprints, current: Fingerprints) -> list[Dated]:
+        """Returns the edits that may have followed the one which this node has listed."""
+        loaded, written = self._file.loaded.get(key, {}), self._file.written.get(key, {})
+        unloaded = [each for part, each in written.items() if each != loaded.get(part)]
+        return unloaded + [
+            each
+            for part, each in loaded.items()
+            if [] != each.fingerprints == current.get(part) != old.get(part)
+        ]
 
-        If the new value `is_own`, an earlier edit of this node, it replaces none of the node's later ones.
-        """
+    def _outdate(self, key: Key, old_version: int, old: Fingerprints, exempt: list[Dated]) -> None:
+        """A change replaces the parts that it alters. Setting the same value again replaces all."""
         version, new = version_of(self._content, key), _shared(self._content, key)
         for dates in (self._file.loaded.get(key, {}), self._file.written.get(key, {})):
             for part, each in dates.items():
                 if each.version != old_version:
                     continue
-                if part == Part.ABSENT or part not in new:
-                    dates[part] = Dated(each.fingerprints)
-                elif each.fingerprints == new[part]:
+                if part != Part.ABSENT and each.fingerprints == new.get(part):
                     dates[part] = Dated(each.fingerprints, version)
-                elif is_own or (old != new and old.get(part) == new[part]):
+                elif each in exempt or (part in new and old != new and old.get(part) == new[part]):
                     dates[part] = each._replace(version=version)
                 else:
                     dates[part] = Dated(each.fingerprints)

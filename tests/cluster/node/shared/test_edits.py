@@ -204,3 +204,18 @@ def test_a_rewrite_does_not_hide_a_later_requirepass_that_was_never_shared(line)
     cluster.edit("requirepass ", "B")
     cluster.roll()
     assert cluster.valid() == ["B"] * 3
+
+
+@pytest.mark.parametrize("how", ["crash", "blank"])
+@pytest.mark.parametrize("edited", ["CB", "BC", "CD"])
+def test_requirepass_and_the_default_user_do_not_replace_each_other_in_turn(edited, how):
+    cluster = Configured("requirepass A", "user default on >A +@all")
+    cluster.rotate("B")
+    for directive, line in ("BB", edited):
+        cluster.edit("requirepass ", directive)
+        cluster.edit("user default ", f"on >{line} +@all")
+        cluster.roll(how)
+    shared = cluster.owner().node.core.shared
+    version = shared.content.version
+    cluster.run(3000)
+    assert (cluster.valid(), shared.content.version) == (["C"] * 3, version)
