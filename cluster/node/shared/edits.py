@@ -11,7 +11,7 @@ from typing import Final
 
 from starling.cluster.core.shared.content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources, Configuration
-from starling.cluster.node.shared.history import former, is_listed, replaced_key, was_adopted_from
+from starling.cluster.node.shared.history import ADOPTED, former, is_listed, replaced_key, was_adopted_from
 from starling.cluster.node.shared.own_file import OUTDATED, Dated, OwnFile
 from starling.cluster.node.shared.own_values import (
     Fingerprints,
@@ -65,9 +65,13 @@ class EditTracker:
         restored = self._file.overwritten.get(key, {}).pop(part, None)
         if restored is not None and restored.fingerprints == items:
             return restored  # Config management has undone a save.
+        history = [each for each in former(self._content, rival(key)) if each.startswith(part)]
         if last is not None and last.version == version and last.is_certain:
-            return Dated(items, version, retired=last.retired)
-        replaced = set() if is_seen else set(former(self._content, rival(key)))
+            # The configuration had the last word. Of the passwords, only its own change can be rolled back.
+            kept, is_adopted = set(last.retired), self._content.get(*ADOPTED).version == version
+            history = history[is_adopted:] if part == Part.PASSWORDS else []
+            history = [each for each in history if each not in shared.get(part, ())]
+        replaced = set() if is_seen else set(history)
         retired = (kept | replaced).intersection(items).difference(shared.get(part, ()))
         is_old = retired.issuperset(items) or replaced.issuperset(set(items) - kept or items)
         if (items and is_old) or (Part.ABSENT in shared and not is_seen):
@@ -176,6 +180,9 @@ class EditTracker:
             dates = written.setdefault(key, {})
             dates.pop(Part.ABSENT, None)
             for part, items in found.items():
+                if (key[0], part) == (Kind.USER, Part.VALUE) and part in dates and dates[part][0] != items:
+                    # Taking a saved permission out again must remain an edit.
+                    self._file.overwritten.get(key, {}).pop(part, None)
                 dates[part] = self._date(key, part, items, dates.get(part), is_seen=self._file.was_readable)
         # The dates of a missing line are kept, since the file may be only half written.
         for key in written.keys() - stated.keys() - {DEFAULT_USER}:
@@ -203,16 +210,17 @@ class EditTracker:
         """Called when the node has written its files. Only its `changed` values are edits."""
         written, content = self._file.written, self._content
         before = {key: dict(dates) for key, dates in written.items()}
-        if not self.read_files():
+        overwritten, self._file.overwritten = self._file.overwritten, {}
+        is_readable, self._file.overwritten = self.read_files(), overwritten
+        if not is_readable:
             return
         for key in list(written):
             dates = written[key] = written[key] if key in self._stated or key[0] not in kinds else {}
             old = before.get(key, {})
             dates |= {part: Dated(each.fingerprints) for part, each in dates.items() if each != old.get(part)}
             for part, each in old.items() if key in self._file.loaded else ():
-                # Taking a saved permission out again must remain an edit.
-                if each != dates.get(part) and (key[0], part) != (Kind.USER, Part.VALUE):
-                    self._file.overwritten.setdefault(key, {}).setdefault(part, each)
+                if each != dates.get(part):
+                    overwritten.setdefault(key, {}).setdefault(part, each)
             if not dates:
                 del written[key]
         for key, value in changed.items():

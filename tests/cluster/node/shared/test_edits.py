@@ -219,3 +219,19 @@ def test_requirepass_and_the_default_user_do_not_replace_each_other_in_turn(edit
     version = shared.content.version
     cluster.run(3000)
     assert (cluster.valid(), shared.content.version) == (["C"] * 3, version)
+
+
+def test_an_old_template_does_not_undo_a_rotation_that_the_files_had():
+    cluster = Configured("requirepass A", acl=["user app on >A +get"])
+    cluster.rotate("B")
+    cluster.edit("requirepass ", "B")
+    for rules in ("off -get", "+ping"):
+        cluster.do(f"ACL SETUSER app {rules}")
+        cluster.do("ACL SAVE")
+    cluster.roll()
+    for host in cluster.hosts:
+        cluster.stop(host, "clean")
+        del host.disk.contents[CONF]
+        cluster.restart_with(host)
+        assert not user(host, "app").enabled and not user(host, "app").selectors[0].permits("get")
+    assert cluster.valid() == ["B"] * 3
