@@ -206,14 +206,14 @@ class EditTracker:
             if dates:
                 file.loaded[key], file.written[key] = dates, dict(dates)
 
-    def saved(self, kinds: Container[Kind], changed: Mapping[Key, bytes | None]) -> None:
-        """Called when the node has written its files. Only its `changed` values are edits."""
-        written, content = self._file.written, self._content
+    def saved(self, kinds: Container[Kind], changed: Mapping[Key, bytes | None]) -> list[Key]:
+        """Called when the node has written its files. Returns the `changed` values that are now edits."""
+        written = self._file.written
         before = {key: dict(dates) for key, dates in written.items()}
         overwritten, self._file.overwritten = self._file.overwritten, {}
         is_readable, self._file.overwritten = self.read_files(), overwritten
         if not is_readable:
-            return
+            return []
         for key in list(written):
             dates = written[key] = written[key] if key in self._stated or key[0] not in kinds else {}
             old = before.get(key, {})
@@ -223,13 +223,20 @@ class EditTracker:
                     overwritten.setdefault(key, {}).setdefault(part, each)
             if not dates:
                 del written[key]
-        for key, value in changed.items():
-            stated, shared = self._stated.get(key, {}), _shared(content, key)
-            if not stated and key != REQUIREPASS:
-                written[key] = {Part.ABSENT: Dated([], version_of(content, key))}
-            for part, items in fingerprints(key, value).items():
-                if stated.get(part) == items != shared.get(part):
-                    written[key][part] = Dated(items, version_of(content, key))
+        return [key for key, value in changed.items() if self._load_saved(key, value)]
+
+    def _load_saved(self, key: Key, value: bytes | None) -> bool:
+        stated, shared = self._stated.get(key), _shared(self._content, key)
+        if stated is None:
+            edited: Fingerprints = {} if key == REQUIREPASS else {Part.ABSENT: []}
+        else:
+            found = fingerprints(key, value).items()
+            edited = {part: items for part, items in found if stated.get(part) == items != shared.get(part)}
+        if edited:
+            dates = self._file.written.setdefault(key, {})
+            dates |= {part: Dated(items, version_of(self._content, key)) for part, items in edited.items()}
+            self._file.loaded[key] = dict(dates)
+        return bool(edited)
 
     def follow(self, content: Content, node_id: str, in_force: Callable[[Key], bytes | None]) -> None:
         """Outdates what a new version replaces. `in_force` returns the node's values before that version."""

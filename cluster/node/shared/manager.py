@@ -25,6 +25,7 @@ from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.first_aid import FirstAid
 from starling.cluster.node.shared.libraries import SharedLibraries
 from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
+from starling.cluster.node.shared.own_values import with_local_login
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
 from starling.cluster.node.world import World
@@ -193,7 +194,7 @@ class SharedManager:
         self._server.users.member.set_secrets(self._content.get(*MEMBER_LOGIN).value or b"")
         self._track_aof()
         # A user whose tombstone was dropped for its age stays deleted.
-        self._apply(sorted(key for key in changed if key in entries or before[key].value is not None))
+        self._apply(sorted(key for key in changed if key in entries or before[key].value is not None), before)
         self._track_aof()
         if any(kind == Kind.LIBRARY for kind, _ in changed):
             codes = {key: entry.value for key, entry in entries.items() if key[0] == Kind.LIBRARY}
@@ -202,12 +203,14 @@ class SharedManager:
         self._log_conflicts()
         self._log_unstored()
 
-    def _apply(self, keys: list[Key]) -> None:
+    def _apply(self, keys: list[Key], before: dict[Key, Entry] | None = None) -> None:
         revoked = set()
         for key in keys:
             (kind, name), value = key, self._precedence.wanted(self._content, key)
             error = ""
             if kind == Kind.USER:
+                if value and before and key in before:
+                    value = with_local_login(value, self._current(key), before[key], self._content.get(*key))
                 if _logins(self._current(key)) - _logins(value):
                     revoked.add(as_text(name))
                 if value is None:
@@ -388,6 +391,10 @@ class SharedManager:
             password_rule(password)
         ]:
             changed[REQUIREPASS] = password
-        self._precedence.tracker.saved(kinds, changed)
+        for key in self._precedence.tracker.saved(kinds, changed):
+            if (value := changed[key]) is None:
+                self._precedence.own.pop(key, None)
+            else:
+                self._precedence.own[key] = value
         self._save()
         self._precedence.file.wait(_FINAL_SAVE_MS)

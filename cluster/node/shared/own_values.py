@@ -10,7 +10,7 @@ from enum import StrEnum
 from hashlib import sha256
 from typing import TypeAlias
 
-from starling.cluster.core.shared.content import Key, Kind
+from starling.cluster.core.shared.content import Entry, Key, Kind
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     REQUIREPASS,
@@ -56,6 +56,17 @@ def parts(key: Key, value: bytes | None) -> Parts:
 def user_of(found: Parts) -> bytes:
     """Reverses parts() for a user."""
     return with_credentials(b" ".join(found[Part.ENABLED] + found[Part.VALUE]), found[Part.PASSWORDS])
+
+
+def with_local_login(wanted: bytes, current: bytes | None, old: Entry, new: Entry) -> bytes:
+    """Keeps a user's `current` passwords and `off` through a shared change of only its permissions."""
+    if not (current and old.value and new.value):
+        return wanted
+    before, after = parts(DEFAULT_USER, old.value), parts(DEFAULT_USER, new.value)
+    if [part for part in after if after[part] != before[part]] != [Part.VALUE]:
+        return wanted
+    merged = parts(DEFAULT_USER, with_credentials(wanted, credentials(current)))
+    return user_of(merged | {Part.ENABLED: [b"off"]} if current.startswith(b"off ") else merged)
 
 
 def fingerprint(part: Part, item: bytes) -> str:

@@ -235,3 +235,16 @@ def test_an_old_template_does_not_undo_a_rotation_that_the_files_had():
         cluster.restart_with(host)
         assert not user(host, "app").enabled and not user(host, "app").selectors[0].permits("get")
     assert cluster.valid() == ["B"] * 3
+
+
+@pytest.mark.parametrize("saves", [False, True])
+def test_a_rotation_node_by_node_outlasts_a_shared_change_of_permissions(saves):
+    cluster = Configured(acl=[])
+    cluster.do("ACL SETUSER app on >A")
+    for host in cluster.hosts:
+        for request in ("ACL SETUSER app resetpass >B", "ACL SAVE")[: 1 + saves]:
+            cluster.do(request, host)
+    cluster.do("ACL SETUSER app +set")
+    cluster.run(3000)
+    assert cluster.valid("app") == ["B"] * 3
+    assert differences(cluster.replica).get("app") == ("overridden" if saves else "local")
