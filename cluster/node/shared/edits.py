@@ -90,6 +90,9 @@ class EditTracker:
                 file.loaded[key], file.written[key] = {Part.ABSENT: removal}, {Part.ABSENT: removal}
             elif was_loaded and Part.ABSENT not in was_loaded:
                 missing.append(key)
+                removal = removal or Dated([], version_of(self._content, key), is_certain=False)
+            if kind == Kind.USER and key != DEFAULT_USER and removal is not None and removal.version > 0:
+                file.written[key] = {Part.ABSENT: removal}  # ACL LOAD deletes the user.
         are_files_old = self._are_files_old()
         for key, found in stated.items():
             dates = {part: self._date_at_start(key, part, items) for part, items in found.items()}

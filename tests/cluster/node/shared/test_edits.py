@@ -248,3 +248,12 @@ def test_a_rotation_node_by_node_outlasts_a_shared_change_of_permissions(saves):
     cluster.run(3000)
     assert cluster.valid("app") == ["B"] * 3
     assert differences(cluster.replica).get("app") == ("overridden" if saves else "local")
+
+
+def test_acl_load_deletes_a_user_whose_line_was_removed_before_a_restart():
+    cluster = Configured(acl=["user app on >A"])
+    cluster.do("ACL SETUSER app +get")
+    cluster.edit("user app ", None, ACL)
+    cluster.roll("crash")
+    cluster.do("ACL LOAD")
+    assert cluster.valid("app") == [""] * 3
