@@ -26,6 +26,7 @@ from starling.cluster.node.world import World
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, shared_entry
 from starling.cluster.session.acl.users import UserError
 
+_CHECK_INTERVAL_MS: Final = 20
 _READ_WAIT_MS: Final = 250
 """A disk that hangs must not stop the event loop."""
 
@@ -53,6 +54,7 @@ class EditTracker:
         self.configuration: Configuration | None = None
         self._stated: dict[Key, Fingerprints] = {}
         self._is_reading = False
+        self._check_at_ms = 0
 
     def _date(self, key: Key, part: Part, items: list[str], last: Dated | None, *, is_seen: bool) -> Dated:
         """Dates a part that follows `last`. It `is_seen` if it is known to be later than the shared value."""
@@ -173,6 +175,15 @@ class EditTracker:
                 is_readable = False
         self._file.was_readable = is_readable
         return is_readable
+
+    def is_edited(self, key: Key) -> bool:
+        """Whether the files have a later value than the shared one. Many clients may ask at once."""
+        if self._world.now_ms() >= self._check_at_ms:
+            self.read_files()
+            self._check_at_ms = self._world.now_ms() + _CHECK_INTERVAL_MS
+        version, shared = version_of(self._content, key), _shared(self._content, key)
+        dates = self._file.written.get(key, {}).items()
+        return any(each.version == version and each.fingerprints != shared.get(part) for part, each in dates)
 
     def _has_read(self, _error: Exception | None) -> None:
         self._is_reading = False

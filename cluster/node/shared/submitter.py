@@ -169,12 +169,13 @@ class Submitter:
             return False
         if entry.version > change.since_version:
             return True
-        # Setting a value again resets the members that differ, and CLUSTER SHARED outdates unloaded edits.
+        # Setting a value again resets the members that differ, and outdates unloaded edits.
         return (
             session.origin.is_standalone
             and key[0] == Kind.DIRECTIVE
             and directive_value(self._server.options, key[1].decode()) == value
             and not is_listed(shared.content, entry.version)
+            and not self._precedence.tracker.is_edited(key)
         )
 
     def new_draft(self) -> Draft:

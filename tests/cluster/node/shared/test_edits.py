@@ -257,3 +257,12 @@ def test_acl_load_deletes_a_user_whose_line_was_removed_before_a_restart():
     cluster.roll("crash")
     cluster.do("ACL LOAD")
     assert cluster.valid("app") == [""] * 3
+
+
+def test_setting_a_value_again_replaces_an_edit_that_is_not_loaded_yet():
+    cluster = Configured()
+    cluster.do("CONFIG SET hz 12")
+    cluster.edit("hz ", "13")
+    cluster.do("CONFIG SET hz 12")
+    cluster.roll()
+    assert cluster.values("hz") == ["12"] * 3
