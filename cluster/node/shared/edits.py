@@ -258,6 +258,7 @@ class EditTracker:
         if content is before:
             return
         keys = {key for key, _ in before.entries.items() ^ content.entries.items()}
+        sets_password = REQUIREPASS in keys
         keys = {key for key in keys if key[0] in (Kind.DIRECTIVE, Kind.USER) and key != REQUIREPASS}
         if keys:
             self.read_files()
@@ -267,10 +268,14 @@ class EditTracker:
                 version, current = version_of(before, key), fingerprints(rival(key), in_force(rival(key)))
                 old = _shared(before, key) or current
                 is_own = was_adopted_from(content, key, version, node_id)
-                self._outdate(key, version, old, self._later_edits(key, old, current) if is_own else [])
+                exempt = self._later_edits(key, old, current) if is_own else []
+                if rival(key)[0] == Kind.USER and old == _shared(content, key) and not sets_password:
+                    # ACL SETUSER has altered nothing, and may have named only another part.
+                    exempt = self._later_edits(key, old, old)
+                self._outdate(key, version, old, exempt)
 
     def _later_edits(self, key: Key, old: Fingerprints, current: Fingerprints) -> list[Dated]:
-        """Returns the edits that may have followed the one which this node has listed."""
+        """Returns the edits that are not loaded yet, and those that have made `old` into `current`."""
         loaded, written = self._file.loaded.get(key, {}), self._file.written.get(key, {})
         unloaded = [each for part, each in written.items() if each != loaded.get(part)]
         return unloaded + [

@@ -266,3 +266,11 @@ def test_setting_a_value_again_replaces_an_edit_that_is_not_loaded_yet():
     cluster.do("CONFIG SET hz 12")
     cluster.roll()
     assert cluster.values("hz") == ["12"] * 3
+
+
+def test_a_setuser_that_changes_nothing_leaves_an_edit_for_acl_load():
+    cluster = Configured(acl=["user app on >A"])
+    cluster.edit("user app ", "on >B", ACL)
+    for request in ("SETUSER app on", "SETUSER app on", "LOAD"):
+        cluster.do(f"ACL {request}")
+    assert cluster.valid("app") == ["B"] * 3
