@@ -59,13 +59,14 @@ def former(content: Content, key: Key) -> list[str]:
     return (content.get(*_former_key(key)).value or b"").decode(errors="replace").split()
 
 
-def record_former(draft: Draft, key: Key, own: Iterable[Fingerprints]) -> None:
+def record_former(draft: Draft, key: Key, own: Iterable[Fingerprints], *, is_stated: bool) -> None:
     """Remembers what a change replaces: the shared value, and the author's `own` ones.
 
     A directive starts afresh once all members have an edit, so that their configuration can be rolled back.
+    A deletion frees the history, unless the entry `is_stated` in the author's configuration.
     """
     content, value, kept = draft.content, draft.written[key], []
-    if value is not None and not (ADOPTED in draft.written and key[0] == Kind.DIRECTIVE):
+    if (value is not None or is_stated) and not (ADOPTED in draft.written and key[0] == Kind.DIRECTIVE):
         entry, new = shared_entry(content, key), fingerprints(key, value)
         old = [*own] if entry is None else [fingerprints(key, entry.value), *own]
         replaced = [

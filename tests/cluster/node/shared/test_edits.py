@@ -274,3 +274,12 @@ def test_a_setuser_that_changes_nothing_leaves_an_edit_for_acl_load():
     for request in ("SETUSER app on", "SETUSER app on", "LOAD"):
         cluster.do(f"ACL {request}")
     assert cluster.valid("app") == ["B"] * 3
+
+
+def test_a_user_that_is_created_again_has_none_of_its_retired_passwords():
+    cluster = Configured(flags=["--user", "app", "on", ">A"])
+    for request in ("SETUSER app resetpass >B", "DELUSER app", "SETUSER app on >C"):
+        cluster.do(f"ACL {request}")
+    cluster.flags[-1] = ">B"
+    cluster.roll()
+    assert cluster.valid("app") == ["C"] * 3
