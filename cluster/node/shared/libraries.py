@@ -54,7 +54,9 @@ class SharedLibraries:
     def track_own(self) -> bool:
         """Makes FUNCTION writes last in a cluster that is managed by hand. Returns whether there were any."""
         is_tracked = self._wanted and not self._server.loading and not self._core.is_managed
-        keys = self._differing() if is_tracked else []
+        # A replica that is in sync differs only through its primary's writes.
+        is_in_sync = self._server.replication.primary is not None and self._server.replication.link_up
+        keys = [key for key in self._differing() if is_in_sync or key in self.local] if is_tracked else []
         self._own |= {key[1].hex(): self._core.shared.content.get(*key).version for key in keys}
         return bool(keys)
 
@@ -62,16 +64,12 @@ class SharedLibraries:
         server, core = self._server, self._core
         if server.replication.primary is not None or not core.acts_as_primary or not core.shared.is_current:
             return False
-        return (
-            core.is_managed
-            and (core.is_ok or not core.me.owned)
-            and not (
-                server.loading
-                or server.scripting.is_suspended
-                or server.paused(writes=True)
-                or server.slot_state.holds_writes
-                or server.slot_state.import_stage.name
-            )
+        return (core.is_ok or not core.me.owned) and not (
+            server.loading
+            or server.scripting.is_suspended
+            or server.paused(writes=True)
+            or server.slot_state.holds_writes
+            or server.slot_state.import_stage.name
         )
 
     def sync(self) -> None:

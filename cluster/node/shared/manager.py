@@ -347,6 +347,9 @@ class SharedManager:
 
     def keep_libraries(self, keys: Iterable[Key]) -> None:
         self._libraries.local.update(keys)
+        if self._libraries.track_own():
+            self._save()
+            self._precedence.file.wait(_FINAL_SAVE_MS)
 
     def take_own_users(self, loaded: Users, text: str) -> Plan:
         before = user_values(self._server.users)

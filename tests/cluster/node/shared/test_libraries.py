@@ -91,8 +91,9 @@ def test_libraries_change_while_shards_are_added_and_removed():
     assert not any(host.node.server.statistics.unexpected_errors for host in cluster.hosts)
 
 
-def test_a_library_that_is_deleted_without_the_autopilot_stays_deleted():
-    cluster = stable_cluster(3, appendonly="yes", appendfsync="always")
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+def test_a_library_that_is_deleted_without_the_autopilot_stays_deleted(appendonly):
+    cluster = stable_cluster(3, appendonly=appendonly, appendfsync="always")
     for name in ("kept", "gone"):
         assert cluster.hosts[0].call("CLUSTER", "SHARED", "FUNCTION", "LOAD", library(1, name, name))
     for host in cluster.hosts:
