@@ -26,3 +26,13 @@ def receive(state: State, source: Peer, message: LastWrite) -> None:
     is_cut_off = not state.link_up and (state.sync_failed or state.restored_ms is not None)
     if is_cut_off and source.node_id == state.me.primary_id and message.offset > state.offset:
         state.has_missed_writes = True
+
+
+def may_return(state: State) -> bool:
+    """Whether missed writes are worth waiting for. They are gone if the primary has returned blank."""
+    if not state.has_missed_writes or (primary := state.primary()) is None:
+        return False
+    return not any(
+        peer is not primary and peer.machine == primary.machine and not peer.seems_down()
+        for peer in state.members
+    )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+from starling.cluster.core.failover import missed_writes
 from starling.cluster.core.state import State
 
 
@@ -40,7 +41,7 @@ def data_obstacle(state: State) -> Obstacle | None:
     has_data = state.synced or (state.restored_ms is not None and not settings.write_acks)
     if state.syncing or (not has_data and (settings.write_acks or settings.replica_validity_factor)):
         return Obstacle.NO_DATA
-    if state.has_missed_writes and settings.replica_validity_factor:
+    if missed_writes.may_return(state) and settings.replica_validity_factor:
         return Obstacle.MISSED_WRITES
     # An in-sync replica has every acknowledged write at any age, and the voters know who is in sync.
     return Obstacle.DATA_TOO_OLD if is_too_old(state) and not settings.write_acks else None

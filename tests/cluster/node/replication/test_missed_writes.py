@@ -122,3 +122,12 @@ def test_an_operator_can_give_up_the_writes(kind, option):
     shard.until(lambda: obstacle(shard.replica), 3 * TIMEOUT_MS)
     assert shard.replica.call("CLUSTER", "FAILOVER", option) == b"OK"
     assert_fails_over(shard)
+
+
+def test_nobody_waits_for_a_primary_that_is_back_with_an_empty_disk():
+    shard = lock_out(Unsharded(**ASYNC))
+    write_and_crash(shard)
+    shard.until(lambda: obstacle(shard.replica) == "missed-writes", 3 * TIMEOUT_MS)
+    shard.primary.disk.contents.clear()
+    shard.primary.start()
+    assert_fails_over(shard)
