@@ -52,10 +52,13 @@ class JoinPasswords:
         return not (self._server.options.cluster_secret or self._server.options.tls_cluster)
 
     def _privileged(self) -> list[bytes]:
-        """Returns the hashes of the users that can copy all data anyway."""
+        """Returns the hashes of the users that can copy all data anyway, or else the next best."""
         users = self._server.users
         able = (user for user in (users.default, *users) if _may_run(user, "psync", "acl|setuser"))
-        return [each for user in able for each in user.passwords] or list(users.default.passwords)
+        groups = (able, [users.default], (user for user in users if user.enabled))
+        return next(
+            filter(None, ([each for user in group for each in user.passwords] for group in groups)), []
+        )
 
     def known(self) -> list[bytes]:
         hashes = (*password_hashes(self._server.options), *self._configured, *self._privileged())

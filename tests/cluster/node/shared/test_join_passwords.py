@@ -180,3 +180,10 @@ def test_a_primary_that_returns_blank_and_without_the_password_is_failed_over(is
     restart(primary, **login(""))
     assert joined(cluster, primary, after_ms=6000) == [False]
     assert [host.node.server.stored_count() for host in cluster.hosts if core_of(host).me.owned & 1] == [1]
+
+
+def test_a_cluster_without_an_administrator_asks_for_the_password_of_another_user():
+    cluster = unsharded()
+    for rules in ("app on >pw +@all -@admin", "default off"):
+        call(cluster, "", f"CLUSTER SHARED ACL SETUSER {rules}")
+    assert joined(cluster, add(cluster), add(cluster, "pw")) == [False, True]
