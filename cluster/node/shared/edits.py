@@ -16,6 +16,7 @@ from starling.cluster.node.shared.own_file import OUTDATED, Dated, OwnFile
 from starling.cluster.node.shared.own_values import (
     Fingerprints,
     Part,
+    fingerprint,
     fingerprints,
     rival,
     stated_directives,
@@ -27,6 +28,8 @@ from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, sh
 from starling.cluster.session.acl.users import UserError
 
 _CHECK_INTERVAL_MS: Final = 20
+_OVERWRITTEN_MAX: Final = 16
+_OFF: Final = [fingerprint(Part.ENABLED, b"off")]
 _READ_WAIT_MS: Final = 250
 """A disk that hangs must not stop the event loop."""
 
@@ -35,6 +38,10 @@ def version_of(content: Content, key: Key) -> int:
     """Returns the version of the shared entry that an own value rivals, or 0."""
     entry = shared_entry(content, rival(key))
     return 0 if entry is None else entry.version
+
+
+def _name(key: Key, part: Part) -> str:
+    return f"{key[0]} {key[1].hex()} {part}"
 
 
 def _shared(content: Content, key: Key) -> Fingerprints:
@@ -62,11 +69,11 @@ class EditTracker:
             return last
         version, shared = version_of(self._content, key), _shared(self._content, key)
         kept = set(items).intersection(last.fingerprints if last else ())
+        overwritten = self._file.overwritten.pop(_name(key, part), {})
         if items == shared.get(part) or not version:
             return Dated(items, version)
-        restored = self._file.overwritten.get(key, {}).pop(part, None)
-        if restored is not None and restored.fingerprints == items:
-            return restored  # Config management has undone a save.
+        if " ".join(items) in overwritten:  # Config management may have undone a save.
+            return Dated(items, overwritten[" ".join(items)])
         history = [each for each in former(self._content, rival(key)) if each.startswith(part)]
         if last is not None and last.version == version and last.is_certain:
             # The configuration had the last word. Of the passwords, only its own change can be rolled back.
@@ -194,9 +201,6 @@ class EditTracker:
             dates = written.setdefault(key, {})
             dates.pop(Part.ABSENT, None)
             for part, items in found.items():
-                if (key[0], part) == (Kind.USER, Part.VALUE) and part in dates and dates[part][0] != items:
-                    # Taking a saved permission out again must remain an edit.
-                    self._file.overwritten.get(key, {}).pop(part, None)
                 dates[part] = self._date(key, part, items, dates.get(part), is_seen=self._file.was_readable)
         # The dates of a missing line are kept, since the file may be only half written.
         for key in written.keys() - stated.keys() - {DEFAULT_USER}:
@@ -208,6 +212,11 @@ class EditTracker:
     def load_users(self, stated: Mapping[Key, Fingerprints]) -> None:
         """Takes the users of ACL LOAD, for which a removed line is an edit too."""
         file, self.configuration = self._file, None
+        for key, found in stated.items():
+            for part, last in file.written.get(key, {}).items():
+                # Taking back a saved permission or `on` must have its effect.
+                if (part == Part.VALUE or found.get(part) == _OFF) and found[part] != last.fingerprints:
+                    file.overwritten.pop(_name(key, part), None)
         self._see(stated)
         for key in [key for key in {**file.loaded, **file.written} if key[0] == Kind.USER]:
             dates = file.written.pop(key, {})
@@ -233,8 +242,12 @@ class EditTracker:
             old = before.get(key, {})
             dates |= {part: Dated(each.fingerprints) for part, each in dates.items() if each != old.get(part)}
             for part, each in old.items() if key in self._file.loaded else ():
-                if each != dates.get(part):
-                    overwritten.setdefault(key, {}).setdefault(part, each)
+                if each != dates.get(part) and part != Part.ABSENT:
+                    found = [
+                        *overwritten.get(_name(key, part), {}).items(),
+                        (" ".join(each[0]), each.version),
+                    ]
+                    overwritten[_name(key, part)] = dict(found[:1] + found[-_OVERWRITTEN_MAX:])
             if not dates:
                 del written[key]
         return [key for key, value in changed.items() if self._load_saved(key, value)]

@@ -55,8 +55,8 @@ class OwnFile:
         """What the node has loaded, at its start or by ACL LOAD."""
         self.written: Dates = {}
         """What it has last seen in its files."""
-        self.overwritten: Dates = {}
-        """What its files had before it saved them."""
+        self.overwritten: dict[str, dict[str, int]] = {}
+        """By key and part, the fingerprints and versions of what its files had before it saved them."""
         self.was_readable = False
         """Whether it could read its files when it last tried."""
         self.own_libraries: dict[str, int] = {}
@@ -82,7 +82,7 @@ class OwnFile:
             if not self.is_from_1_0:
                 self.was_readable, self.own_libraries = stored["readable"], dict(stored["libraries"])
                 self.loaded, self.written = _decode(stored["loaded"]), _decode(stored["written"])
-                self.overwritten = _decode(stored["overwritten"])
+                self.overwritten = {name: dict(each) for name, each in stored["overwritten"].items()}
             self._saved = data
 
     @property
@@ -115,7 +115,7 @@ class OwnFile:
             "libraries": self.own_libraries,
             "loaded": _encode(self.loaded),
             "written": _encode(self.written),
-            "overwritten": _encode(self.overwritten),
+            "overwritten": self.overwritten,
         }
         data, files = json.dumps(stored).encode(), self._world.files
 

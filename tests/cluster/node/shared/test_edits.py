@@ -283,3 +283,21 @@ def test_a_user_that_is_created_again_has_none_of_its_retired_passwords():
     cluster.flags[-1] = ">B"
     cluster.roll()
     assert cluster.valid("app") == ["C"] * 3
+
+
+def test_each_template_that_a_save_has_overwritten_is_recognized():
+    cluster = Configured(acl=["user app on >A +get", "user ops off"])
+    for password, in_template in ("BB", "CB"):
+        cluster.do(f"ACL SETUSER app resetpass >{password} -get")
+        for host in cluster.hosts:
+            cluster.do("ACL SAVE", host)
+        cluster.edit("user app ", f"on >{in_template} +get", ACL)
+        cluster.roll()
+        assert cluster.valid("app") == [password] * 3
+        assert not user(cluster.replica, "app").selectors[0].permits("get")
+    cluster.do("ACL SETUSER ops on +get")
+    cluster.do("ACL SAVE")
+    cluster.edit("user ops ", "off", ACL)
+    cluster.do("ACL LOAD")
+    assert not user(cluster.replica, "ops").enabled
+    assert not user(cluster.replica, "ops").selectors[0].permits("get")
