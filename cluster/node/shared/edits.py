@@ -11,7 +11,14 @@ from typing import Final
 
 from starling.cluster.core.shared.content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources, Configuration
-from starling.cluster.node.shared.history import ADOPTED, former, is_listed, replaced_key, was_adopted_from
+from starling.cluster.node.shared.history import (
+    ADOPTED,
+    former,
+    is_listed,
+    replaced_key,
+    untouched_parts,
+    was_adopted_from,
+)
 from starling.cluster.node.shared.own_file import OUTDATED, Dated, OwnFile
 from starling.cluster.node.shared.own_values import (
     Fingerprints,
@@ -271,7 +278,6 @@ class EditTracker:
         if content is before:
             return
         keys = {key for key, _ in before.entries.items() ^ content.entries.items()}
-        sets_password = REQUIREPASS in keys
         keys = {key for key in keys if key[0] in (Kind.DIRECTIVE, Kind.USER) and key != REQUIREPASS}
         if keys:
             self.read_files()
@@ -282,10 +288,7 @@ class EditTracker:
                 old = _shared(before, key) or current
                 is_own = was_adopted_from(content, key, version, node_id)
                 exempt = self._later_edits(key, old, current) if is_own else []
-                if rival(key)[0] == Kind.USER and old == _shared(content, key) and not sets_password:
-                    # ACL SETUSER has altered nothing, and may have named only another part.
-                    exempt = self._later_edits(key, old, old)
-                self._outdate(key, version, old, exempt)
+                self._outdate(key, version, untouched_parts(before, content, rival(key), old), exempt)
 
     def _later_edits(self, key: Key, old: Fingerprints, current: Fingerprints) -> list[Dated]:
         """Returns the edits that are not loaded yet, and those that have made `old` into `current`."""
@@ -297,8 +300,7 @@ class EditTracker:
             if [] != each.fingerprints == current.get(part) != old.get(part)
         ]
 
-    def _outdate(self, key: Key, old_version: int, old: Fingerprints, exempt: list[Dated]) -> None:
-        """A change replaces the parts that it alters. Setting the same value again replaces all."""
+    def _outdate(self, key: Key, old_version: int, untouched: set[Part], exempt: list[Dated]) -> None:
         version, new = version_of(self._content, key), _shared(self._content, key)
         for dates in (self._file.loaded.get(key, {}), self._file.written.get(key, {})):
             for part, each in dates.items():
@@ -306,7 +308,7 @@ class EditTracker:
                     continue
                 if part != Part.ABSENT and each.fingerprints == new.get(part):
                     dates[part] = Dated(each.fingerprints, version)
-                elif each in exempt or (part in new and old != new and old.get(part) == new[part]):
+                elif each in exempt or part in untouched:
                     dates[part] = each._replace(version=version)
                 else:
                     dates[part] = Dated(each.fingerprints)

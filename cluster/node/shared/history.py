@@ -6,13 +6,22 @@ from collections.abc import Iterable
 from typing import Final
 
 from starling.cluster.core.shared.content import Content, Key, Kind
-from starling.cluster.node.shared.own_values import Fingerprints, Part, fingerprints, rival, whole_fingerprint
+from starling.cluster.node.shared.own_values import (
+    Fingerprints,
+    Part,
+    fingerprints,
+    parts_set_by,
+    rival,
+    whole_fingerprint,
+)
 from starling.cluster.server.shared.draft import Draft
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, shared_entry
 
 EDITS_PREFIX: Final = b"edited "
 ADOPTED: Final[Key] = Kind.INTERNAL, b"adopted-by"
 """Has the id of the last member that shared an edit because all members had it."""
+_SET_AGAIN: Final = "="
+"""Precedes the parts that a change has set to their old values. Alone, it marks a history as kept."""
 _KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 16, Part.ENABLED: 2}
 
 
@@ -66,6 +75,7 @@ def record_former(draft: Draft, key: Key, own: Iterable[Fingerprints], *, is_sta
     A deletion frees the history, unless the entry `is_stated` in the author's configuration.
     """
     content, value, kept = draft.content, draft.written[key], []
+    set_again: set[Part] = set()
     if (value is not None or is_stated) and not (ADOPTED in draft.written and key[0] == Kind.DIRECTIVE):
         entry, new = shared_entry(content, key), fingerprints(key, value)
         old = [*own] if entry is None else [fingerprints(key, entry.value), *own]
@@ -75,5 +85,23 @@ def record_former(draft: Draft, key: Key, own: Iterable[Fingerprints], *, is_sta
         found = dict.fromkeys(replaced + former(content, key))
         for part, count in _KEPT.items():
             kept += [each for each in found if each.startswith(part)][:count]
-    if kept != former(content, key):
+        set_again = {part for rule in draft.rules.get(key, ()) for part in parts_set_by(rule)}
+        set_again = {part for part in set_again if old[0].get(part) == new.get(part)}
+        if set_again or (is_stated and key[0] == Kind.USER):
+            kept.append(_SET_AGAIN + "".join(sorted(set_again)))
+    if kept != former(content, key) or set_again:
         draft.written[_former_key(key)] = " ".join(kept).encode() or None
+
+
+def untouched_parts(before: Content, content: Content, key: Key, old: Fingerprints) -> set[Part]:
+    """Returns the parts of a user that its last change has neither altered nor set again.
+
+    There are none for a node that may have missed other changes since `before`.
+    """
+    entry, history = content.get(*key), content.get(*_former_key(key))
+    if key[0] != Kind.USER or not entry.value or entry.version != before.version + 1:
+        return set()
+    marks = former(content, key) if history.version == entry.version else []
+    set_again = "".join(each for each in marks if each.startswith(_SET_AGAIN))
+    new = fingerprints(key, entry.value)
+    return {part for part in new if new[part] == old.get(part) and part not in set_again}

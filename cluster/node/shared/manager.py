@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.shared.content import EMPTY, Entry, Key, Kind
+from starling.cluster.core.shared.content import EMPTY, Content, Entry, Key, Kind
 from starling.cluster.core.shared.io import SharedAnswered, SharedApplied, SharedEffect
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.config.changes import ConfigChanges
@@ -23,9 +23,10 @@ from starling.cluster.node.shared.admission import ClientAdmission
 from starling.cluster.node.shared.adoption import plan_adoption
 from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.first_aid import FirstAid
+from starling.cluster.node.shared.history import untouched_parts
 from starling.cluster.node.shared.libraries import SharedLibraries
 from starling.cluster.node.shared.newer_snapshot import NewerSnapshot
-from starling.cluster.node.shared.own_values import with_local_login
+from starling.cluster.node.shared.own_values import fingerprints, with_login_of
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
 from starling.cluster.node.world import World
@@ -185,7 +186,7 @@ class SharedManager:
             self._admission.end()
 
     def _take_content(self) -> None:
-        before, self._content = self._entries, self._core.shared.in_force
+        before, old, self._content = self._entries, self._content, self._core.shared.in_force
         self._reported = None
         entries = self._entries = shared_entries(self._content)
         changed = {key for key, _ in before.items() ^ entries.items()}
@@ -194,7 +195,7 @@ class SharedManager:
         self._server.users.member.set_secrets(self._content.get(*MEMBER_LOGIN).value or b"")
         self._track_aof()
         # A user whose tombstone was dropped for its age stays deleted.
-        self._apply(sorted(key for key in changed if key in entries or before[key].value is not None), before)
+        self._apply(sorted(key for key in changed if key in entries or before[key].value is not None), old)
         self._track_aof()
         if any(kind == Kind.LIBRARY for kind, _ in changed):
             codes = {key: entry.value for key, entry in entries.items() if key[0] == Kind.LIBRARY}
@@ -203,14 +204,15 @@ class SharedManager:
         self._log_conflicts()
         self._log_unstored()
 
-    def _apply(self, keys: list[Key], before: dict[Key, Entry] | None = None) -> None:
+    def _apply(self, keys: list[Key], before: Content = EMPTY) -> None:
         revoked = set()
         for key in keys:
             (kind, name), value = key, self._precedence.wanted(self._content, key)
             error = ""
             if kind == Kind.USER:
-                if value and before and key in before:
-                    value = with_local_login(value, self._current(key), before[key], self._content.get(*key))
+                if value and (old := before.get(*key).value) and (current := self._current(key)):
+                    kept = untouched_parts(before, self._content, key, fingerprints(key, old))
+                    value = with_login_of(value, current, kept)
                 if _logins(self._current(key)) - _logins(value):
                     revoked.add(as_text(name))
                 if value is None:

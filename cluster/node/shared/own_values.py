@@ -10,7 +10,7 @@ from enum import StrEnum
 from hashlib import sha256
 from typing import TypeAlias
 
-from starling.cluster.core.shared.content import Entry, Key, Kind
+from starling.cluster.core.shared.content import Key, Kind
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     REQUIREPASS,
@@ -58,15 +58,19 @@ def user_of(found: Parts) -> bytes:
     return with_credentials(b" ".join(found[Part.ENABLED] + found[Part.VALUE]), found[Part.PASSWORDS])
 
 
-def with_local_login(wanted: bytes, current: bytes | None, old: Entry, new: Entry) -> bytes:
-    """Keeps a user's `current` passwords and `off` through a shared change of only its permissions."""
-    if not (current and old.value and new.value):
-        return wanted
-    before, after = parts(DEFAULT_USER, old.value), parts(DEFAULT_USER, new.value)
-    if [part for part in after if after[part] != before[part]] != [Part.VALUE]:
-        return wanted
-    merged = parts(DEFAULT_USER, with_credentials(wanted, credentials(current)))
-    return user_of(merged | {Part.ENABLED: [b"off"]} if current.startswith(b"off ") else merged)
+def parts_set_by(rule: bytes) -> list[Part]:
+    rule = rule.lower()
+    if rule == b"reset":
+        return [Part.ENABLED, Part.PASSWORDS, Part.VALUE]
+    if rule in (b"nopass", b"resetpass") or rule.startswith((b">", b"<", b"#", b"!")):
+        return [Part.PASSWORDS]
+    return [Part.ENABLED if rule in (b"on", b"off") else Part.VALUE]
+
+
+def with_login_of(wanted: bytes, current: bytes, kept: set[Part]) -> bytes:
+    """Returns a user that has its `current` passwords and `on` or `off`, if those are `kept`."""
+    local = parts(DEFAULT_USER, current)
+    return user_of(parts(DEFAULT_USER, wanted) | {part: local[part] for part in kept - {Part.VALUE}})
 
 
 def fingerprint(part: Part, item: bytes) -> str:

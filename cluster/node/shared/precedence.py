@@ -180,4 +180,5 @@ class Precedence:
                 draft.written[replaced_key(each)] = whole
             found = (dates.get(each, {}) for dates in (self.file.written, self.file.loaded))
             own += [{part: one.fingerprints for part, one in dates.items()} for dates in found]
-        record_former(draft, key, own, is_stated=key in self.file.written and key in self.own)
+        is_configured = key == DEFAULT_USER or (key in self.file.written and key in self.own)
+        record_former(draft, key, own, is_stated=is_configured)

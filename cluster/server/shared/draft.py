@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Protocol, TypeAlias
@@ -38,6 +39,8 @@ class Draft:
     def __init__(self, content: Content, options: ServerOptions, users: Users, own: OwnValues) -> None:
         self.content = content
         self.written: dict[Key, bytes | None] = {}
+        self.rules: dict[Key, list[bytes]] = defaultdict(list)
+        """The rules by which the written users were changed."""
         self._options = options
         self._users = users
         self._own = own
@@ -68,6 +71,7 @@ class Draft:
         if "requirepass" in settings:
             rule = password_rule(self.directive("requirepass"))
             self.written[DEFAULT_USER] = with_credentials(self.default_user(), [rule])
+            self.rules[DEFAULT_USER].append(rule)
         return OK
 
     def unset_directives(self, names: Iterable[str]) -> Reply:
@@ -90,6 +94,7 @@ class Draft:
             trial.set(name, rules)
         except UserError as error:
             raise CommandError(f"ERR {error}".encode(errors="surrogateescape")) from error
+        self.rules[Kind.USER, name] += rules
         new = self.written[Kind.USER, name] = user_value(trial.get(name)) or b""
         if trial.define(name, new) or user_value(trial.get(name)) != new:
             raise CommandError(

@@ -301,3 +301,22 @@ def test_each_template_that_a_save_has_overwritten_is_recognized():
     cluster.do("ACL LOAD")
     assert not user(cluster.replica, "ops").enabled
     assert not user(cluster.replica, "ops").selectors[0].permits("get")
+
+
+@pytest.mark.parametrize("saves", [False, True])
+def test_setting_the_same_password_again_replaces_a_local_one(saves):
+    cluster = Configured(acl=[])
+    cluster.do("ACL SETUSER app on >A")
+    for rules in ("reset on >A +get", "reset on >A +get", "resetpass >A +set"):
+        for request in ("ACL SETUSER app >C", "ACL SAVE")[: 1 + saves]:
+            cluster.do(request, cluster.replica)
+        cluster.do(f"ACL SETUSER app {rules}")
+        assert cluster.valid("app") == ["A"] * 3
+
+
+def test_blank_nodes_take_an_edit_after_a_change_that_replaced_nothing():
+    cluster, write = with_password("variable")
+    cluster.do("CONFIG SET requirepass A")
+    write("B")
+    cluster.roll("blank")
+    assert cluster.valid() == ["B"] * 3
