@@ -21,9 +21,13 @@ def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draf
     """Shares the edits that all other live members list too, and lists the rest and the `local` changes."""
     content = draft.content
     remaining = [b"local@%d" % content.get(*key).version for key in sorted(local)]
-    edits = precedence.edits(content)
-    peers = [peer for peer in (core.members if edits else ()) if not peer.failed]
+    edits, undated = precedence.edits(content), precedence.undated(content)
+    peers = [peer for peer in (core.members if edits or undated else ()) if not peer.failed]
     lists = [set(listed_edits(content, peer.node_id)) for peer in peers]
+    for key, own in undated.items():
+        # Another member has seen that this value is an edit.
+        if any(edit_token(key, own, version_of(content, key)) in each for each in lists):
+            edits[key] = own
     for key in sorted(edits, reverse=True):  # Users come first, because requirepass changes one.
         token = edit_token(key, edits[key], version_of(content, key))
         name, value = as_text(key[1]), edits[key]

@@ -91,7 +91,7 @@ class EditTracker:
         retired = (kept | replaced).intersection(items).difference(shared.get(part, ()))
         is_old = retired.issuperset(items) or replaced.issuperset(set(items) - kept or items)
         if (items and is_old) or (Part.ABSENT in shared and not is_seen):
-            return Dated(items)
+            return Dated(items, is_certain=is_seen)
         return Dated(items, version, retired=tuple(sorted(retired)))
 
     # At the start
@@ -160,15 +160,15 @@ class EditTracker:
         self.has_history, content = True, self._content
         for key, dates in self._file.loaded.items():
             is_replaced = content.get(*replaced_key(key)).value == whole_fingerprint(key, own).encode()
-            if is_replaced or not version_of(content, key):
+            if not version_of(content, key):
                 continue
             for part, each in dates.items():
-                if part != Part.PASSWORDS or former(content, rival(key)):
+                dated = each
+                if not is_replaced and (part != Part.PASSWORDS or former(content, rival(key))):
                     dated = self._date(key, part, each.fingerprints, None, is_seen=False)
-                    is_shared = each.fingerprints == _shared(content, key).get(part)
-                    dates[part] = dated._replace(is_certain=is_shared)
-                    if self._file.written.get(key, {}).get(part) == each:
-                        self._file.written[key][part] = dates[part]
+                dates[part] = dated._replace(is_certain=each.fingerprints == _shared(content, key).get(part))
+                if self._file.written.get(key, {}).get(part) == each:
+                    self._file.written[key][part] = dates[part]
 
     # While the node runs
 

@@ -145,6 +145,18 @@ class Precedence:
             found[REQUIREPASS] = self.own[REQUIREPASS]
         return found
 
+    def undated(self, content: Content) -> dict[Key, bytes]:
+        """Returns the values that would be edits, if the node had been able to date them."""
+        found = {}
+        for key, dates in self.file.loaded.items():
+            unsure = [part for part, each in dates.items() if not each.is_certain]
+            if unsure and (own := self.own.get(key)) is not None and version_of(content, key):
+                if key[0] == Kind.USER:
+                    merged = parts(key, self._merged(content, key, only_certain=False) or own)
+                    own = user_of(merged | {part: parts(key, own)[part] for part in unsure})
+                found[key] = own
+        return found
+
     def loaded_users(self, content: Content, before: dict[Key, bytes]) -> dict[Key, bytes | None]:
         """Returns what ACL LOAD changes for the whole cluster, if this node had the users `before`."""
         found = {}

@@ -320,3 +320,15 @@ def test_blank_nodes_take_an_edit_after_a_change_that_replaced_nothing():
     write("B")
     cluster.roll("blank")
     assert cluster.valid() == ["B"] * 3
+
+
+@pytest.mark.parametrize("source", ["line", "user"])
+def test_nodes_that_cannot_date_an_edit_follow_one_that_can(source):
+    cluster, write = with_password(source)
+    cluster.rotate("B")
+    cluster.rotate("C")
+    write("B")
+    for host, how in zip(cluster.hosts, ("blank", "crash", "clean"), strict=True):
+        cluster.stop(host, how)
+        cluster.restart_with(host)
+    cluster.until(lambda: cluster.valid() == ["B"] * 3, 10_000)

@@ -135,4 +135,5 @@ def test_a_torn_record_of_own_values_is_written_again(cluster, damage):
     cluster.restart_with(*cluster.hosts)
     cluster.run(3000)
     assert cluster.values("maxmemory") == [GB[2]] * 3
-    assert [host.disk.contents["nodes.conf.own"] for host in cluster.hosts] == whole
+    cluster.restart_with(cluster.replica, maxmemory="3gb")
+    assert differences(cluster.replica) == {"maxmemory": "edited"}
