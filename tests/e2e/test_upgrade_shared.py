@@ -101,3 +101,13 @@ def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(tmp_p
         cluster.replace(cluster.ports[1], upgrade=True)
         check()
         assert {config(cluster.client(port), "maxmemory-samples") for port in cluster.ports} == {"4"}
+
+        # After a downgrade, 1.0 must not take the values of a rewrite for edits.
+        port = cluster.ports[1]
+        for password in ("retired", "current"):
+            cluster.client(port).call("CONFIG", "REWRITE")
+            cluster.client(port).call(
+                "CLUSTER", "SHARED", "ACL", "SETUSER", "added", "resetpass", f">{password}"
+            )
+        cluster.replace(port, upgrade=False)
+        check()

@@ -396,10 +396,6 @@ class SharedManager:
             password_rule(password)
         ]:
             changed[REQUIREPASS] = password
-        for key in self._precedence.tracker.saved(kinds, changed):
-            if (value := changed[key]) is None:
-                self._precedence.own.pop(key, None)
-            else:
-                self._precedence.own[key] = value
+        self._precedence.saved(kinds, changed, self._server.users)
         self._save()
         self._precedence.file.wait(_FINAL_SAVE_MS)

@@ -52,6 +52,8 @@ class Precedence:
         self.file = OwnFile(world, log, f"{options.cluster_config_file}.own")
         self.tracker = EditTracker(world, self.file, sources, content)
         self.own = directive_values(options)
+        self._saved: dict[Key, str] = {}
+        """The whole fingerprints of what the node has written to its files."""
         stated = stated_directives(options if sources is None else sources.started)
         self._log_missing(content, self.tracker.start(Kind.DIRECTIVE, stated, self.own))
 
@@ -85,13 +87,25 @@ class Precedence:
 
     def save(self, content: Content, done: Callable[[Exception | None], None]) -> None:
         edits = self.edits(content)
-        self.file.whole = {
+        self.file.whole = dict.fromkeys(self._saved.values(), (0, False)) | {
             whole_fingerprint(key, self.own): (version_of(content, key), True)
             if key in edits and self.wanted(content, key) == self.own.get(key)
             else (0, False)
             for key in self.file.loaded
         }
         self.file.save(done)
+
+    def saved(self, kinds: list[Kind], changed: dict[Key, bytes | None], users: Users) -> None:
+        """Called when the node has written its files. Its `changed` values become edits."""
+        for key in self.tracker.saved(kinds, changed):
+            if (value := changed[key]) is None:
+                self.own.pop(key, None)
+            else:
+                self.own[key] = value
+        found = self.tracker.configuration
+        values = directive_values(self._options if found is None else found.options) | user_values(users)
+        self._saved = {key: each for key, each in self._saved.items() if key[0] not in kinds}
+        self._saved |= {key: whole_fingerprint(key, values) for key in values if key[0] in kinds}
 
     def _later(self, content: Content, key: Key, *, only_certain: bool) -> dict[Part, Dated]:
         """Returns the loaded parts that were written after the shared value."""
