@@ -117,7 +117,12 @@ class EditTracker:
             file.loaded[key], file.written[key] = dates, dict(dates)
         if kind == Kind.USER:
             file.was_readable = self._sources is not None
+            self._note_version()
         return missing
+
+    def _note_version(self) -> None:
+        versions = (each.version for key, each in self._content.entries.items() if key[0] == Kind.DIRECTIVE)
+        self._file.version = max(versions, default=0)
 
     def _is_in_files(self, key: Key) -> bool:
         name = "user" if key[0] == Kind.USER else key[1].decode()
@@ -131,7 +136,8 @@ class EditTracker:
         for known in (written, loaded):
             if known is not None and known.fingerprints == items:
                 return known
-        is_seen = self._file.was_readable and self._is_in_files(key) and part != Part.PASSWORDS
+        is_seen = self._file.was_readable and self._is_in_files(key) and rival(key)[0] != Kind.USER
+        is_seen &= version_of(self._content, key) <= self._file.version
         return self._date(key, part, items, written, is_seen=is_seen)
 
     def _are_files_old(self) -> bool:
@@ -282,6 +288,7 @@ class EditTracker:
         if keys:
             self.read_files()
         self._content = content
+        self._note_version()
         for key in keys | {REQUIREPASS} if DEFAULT_USER in keys else keys:
             if key in self._file.loaded or key in self._file.written:
                 version, current = version_of(before, key), fingerprints(rival(key), in_force(rival(key)))

@@ -59,6 +59,8 @@ class OwnFile:
         """By key and part, the fingerprints and versions of what its files had before it saved them."""
         self.was_readable = False
         """Whether it could read its files when it last tried."""
+        self.version = 0
+        """That of the last change of a directive. It falls behind while the file cannot be written."""
         self.own_libraries: dict[str, int] = {}
         """The shared libraries that were changed without the autopilot, with their versions."""
         self.outdated_aof: int | None = None
@@ -80,6 +82,7 @@ class OwnFile:
             self.whole = {name: (int(each[0]), each[1]) for name, each in stored["values"].items()}
             self.is_from_1_0 = "loaded" not in stored
             if not self.is_from_1_0:
+                self.version = int(stored["version"])
                 self.was_readable, self.own_libraries = stored["readable"], dict(stored["libraries"])
                 self.loaded, self.written = _decode(stored["loaded"]), _decode(stored["written"])
                 self.overwritten = {name: dict(each) for name, each in stored["overwritten"].items()}
@@ -111,6 +114,7 @@ class OwnFile:
             "outdated-aof": self.outdated_aof,
             "names": [],  # Release 1.0 requires the key.
             "values": self.whole,
+            "version": self.version,
             "readable": self.was_readable,
             "libraries": self.own_libraries,
             "loaded": _encode(self.loaded),

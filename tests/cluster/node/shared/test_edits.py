@@ -332,3 +332,17 @@ def test_nodes_that_cannot_date_an_edit_follow_one_that_can(source):
         cluster.stop(host, how)
         cluster.restart_with(host)
     cluster.until(lambda: cluster.valid() == ["B"] * 3, 10_000)
+
+
+def test_a_record_that_could_not_be_written_makes_no_saved_value_an_edit():
+    cluster = Configured()
+    cluster.do("CONFIG SET hz 12")
+    cluster.do("ACL SETUSER app on +get")
+    host = cluster.replica
+    record = bytes(host.disk.contents["nodes.conf.own"])
+    cluster.do("CONFIG REWRITE", host)
+    cluster.do("CONFIG SET hz 13")
+    cluster.do("ACL SETUSER app off")
+    host.disk.contents["nodes.conf.own"] = record
+    cluster.restart_with(host)
+    assert (host.node.options.hz, user(host, "app").enabled) == (13, False)
