@@ -23,7 +23,7 @@ def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draf
     remaining = [b"local@%d" % content.get(*key).version for key in sorted(local)]
     edits, undated = precedence.edits(content), precedence.undated(content)
     peers = [peer for peer in (core.members if edits or undated else ()) if not peer.failed]
-    lists = [set(listed_edits(content, peer.node_id)) for peer in peers]
+    lists = [listed_edits(content, peer.node_id) for peer in peers]
     for key, own in undated.items():
         # Another member has seen that this value is an edit.
         if any(edit_token(key, own, version_of(content, key)) in each for each in lists):

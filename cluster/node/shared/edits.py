@@ -187,8 +187,9 @@ class EditTracker:
             self._world.in_background(lambda: found.append(sources.read()), self._has_read)(_READ_WAIT_MS)
         is_readable = bool(found)
         if is_readable and found[0] is not last:
+            options, acl_text = found[0]
             try:
-                self._stated = stated_directives(found[0].options) | stated_users(*found[0])
+                self._stated = {**stated_directives(options), **stated_users(options.user, acl_text)}
                 self.configuration = found[0]
                 self._see(self._stated)
             except UserError:
@@ -209,7 +210,7 @@ class EditTracker:
         self._is_reading = False
 
     def _see(self, stated: Mapping[Key, Fingerprints]) -> None:
-        written = self._file.written
+        written, self._file.has_new_dates = self._file.written, True
         for key, found in stated.items():
             dates = written.setdefault(key, {})
             dates.pop(Part.ABSENT, None)
@@ -313,6 +314,7 @@ class EditTracker:
             for part, each in dates.items():
                 if each.version != old_version:
                     continue
+                self._file.has_new_dates = True
                 if part != Part.ABSENT and each.fingerprints == new.get(part):
                     dates[part] = Dated(each.fingerprints, version)
                 elif each in exempt or part in untouched:

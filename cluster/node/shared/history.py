@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Final
 
 from starling.cluster.core.shared.content import Content, Key, Kind
@@ -29,8 +30,13 @@ def edits_key(node_id: str) -> Key:
     return Kind.INTERNAL, EDITS_PREFIX + node_id.encode()
 
 
-def listed_edits(content: Content, node_id: str) -> list[bytes]:
-    return (content.get(*edits_key(node_id)).value or b"").split()
+def listed_edits(content: Content, node_id: str) -> frozenset[bytes]:
+    return _tokens(content.get(*edits_key(node_id)).value or b"")
+
+
+@lru_cache(maxsize=1)
+def _tokens(listed: bytes) -> frozenset[bytes]:
+    return frozenset(listed.split())
 
 
 def edit_token(key: Key, value: bytes | None, version: int) -> bytes:

@@ -67,6 +67,9 @@ class OwnFile:
         """The sequence number of the AOF's base file when the AOF was last seen switched off."""
         self.whole: dict[str, tuple[int, bool]] = {}
         """Release 1.0's dates of whole values, with 0 for OUTDATED. They are kept up for a downgrade."""
+        self.has_new_dates = True
+        """Whether the dates must be encoded again, which takes long for thousands of users."""
+        self._dates = ""
         self.is_from_1_0 = False
         self._saved = b""
         self._wait: Callable[[int | None], None] | None = None
@@ -110,18 +113,18 @@ class OwnFile:
         """Writes the file in the background and calls `done`, unless it is up to date or being written."""
         if self.is_saving:
             return
+        if self.has_new_dates:
+            dates = {"loaded": _encode(self.loaded), "written": _encode(self.written)}
+            self._dates = json.dumps({**dates, "overwritten": self.overwritten, "values": self.whole})
+            self.has_new_dates = False
         stored = {
             "outdated-aof": self.outdated_aof,
             "names": [],  # Release 1.0 requires the key.
-            "values": self.whole,
             "version": self.version,
             "readable": self.was_readable,
             "libraries": self.own_libraries,
-            "loaded": _encode(self.loaded),
-            "written": _encode(self.written),
-            "overwritten": self.overwritten,
         }
-        data, files = json.dumps(stored).encode(), self._world.files
+        data, files = f"{json.dumps(stored)[:-1]}, {self._dates[1:]}".encode(), self._world.files
 
         def written(error: Exception | None) -> None:
             self._wait = None

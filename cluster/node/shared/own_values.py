@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import StrEnum
+from functools import lru_cache
 from hashlib import sha256
 from typing import TypeAlias
 
@@ -49,8 +50,9 @@ def parts(key: Key, value: bytes | None) -> Parts:
         return {Part.PASSWORDS: [password_rule(value)]}
     if key[0] != Kind.USER:
         return {Part.VALUE: [value]}
-    enabled, _, permissions = with_credentials(value, []).partition(b" ")
-    return {Part.ENABLED: [enabled], Part.PASSWORDS: credentials(value), Part.VALUE: [permissions]}
+    passwords = credentials(value)
+    enabled, *permissions = [rule for rule in value.split(b" ") if rule not in passwords]
+    return {Part.ENABLED: [enabled], Part.PASSWORDS: passwords, Part.VALUE: [b" ".join(permissions)]}
 
 
 def user_of(found: Parts) -> bytes:
@@ -106,14 +108,15 @@ def stated_directives(options: ServerOptions) -> dict[Key, Fingerprints]:
     }
 
 
-def stated_users(options: ServerOptions, acl_text: str) -> dict[Key, Fingerprints]:
+@lru_cache(maxsize=1)
+def stated_users(directives: tuple[tuple[str, ...], ...], acl_text: str) -> Mapping[Key, Fingerprints]:
     """Returns the users as their lines define them, without the effect of any directive. Raises UserError."""
-    users = Users().parse(acl_text, options.aclfile)
-    users.load(options.user)
+    users = Users().parse(acl_text, "")
+    users.load(directives)
     found = {key: fingerprints(key, value) for key, value in user_values(users).items()}
     lines = [
         *(line.split()[:2] for line in acl_text.split("\n")),
-        *(["user", each[0]] for each in options.user),
+        *(["user", each[0]] for each in directives),
     ]
     if ["user", "default"] not in lines:
         del found[DEFAULT_USER]

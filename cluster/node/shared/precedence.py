@@ -59,7 +59,7 @@ class Precedence:
 
     def take_users(self, content: Content, users: Users, acl_text: str) -> None:
         """Takes the node's own users, at startup and after ACL LOAD."""
-        is_start, stated = DEFAULT_USER not in self.own, stated_users(self._options, acl_text)
+        is_start, stated = DEFAULT_USER not in self.own, stated_users(self._options.user, acl_text)
         for key in [key for key in self.own if key[0] == Kind.USER]:
             del self.own[key]
         self.own |= user_values(users)
@@ -86,6 +86,11 @@ class Precedence:
         return is_written or credentials(self.own[DEFAULT_USER]) != [b"nopass"]
 
     def save(self, content: Content, done: Callable[[Exception | None], None]) -> None:
+        if self.file.has_new_dates and not self.file.is_saving:
+            self._date_whole_values(content)
+        self.file.save(done)
+
+    def _date_whole_values(self, content: Content) -> None:
         edits = self.edits(content)
         self.file.whole = dict.fromkeys(self._saved.values(), (0, False)) | {
             whole_fingerprint(key, self.own): (version_of(content, key), True)
@@ -93,7 +98,6 @@ class Precedence:
             else (0, False)
             for key in self.file.loaded
         }
-        self.file.save(done)
 
     def saved(self, kinds: list[Kind], changed: dict[Key, bytes | None], users: Users) -> None:
         """Called when the node has written its files. Its `changed` values become edits."""
@@ -102,7 +106,7 @@ class Precedence:
                 self.own.pop(key, None)
             else:
                 self.own[key] = value
-        found = self.tracker.configuration
+        found, self.file.has_new_dates = self.tracker.configuration, True
         values = directive_values(self._options if found is None else found.options) | user_values(users)
         self._saved = {key: each for key, each in self._saved.items() if key[0] not in kinds}
         self._saved |= {key: whole_fingerprint(key, values) for key in values if key[0] in kinds}
@@ -129,7 +133,10 @@ class Precedence:
         merged = parts(key, entry.value or own)
         for part, items in parts(key, own).items():
             # An external password stands in for `nopass`, and is not part of that edit.
-            if part in later and (part != Part.PASSWORDS or fingerprints(key, own)[part] == later[part][0]):
+            if part in later and (
+                (key, part) != (DEFAULT_USER, Part.PASSWORDS)
+                or fingerprints(key, own)[part] == later[part][0]
+            ):
                 merged[part] = [each for each in items if fingerprint(part, each) not in later[part].retired]
         return user_of(merged)
 
@@ -189,9 +196,11 @@ class Precedence:
             if entry is None or entry.value == self.own.get(key):
                 continue
             if key != REQUIREPASS:
-                own, shared = fingerprints(key, self.own.get(key)), fingerprints(key, entry.value)
                 wins = self._merged(content, key, only_certain=True) != entry.value
-                if wins or any(own.get(part) != shared.get(part) for part in dates.keys() - {Part.ABSENT}):
+                own = self.own.get(key)
+                if own and key == DEFAULT_USER and Part.PASSWORDS not in dates:
+                    own = with_credentials(own, credentials(entry.value))
+                if wins or (Part.ABSENT not in dates and own != entry.value):
                     yield key, wins
             elif Part.PASSWORDS in dates and password_rule(self.own[key]) not in credentials(entry.value):
                 yield key, Part.PASSWORDS in self._later(content, key, only_certain=True)
