@@ -36,6 +36,7 @@ from starling.cluster.session.acl.users import UserError
 
 _CHECK_INTERVAL_MS: Final = 20
 _OVERWRITTEN_MAX: Final = 16
+_OVERWRITTEN_PARTS_MAX: Final = 10_000
 _OFF: Final = [fingerprint(Part.ENABLED, b"off")]
 _READ_WAIT_MS: Final = 250
 """A disk that hangs must not stop the event loop."""
@@ -79,8 +80,11 @@ class EditTracker:
         overwritten = self._file.overwritten.pop(_name(key, part), {})
         if items == shared.get(part) or not version:
             return Dated(items, version)
-        if " ".join(items) in overwritten:  # Config management may have undone a save.
-            return Dated(items, overwritten[" ".join(items)])
+        if overwritten.get(" ".join(items), version) != version:
+            # Config management may have undone a save. Not even ACL LOAD lets that restore a login.
+            adds_login = part != Part.VALUE and items != _OFF and not set(items) <= set(shared.get(part, ()))
+            is_loadable = is_seen and key[0] == Kind.USER and not adds_login
+            return Dated(items, version, needs_acl_load=True) if is_loadable else Dated(items)
         history = [each for each in former(self._content, rival(key)) if each.startswith(part)]
         if last is not None and last.version == version and last.is_certain:
             # The configuration had the last word. Of the passwords, only its own change can be rolled back.
@@ -226,16 +230,15 @@ class EditTracker:
     def load_users(self, stated: Mapping[Key, Fingerprints]) -> None:
         """Takes the users of ACL LOAD, for which a removed line is an edit too."""
         file, self.configuration = self._file, None
-        for key, found in stated.items():
-            for part, last in file.written.get(key, {}).items():
-                # Taking back a saved permission or `on` must have its effect.
-                if (part == Part.VALUE or found.get(part) == _OFF) and found[part] != last.fingerprints:
-                    file.overwritten.pop(_name(key, part), None)
         self._see(stated)
         for key in [key for key in {**file.loaded, **file.written} if key[0] == Kind.USER]:
             dates = file.written.pop(key, {})
             file.loaded.pop(key, None)
-            dates = {part: dates[part] for part in stated.get(key, [Part.ABSENT]) if part in dates}
+            dates = {
+                part: dates[part]._replace(needs_acl_load=False)
+                for part in stated.get(key, [Part.ABSENT])
+                if part in dates
+            }
             if (removal := dates.pop(Part.ABSENT, None)) and removal.version == version_of(
                 self._content, key
             ):
@@ -255,11 +258,12 @@ class EditTracker:
             dates = written[key] = written[key] if key in self._stated or key[0] not in kinds else {}
             old = before.get(key, {})
             dates |= {part: Dated(each.fingerprints) for part, each in dates.items() if each != old.get(part)}
-            for part, each in old.items() if key in self._file.loaded else ():
+            has_room = key in self._file.loaded or len(overwritten) < _OVERWRITTEN_PARTS_MAX
+            for part, each in old.items() if has_room else ():
                 if each != dates.get(part) and part != Part.ABSENT:
                     found = [
                         *overwritten.get(_name(key, part), {}).items(),
-                        (" ".join(each[0]), each.version),
+                        (" ".join(each.fingerprints), OUTDATED if each.needs_acl_load else each.version),
                     ]
                     overwritten[_name(key, part)] = dict(found[:1] + found[-_OVERWRITTEN_MAX:])
             if not dates:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple, TypeAlias
 
@@ -19,13 +19,14 @@ class Dated(NamedTuple):
     """A part of an own value, which was written after this `version` of the shared entry.
 
     Unless that `is_certain`, the part applies only once all members have it. `retired` are those of its
-    passwords that are older than the edit.
+    passwords that are older than the edit. A restart does not apply a part that `needs_acl_load`.
     """
 
     fingerprints: list[str]
     version: int = OUTDATED
     is_certain: bool = True
-    retired: tuple[str, ...] = ()
+    retired: Sequence[str] = ()
+    needs_acl_load: bool = False
 
 
 Dates: TypeAlias = dict[Key, dict[Part, Dated]]
@@ -38,8 +39,8 @@ def _encode(dates: Dates) -> list[Any]:
 def _decode(stored: list[Any]) -> Dates:
     return {
         (int(kind), bytes.fromhex(name)): {
-            Part(part): Dated([*items], int(version), is_certain, (*retired,))
-            for part, (items, version, is_certain, retired) in found.items()
+            Part(part): Dated([*items], int(version), *more)
+            for part, (items, version, *more) in found.items()
         }
         for kind, name, found in stored
     }

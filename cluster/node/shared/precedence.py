@@ -117,7 +117,7 @@ class Precedence:
         return {
             part: each
             for part, each in dates
-            if each.version == version and (each.is_certain or not only_certain)
+            if each.version == version and not each.needs_acl_load and (each.is_certain or not only_certain)
         }
 
     def _merged(self, content: Content, key: Key, *, only_certain: bool) -> bytes | None:

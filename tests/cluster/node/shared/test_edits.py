@@ -346,3 +346,15 @@ def test_a_record_that_could_not_be_written_makes_no_saved_value_an_edit():
     host.disk.contents["nodes.conf.own"] = record
     cluster.restart_with(host)
     assert (host.node.options.hz, user(host, "app").enabled) == (13, False)
+
+
+def test_acl_load_takes_back_a_saved_login_but_restores_none():
+    cluster = Configured(acl=["user app on >A", "user ops off >A"])
+    cluster.edit("user late ", "on >A", ACL)
+    template = cluster.primary.disk.contents[ACL]
+    for request in ("SETUSER app >B", "SETUSER ops on", "SETUSER late on >A", "DELUSER late", "SAVE"):
+        cluster.do(f"ACL {request}")
+    cluster.primary.disk.contents[ACL] = template
+    cluster.do("CONFIG SET hz 12")
+    cluster.do("ACL LOAD")
+    assert [cluster.valid(name) for name in ("app", "ops", "late")] == [["A"] * 3, [""] * 3, [""] * 3]
