@@ -12,7 +12,6 @@ from typing import Final
 from starling.cluster.core.shared.content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources, Configuration
 from starling.cluster.node.shared.history import (
-    ADOPTED,
     former,
     is_listed,
     replaced_key,
@@ -85,18 +84,16 @@ class EditTracker:
             adds_login = part != Part.VALUE and items != _OFF and not set(items) <= set(shared.get(part, ()))
             is_loadable = is_seen and key[0] == Kind.USER and not adds_login
             return Dated(items, version, needs_acl_load=True) if is_loadable else Dated(items)
-        history = [each for each in former(self._content, rival(key)) if each.startswith(part)]
         if last is not None and last.version == version and last.is_certain:
-            # The configuration had the last word. Of the passwords, only its own change can be rolled back.
-            kept, is_adopted = set(last.retired), self._content.get(*ADOPTED).version == version
-            history = history[is_adopted:] if part == Part.PASSWORDS else []
-            history = [each for each in history if each not in shared.get(part, ())]
-        replaced = set() if is_seen else set(history)
+            # The configuration had the last word. Of a user, only its own change can be rolled back.
+            kept = set(last.retired)
+            is_seen |= rival(key)[0] != Kind.USER or set(items) <= {*last.replaces, *shared.get(part, ())}
+        replaced = set() if is_seen else set(former(self._content, rival(key)))
         retired = (kept | replaced).intersection(items).difference(shared.get(part, ()))
         is_old = retired.issuperset(items) or replaced.issuperset(set(items) - kept or items)
         if (items and is_old) or (Part.ABSENT in shared and not is_seen):
             return Dated(items, is_certain=is_seen)
-        return Dated(items, version, retired=tuple(sorted(retired)))
+        return Dated(items, version, retired=sorted(retired), replaces=shared.get(part, ()))
 
     # At the start
 
@@ -320,7 +317,7 @@ class EditTracker:
                     continue
                 self._file.has_new_dates = True
                 if part != Part.ABSENT and each.fingerprints == new.get(part):
-                    dates[part] = Dated(each.fingerprints, version)
+                    dates[part] = Dated(each.fingerprints, version, replaces=each.replaces)
                 elif each in exempt or part in untouched:
                     dates[part] = each._replace(version=version)
                 else:

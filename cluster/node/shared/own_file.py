@@ -27,6 +27,8 @@ class Dated(NamedTuple):
     is_certain: bool = True
     retired: Sequence[str] = ()
     needs_acl_load: bool = False
+    replaces: Sequence[str] = ()
+    """The shared part before the edit, to which the configuration can be rolled back."""
 
 
 Dates: TypeAlias = dict[Key, dict[Part, Dated]]

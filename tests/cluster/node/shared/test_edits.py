@@ -358,3 +358,17 @@ def test_acl_load_takes_back_a_saved_login_but_restores_none():
     cluster.do("CONFIG SET hz 12")
     cluster.do("ACL LOAD")
     assert [cluster.valid(name) for name in ("app", "ops", "late")] == [["A"] * 3, [""] * 3, [""] * 3]
+
+
+def test_an_old_template_rolls_back_only_what_an_edit_has_changed():
+    cluster = Configured("user app on >A +get")
+    cluster.do("ACL SETUSER app off resetpass >B")
+    cluster.edit("user app ", "off >B +set")
+    cluster.roll()
+    for host in cluster.hosts:
+        cluster.stop(host, "clean")
+        del host.disk.contents[CONF]
+        cluster.restart_with(host)
+        assert not user(host, "app").enabled and user(host, "app").selectors[0].permits("get")
+    cluster.do("ACL SETUSER app on")
+    assert cluster.valid("app") == ["B"] * 3
