@@ -190,7 +190,10 @@ class EditTracker:
         if is_readable and found[0] is not last:
             options, acl_text = found[0]
             try:
-                self._stated = {**stated_directives(options), **stated_users(options.user, acl_text)}
+                self._stated = {
+                    **stated_directives(options),
+                    **stated_users(options.user, acl_text, all_channels=self._file.all_channels),
+                }
                 self.configuration = found[0]
                 self._see(self._stated)
             except UserError:

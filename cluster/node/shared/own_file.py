@@ -62,6 +62,8 @@ class OwnFile:
         """By key and part, the fingerprints and versions of what its files had before it saved them."""
         self.was_readable = False
         """Whether it could read its files when it last tried."""
+        self.all_channels = False
+        """The acl-pubsub-default for fingerprints. It stays, or a change of it would edit every user."""
         self.version = 0
         """That of the last change of a directive. It falls behind while the file cannot be written."""
         self.own_libraries: dict[str, int] = {}
@@ -88,7 +90,7 @@ class OwnFile:
             self.whole = {name: (int(each[0]), each[1]) for name, each in stored["values"].items()}
             self.is_from_1_0 = "loaded" not in stored
             if not self.is_from_1_0:
-                self.version = int(stored["version"])
+                self.version, self.all_channels = int(stored["version"]), bool(stored["all-channels"])
                 self.was_readable, self.own_libraries = stored["readable"], dict(stored["libraries"])
                 self.loaded, self.written = _decode(stored["loaded"]), _decode(stored["written"])
                 self.overwritten = {name: dict(each) for name, each in stored["overwritten"].items()}
@@ -123,6 +125,7 @@ class OwnFile:
         stored = {
             "outdated-aof": self.outdated_aof,
             "names": [],  # Release 1.0 requires the key.
+            "all-channels": self.all_channels,
             "version": self.version,
             "readable": self.was_readable,
             "libraries": self.own_libraries,

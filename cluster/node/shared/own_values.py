@@ -109,9 +109,11 @@ def stated_directives(options: ServerOptions) -> dict[Key, Fingerprints]:
 
 
 @lru_cache(maxsize=1)
-def stated_users(directives: tuple[tuple[str, ...], ...], acl_text: str) -> Mapping[Key, Fingerprints]:
-    """Returns the users as their lines define them, without the effect of any directive. Raises UserError."""
-    users = Users().parse(acl_text, "")
+def stated_users(
+    directives: tuple[tuple[str, ...], ...], acl_text: str, *, all_channels: bool
+) -> Mapping[Key, Fingerprints]:
+    """Returns the users as their lines define them, without the effect of requirepass. Raises UserError."""
+    users = Users(all_channels=all_channels).parse(acl_text, "")
     users.load(directives)
     found = {key: fingerprints(key, value) for key, value in user_values(users).items()}
     lines = [

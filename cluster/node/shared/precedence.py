@@ -50,6 +50,8 @@ class Precedence:
         self._log = log
         self._options = options
         self.file = OwnFile(world, log, f"{options.cluster_config_file}.own")
+        if not self.file.exists or self.file.is_from_1_0:
+            self.file.all_channels = options.acl_pubsub_default == "allchannels"
         self.tracker = EditTracker(world, self.file, sources, content)
         self.own = directive_values(options)
         self._saved: dict[Key, str] = {}
@@ -59,7 +61,10 @@ class Precedence:
 
     def take_users(self, content: Content, users: Users, acl_text: str) -> None:
         """Takes the node's own users, at startup and after ACL LOAD."""
-        is_start, stated = DEFAULT_USER not in self.own, stated_users(self._options.user, acl_text)
+        is_start, stated = (
+            DEFAULT_USER not in self.own,
+            stated_users(self._options.user, acl_text, all_channels=self.file.all_channels),
+        )
         for key in [key for key in self.own if key[0] == Kind.USER]:
             del self.own[key]
         self.own |= user_values(users)
@@ -132,6 +137,12 @@ class Precedence:
             return None  # The deletion has retired the user's passwords.
         merged = parts(key, entry.value or own)
         for part, items in parts(key, own).items():
+            if (
+                entry.value
+                and part in later
+                and later[part][0] == [fingerprint(part, one) for one in merged[part]]
+            ):
+                continue  # The line agrees, whatever acl-pubsub-default has made of it.
             # An external password stands in for `nopass`, and is not part of that edit.
             if part in later and (
                 (key, part) != (DEFAULT_USER, Part.PASSWORDS)

@@ -372,3 +372,16 @@ def test_an_old_template_rolls_back_only_what_an_edit_has_changed():
         assert not user(host, "app").enabled and user(host, "app").selectors[0].permits("get")
     cluster.do("ACL SETUSER app on")
     assert cluster.valid("app") == ["B"] * 3
+
+
+def test_channels_that_a_user_has_by_default_can_be_revoked():
+    cluster = Configured("acl-pubsub-default allchannels", acl=["user edited on"])
+    cluster.edit("user app ", "on", ACL)
+    for host in cluster.hosts:
+        cluster.do("ACL LOAD", host)
+    cluster.do("ACL SETUSER app resetchannels")
+    cluster.do("ACL SETUSER edited on")
+    cluster.edit("user edited ", "on resetchannels", ACL)
+    cluster.do("ACL LOAD")
+    for name in ("app", "edited"):
+        assert all(b"resetchannels" in b" ".join(user(host, name).rules()) for host in cluster.hosts)
