@@ -21,10 +21,10 @@ def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draf
     """Shares the edits that all other live members list too, and lists the rest and the `local` changes."""
     content = draft.content
     remaining = [b"local@%d" % content.get(*key).version for key in sorted(local)]
-    edits, undated = precedence.edits(content), precedence.undated(content)
-    peers = [peer for peer in (core.members if edits or undated else ()) if not peer.failed]
+    edits = precedence.edits(content)
+    peers = [peer for peer in core.members if not peer.failed]
     lists = [listed_edits(content, peer.node_id) for peer in peers]
-    for key, own in undated.items():
+    for key, own in precedence.undated(content) if any(lists) else ():
         # Another member has seen that this value is an edit.
         if any(edit_token(key, own, version_of(content, key)) in each for each in lists):
             edits[key] = own

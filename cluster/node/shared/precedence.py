@@ -6,6 +6,7 @@ The later one wins. edits.py finds out which that is.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from itertools import product
 
 from starling.cluster.core.shared.content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources
@@ -177,17 +178,21 @@ class Precedence:
             found[REQUIREPASS] = self.own[REQUIREPASS]
         return found
 
-    def undated(self, content: Content) -> dict[Key, bytes]:
-        """Returns the values that would be edits, if the node had been able to date them."""
-        found = {}
+    def undated(self, content: Content) -> Iterator[tuple[Key, bytes]]:
+        """Yields the values that might be edits, if the node had been able to date their parts."""
         for key, dates in self.file.loaded.items():
             unsure = [part for part, each in dates.items() if not each.is_certain]
-            if unsure and (own := self.own.get(key)) is not None and version_of(content, key):
-                if key[0] == Kind.USER:
-                    merged = parts(key, self._merged(content, key, only_certain=False) or own)
-                    own = user_of(merged | {part: parts(key, own)[part] for part in unsure})
-                found[key] = own
-        return found
+            if not unsure or (own := self.own.get(key)) is None or not version_of(content, key):
+                continue
+            if key[0] != Kind.USER:
+                yield key, own
+                continue
+            merged, stated = (
+                parts(key, self._merged(content, key, only_certain=False) or own),
+                parts(key, own),
+            )
+            for chosen in product(*((merged[part], stated[part]) for part in unsure)):
+                yield key, user_of(merged | dict(zip(unsure, chosen, strict=True)))
 
     def loaded_users(self, content: Content, before: dict[Key, bytes]) -> dict[Key, bytes | None]:
         """Returns what ACL LOAD changes for the whole cluster, if this node had the users `before`."""

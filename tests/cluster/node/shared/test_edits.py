@@ -385,3 +385,16 @@ def test_channels_that_a_user_has_by_default_can_be_revoked():
     cluster.do("ACL LOAD")
     for name in ("app", "edited"):
         assert all(b"resetchannels" in b" ".join(user(host, name).rules()) for host in cluster.hosts)
+
+
+def test_a_blank_node_follows_a_rollback_of_permissions_without_the_retired_password():
+    cluster = Configured("user app on >A +get")
+    cluster.do("ACL SETUSER app resetpass >B")
+    cluster.edit("user app ", "on >A +set")
+    cluster.roll()
+    cluster.edit("user app ", "on >A +get")
+    for host, how in zip(cluster.hosts, ("blank", "clean", "clean"), strict=True):
+        cluster.stop(host, how)
+        cluster.restart_with(host)
+    cluster.until(lambda: user(cluster.hosts[0], "app").selectors[0].permits("get"), 10_000)
+    assert cluster.valid("app") == ["B"] * 3
