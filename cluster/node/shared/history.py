@@ -7,6 +7,7 @@ from functools import lru_cache
 from typing import Final
 
 from starling.cluster.core.shared.content import Content, Key, Kind
+from starling.cluster.node.shared.own_file import OUTDATED, Dated
 from starling.cluster.node.shared.own_values import (
     Fingerprints,
     Part,
@@ -74,25 +75,29 @@ def former(content: Content, key: Key) -> list[str]:
     return (content.get(*_former_key(key)).value or b"").decode(errors="replace").split()
 
 
-def record_former(draft: Draft, key: Key, own: Iterable[Fingerprints], *, is_stated: bool) -> None:
+def record_former(
+    draft: Draft, key: Key, in_force: bytes | None, own: Iterable[tuple[Part, Dated]], *, is_stated: bool
+) -> None:
     """Remembers what a change replaces: the shared value, and the author's `own` ones.
 
     A directive starts afresh once all members have an edit, so that their configuration can be rolled back.
     A deletion frees the history, unless the entry `is_stated` in the author's configuration.
     """
     content, value, kept = draft.content, draft.written[key], []
-    set_again: set[Part] = set()
+    entry, new = shared_entry(content, key), fingerprints(key, value)
+    old = fingerprints(key, in_force if entry is None else entry.value)
+    same = {part for part in new if key[0] == Kind.USER and old.get(part) == new[part]}
+    set_again = same.intersection(part for rule in draft.rules.get(key, ()) for part in parts_set_by(rule))
     if (value is not None or is_stated) and not (ADOPTED in draft.written and key[0] == Kind.DIRECTIVE):
-        entry, new = shared_entry(content, key), fingerprints(key, value)
-        old = [*own] if entry is None else [fingerprints(key, entry.value), *own]
-        replaced = [
-            one for each in old for part, items in each.items() if items != new.get(part) for one in items
+        untouched = same - set_again
+        found = [
+            each for each in (*old.items(), *fingerprints(key, in_force).items()) if each[0] not in untouched
         ]
-        found = dict.fromkeys(replaced + former(content, key))
+        found += [(part, each[0]) for part, each in own if part not in untouched or each.version == OUTDATED]
+        replaced = [one for part, items in found if items != new.get(part) for one in items]
+        history = dict.fromkeys(replaced + former(content, key))
         for part, count in _KEPT.items():
-            kept += [each for each in found if each.startswith(part)][:count]
-        set_again = {part for rule in draft.rules.get(key, ()) for part in parts_set_by(rule)}
-        set_again = {part for part in set_again if old[0].get(part) == new.get(part)}
+            kept += [each for each in history if each.startswith(part)][:count]
         if set_again or (is_stated and key[0] == Kind.USER):
             kept.append(_SET_AGAIN + "".join(sorted(set_again)))
     if kept != former(content, key) or set_again:

@@ -223,13 +223,12 @@ class Precedence:
 
     def record_replaced(self, draft: Draft, key: Key, in_force: bytes | None) -> None:
         """Adds to the history what the draft's value for `key` replaces."""
-        content, own = draft.content, [fingerprints(key, in_force)]
+        content, own = draft.content, []
         for each in (key, REQUIREPASS) if key == DEFAULT_USER else (key,):
             is_stated = each in self.file.loaded and each in self.own
             whole = whole_fingerprint(each, self.own).encode() if is_stated else None
             if content.get(*replaced_key(each)).value != whole:
                 draft.written[replaced_key(each)] = whole
-            found = (dates.get(each, {}) for dates in (self.file.written, self.file.loaded))
-            own += [{part: one.fingerprints for part, one in dates.items()} for dates in found]
+            own += [*self.file.written.get(each, {}).items(), *self.file.loaded.get(each, {}).items()]
         is_configured = key == DEFAULT_USER or (key in self.file.written and key in self.own)
-        record_former(draft, key, own, is_stated=is_configured)
+        record_former(draft, key, in_force, own, is_stated=is_configured)

@@ -398,3 +398,14 @@ def test_a_blank_node_follows_a_rollback_of_permissions_without_the_retired_pass
         cluster.restart_with(host)
     cluster.until(lambda: user(cluster.hosts[0], "app").selectors[0].permits("get"), 10_000)
     assert cluster.valid("app") == ["B"] * 3
+
+
+def test_a_change_of_permissions_retires_no_password():
+    cluster, write = with_password("variable")
+    cluster.do("ACL SETUSER default -keys")
+    for host in cluster.hosts:
+        cluster.do("CONFIG SET requirepass C", host)
+    write("C")
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.roll()
+    assert cluster.valid() == ["C"] * 3
