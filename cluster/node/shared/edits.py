@@ -323,5 +323,5 @@ class EditTracker:
                     dates[part] = Dated(each.fingerprints, version, replaces=each.replaces)
                 elif each in exempt or part in untouched:
                     dates[part] = each._replace(version=version)
-                else:
-                    dates[part] = Dated(each.fingerprints)
+                else:  # A member that has missed no version may know better.
+                    dates[part] = Dated(each.fingerprints, is_certain=False)

@@ -409,3 +409,15 @@ def test_a_change_of_permissions_retires_no_password():
     cluster.do("ACL SETUSER default -flushall")
     cluster.roll()
     assert cluster.valid() == ["C"] * 3
+
+
+def test_a_node_that_was_down_during_a_change_follows_the_later_edit_of_the_others():
+    cluster, write = with_password("line")
+    cluster.rotate("B")
+    cluster.replica.crash()
+    cluster.rotate("C")
+    write("D")
+    cluster.restart_with(cluster.replica)
+    assert cluster.valid() == ["C"] * 3
+    cluster.roll()
+    assert cluster.valid() == ["D"] * 3
