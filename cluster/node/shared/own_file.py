@@ -122,7 +122,7 @@ class OwnFile:
             dates = {"loaded": _encode(self.loaded), "written": _encode(self.written)}
             self._dates = json.dumps({**dates, "overwritten": self.overwritten, "values": self.whole})
             self.has_new_dates = False
-        stored = {
+        stored: dict[str, object] = {
             "outdated-aof": self.outdated_aof,
             "names": [],  # Release 1.0 requires the key.
             "all-channels": self.all_channels,
