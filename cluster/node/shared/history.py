@@ -22,8 +22,8 @@ from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, sh
 EDITS_PREFIX: Final = b"edited "
 ADOPTED: Final[Key] = Kind.INTERNAL, b"adopted-by"
 """Has the id of the last member that shared an edit because all members had it."""
-_SET_AGAIN: Final = "="
-"""Precedes the parts that a change has set to their old values. Alone, it marks a history as kept."""
+_SET_PARTS: Final = "="
+"""Precedes the parts that a change has set, even to their old values. Alone, it marks a history as kept."""
 _KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 16, Part.ENABLED: 2}
 
 
@@ -99,7 +99,7 @@ def record_former(
         for part, count in _KEPT.items():
             kept += [each for each in history if each.startswith(part)][:count]
         if set_again or (is_stated and key[0] == Kind.USER):
-            kept.append(_SET_AGAIN + "".join(sorted(set_again)))
+            kept.append(_SET_PARTS + "".join(sorted(new.keys() - untouched)))
     if kept != former(content, key) or set_again:
         draft.written[_former_key(key)] = " ".join(kept).encode() or None
 
@@ -113,6 +113,8 @@ def untouched_parts(before: Content, content: Content, key: Key, old: Fingerprin
     if key[0] != Kind.USER or not entry.value or entry.version != before.version + 1:
         return set()
     marks = former(content, key) if history.version == entry.version else []
-    set_again = "".join(each for each in marks if each.startswith(_SET_AGAIN))
+    touched = "".join(each for each in marks if each.startswith(_SET_PARTS))
     new = fingerprints(key, entry.value)
-    return {part for part in new if new[part] == old.get(part) and part not in set_again}
+    if touched and shared_entry(before, key) is None:
+        old = new  # The change began from its author's definition, which may be older than this node's.
+    return {part for part in new if new[part] == old.get(part) and part not in touched}

@@ -421,3 +421,13 @@ def test_a_node_that_was_down_during_a_change_follows_the_later_edit_of_the_othe
     assert cluster.valid() == ["C"] * 3
     cluster.roll()
     assert cluster.valid() == ["D"] * 3
+
+
+def test_the_first_shared_change_of_permissions_keeps_a_password_that_one_node_has_loaded():
+    cluster = Configured(acl=["user app on >A"])
+    cluster.edit("user app ", "on >B", ACL)
+    cluster.do("ACL LOAD", cluster.replica)
+    cluster.do("ACL SETUSER app +get")
+    assert sorted(cluster.valid("app")) == ["A", "A", "B"]
+    cluster.roll()
+    assert cluster.valid("app") == ["B"] * 3
