@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from copy import copy
-from glob import glob, has_magic
 from pathlib import Path
 from typing import NamedTuple
 
 from starling.cluster.node.config import file as config_file
 from starling.cluster.node.config.file import CommandLine, ConfigError
 from starling.cluster.node.config.secret_sources import load_secrets
-from starling.cluster.node.config.text_files import read_text_file
+from starling.cluster.node.config.text_files import matching_paths, read_text_file
 from starling.cluster.spec.options import SECRET_FILES, OptionError, ServerOptions
 
 
@@ -21,8 +20,7 @@ class Configuration(NamedTuple):
 
 
 def _paths(pattern: Path) -> list[Path]:
-    is_pattern = has_magic(str(pattern)) and not pattern.exists()
-    return [*map(Path, sorted(glob(str(pattern))))] if is_pattern else [pattern]  # noqa: PTH207 - absolute
+    return [*map(Path, matching_paths(str(pattern)))]
 
 
 def _read_files(pattern: Path) -> str:

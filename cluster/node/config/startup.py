@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import os
 import sys
-from glob import glob, has_magic
 from pathlib import Path
 
 from starling.cluster.node.config import file as config_file
 from starling.cluster.node.config.file import CommandLine, ConfigError, UnreadableConfigError
 from starling.cluster.node.config.secret_sources import load_secrets
-from starling.cluster.node.config.text_files import NotTextError, decode_text, read_text_file
+from starling.cluster.node.config.text_files import NotTextError, decode_text, matching_paths, read_text_file
 from starling.cluster.spec.options import OptionError, ServerOptions
 
 
@@ -36,9 +35,8 @@ def load_options(options: ServerOptions, line: CommandLine, config_path: str) ->
 
 def _read_config_files(pattern: str) -> str:
     """Reads one file, or all that match a glob pattern, which may be none. Raises UnreadableConfigError."""
-    is_pattern = has_magic(pattern) and not Path(pattern).exists()
     texts = []
-    for path in sorted(glob(pattern)) if is_pattern else [pattern]:  # noqa: PTH207 - may be absolute
+    for path in matching_paths(pattern):
         try:
             texts.append(read_text_file(path))
         except OSError as error:

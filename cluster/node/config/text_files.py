@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+from glob import glob, has_magic
 from pathlib import Path
 
 _FILE_BYTES_MAX = 64 << 20
@@ -18,6 +19,12 @@ class NotTextError(OSError):
 
     def __init__(self, reason: str, advice: str = "; save it as UTF-8") -> None:
         super().__init__(0, reason + advice)
+
+
+def matching_paths(pattern: str) -> list[str]:
+    """Returns one path, or all that match a glob pattern, which may be none."""
+    is_pattern = has_magic(pattern) and not Path(pattern).exists()
+    return sorted(glob(pattern)) if is_pattern else [pattern]  # noqa: PTH207 - may be absolute
 
 
 def read_text_file(path: str | Path) -> str:
