@@ -11,11 +11,16 @@ import struct
 from collections.abc import Callable
 from dataclasses import fields, replace
 from enum import IntEnum
-from typing import Any
+from typing import Any, ClassVar
 
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.messages import VERSION_MAX, UnknownFact
 from starling.protocol.values import value
+
+VERSION_MAX = 1 << 62
+"""The exclusive upper bound on the epochs and version counters in a bus message.
+
+The decoder rejects larger values, so that incrementing a value from a peer cannot overflow 64 bits.
+"""
 
 NODE_ID_BYTES = 20
 TEXT_BYTES_MAX = 255
@@ -31,6 +36,18 @@ _HOST_CHARACTERS = frozenset((string.ascii_letters + string.digits + ".:-_%").en
 
 class MalformedFrame(Exception):
     """A peer sent bytes that are not a valid cluster bus message. No part of the message has been applied."""
+
+
+@value
+class UnknownFact:
+    """A fact (a gossiped statement about a node) of a kind that only a later release understands.
+
+    This node acknowledges it, but neither stores nor forwards it.
+    """
+
+    node_id: ClassVar[str] = ""
+    number: int
+    body: bytes
 
 
 class Reader:

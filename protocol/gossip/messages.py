@@ -16,13 +16,13 @@ from __future__ import annotations
 
 from dataclasses import field
 from enum import IntEnum
-from typing import TYPE_CHECKING, ClassVar, TypeAlias
+from typing import ClassVar, TypeAlias
 
+from starling.protocol.gossip.autopilot_state import Record
+from starling.protocol.gossip.fields import VERSION_MAX as VERSION_MAX
+from starling.protocol.gossip.fields import UnknownFact as UnknownFact
 from starling.protocol.gossip.health import DEFAULT_PRIORITY
 from starling.protocol.values import value
-
-if TYPE_CHECKING:
-    from starling.protocol.gossip.autopilot_state import Record
 
 COUNTER_MAX = 1 << 40
 """The largest epoch or incarnation accepted from a peer. An incarnation versions the gossip about a node.
@@ -40,12 +40,6 @@ EPOCH_STEP_MAX = 1 << 20
 One bogus message can push every node's epoch to COUNTER_MAX. If higher epochs were rejected, no election
 could succeed after that, so they are accepted in limited steps. A node that is several steps behind soon
 catches up, because every message carries its sender's epoch.
-"""
-
-VERSION_MAX = 1 << 62
-"""The exclusive upper bound on the epochs and version counters in a bus message.
-
-The decoder rejects larger values, so that incrementing a value from a peer cannot overflow 64 bits.
 """
 
 FIRST_PROBE_NUMBER = 1 << 31
@@ -145,18 +139,6 @@ class FailFact:
     @property
     def version(self) -> int:
         return self.incarnation
-
-
-@value
-class UnknownFact:
-    """A fact (a gossiped statement about a node) of a kind that only a later release understands.
-
-    This node acknowledges it, but neither stores nor forwards it.
-    """
-
-    node_id: ClassVar[str] = ""
-    number: int
-    body: bytes
 
 
 Fact: TypeAlias = MemberFact | ClaimFact | SuspectFact | FailFact
