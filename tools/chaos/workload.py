@@ -15,16 +15,14 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from functools import cache
 from itertools import count
 from random import Random
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import AdminError, Arg
 from starling.tools.admin.common.slots import SLOT_COUNT
 from starling.tools.admin.common.waiting import WaitTimeoutError, wait_until
 from starling.tools.chaos.anomalies import Anomaly, anomalies
-from starling.tools.chaos.router import RefusedError, Router
+from starling.tools.chaos.client import ChaosClient
 from starling.tools.sim.linearizability import (
     ACQUIRE,
     APPEND,
@@ -38,6 +36,7 @@ from starling.tools.sim.linearizability import (
     WRITE,
     Operation,
 )
+from starling.tools.sim.recording import tag_of
 from starling.tools.testing.running import RunningCluster
 
 MOVING_SLOTS = range(32)
@@ -54,18 +53,10 @@ _MIXES = {
 _KEYS_PER_MIX = 3
 _ROUNDS_KEPT = 3
 _CLIENTS = 6
-_TIMEOUT_S = 1.5
 _PAUSE_S = 0.005
 _REACHABLE_S = 15.0
-_RELEASE = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0"
 
 Histories = dict[str, list[Operation]]
-
-
-@cache
-def tag_of(slot: int) -> str:
-    """Returns a hash tag, including its braces, that maps to the slot."""
-    return next(f"{{{number}}}" for number in count() if key_slot(b"%d" % number) == slot)
 
 
 class Workload:
@@ -114,8 +105,8 @@ class Workload:
         """Checks every test key for linearizability. Returns the problems, including unreadable keys."""
         histories = {key: history for each in self._rounds for key, history in each.items() if history}
         unread = dict.fromkeys(histories, "")
-        with closing(self._router()) as router, suppress(WaitTimeoutError):
-            wait_until("all keys", lambda: self._read(router, histories, unread), _REACHABLE_S)
+        with self._connect() as client, suppress(WaitTimeoutError):
+            wait_until("all keys", lambda: self._read(client, histories, unread), _REACHABLE_S)
         found = [Anomaly("unreachable", key, reason) for key, reason in unread.items()]
         return found + [
             one for key, each in histories.items() if key not in unread for one in anomalies(each)
@@ -133,13 +124,12 @@ class Workload:
     def _keys(self, slot: int) -> list[str]:
         return [f"{self._prefix}{tag_of(slot)}:{at}:{mix}" for at in range(_KEYS_PER_MIX) for mix in _MIXES]
 
-    def _router(self) -> Router:
-        cluster = self._cluster
-        return Router(lambda: [(node.host, node.port) for node in cluster.nodes], cluster.access, _TIMEOUT_S)
+    def _connect(self) -> closing[ChaosClient]:
+        return closing(ChaosClient(self._cluster, self._begun_ns))
 
     def _client(self, number: int, histories: Histories, stop: threading.Event) -> None:
         random = Random()
-        with closing(self._router()) as router:
+        with self._connect() as client:
             while not stop.wait(_PAUSE_S):
                 slot = random.choice(random.choice((self._focus() or _SLOTS, _SLOTS)))
                 key = random.choice(self._keys(slot))
@@ -147,66 +137,24 @@ class Workload:
                 value = str(next(self._values)) if kind in (WRITE, ACQUIRE, APPEND) else None
                 if kind == RELEASE:
                     value = self._last_seen.get(key, "0")
-                with suppress(AdminError):
-                    self._perform(router, Operation(number, kind, key, value, self._now_us()), histories[key])
+                operation = Operation(number, kind, key, value, client.now_us())
+                client.perform([operation], histories[key], time.sleep)
+                if operation.value and (kind == READ or (kind == ACQUIRE and operation.result)):
+                    self._last_seen[key] = operation.value
 
-    def _perform(self, router: Router, operation: Operation, history: list[Operation]) -> None:
-        """Sends an operation to the cluster and appends it, with its result, to `history`.
-
-        Raises AdminError if it fails. A failed write is still recorded if it may have been executed.
-        """
-        kind, key = operation.kind, operation.key
-        try:
-            reply = router.call(key_slot(key.encode()), *_command(operation))
-        except AdminError as error:
-            if kind not in READS and not isinstance(error, RefusedError):
-                operation.node = str(router.last[1])
-                history.append(operation)
-            raise
-        operation.returned_us, operation.node = self._now_us(), str(router.last[1])
-        if kind == READ_LIST:
-            operation.value = b" ".join(reply).decode()
-        elif kind == READ:
-            operation.value = None if reply is None else reply.decode()
-        elif kind != WRITE:
-            operation.result = int(reply is not None) if kind == ACQUIRE else reply
-        if operation.value and (kind == READ or (kind == ACQUIRE and operation.result)):
-            self._last_seen[key] = operation.value
-        history.append(operation)
-
-    def _read(self, router: Router, histories: Histories, unread: dict[str, str]) -> str:
+    def _read(self, client: ChaosClient, histories: Histories, unread: dict[str, str]) -> str:
         for key in list(unread):
-            kind = READ_LIST if key.endswith(":list") else READ
-            try:
-                self._perform(router, Operation(0, kind, key, None, self._now_us()), histories[key])
-                del unread[key]
-            except AdminError as error:
+            read = Operation(0, READ_LIST if key.endswith(":list") else READ, key, None, client.now_us())
+            if error := client.perform([read], histories[key], time.sleep):
                 unread[key] = str(error)
+            else:
+                del unread[key]
         return next(iter(unread.values()), "")
 
     def _delete(self, rounds: Sequence[Histories]) -> None:
         by_slot: dict[int, list[str]] = {}
         for key in (key for histories in rounds for key in histories):
             by_slot.setdefault(key_slot(key.encode()), []).append(key)
-        with closing(self._router()) as router:
-            for slot, keys in by_slot.items():
-                with suppress(AdminError):
-                    router.call(slot, "DEL", *keys)
-
-    def _now_us(self) -> int:
-        return (time.monotonic_ns() - self._begun_ns) // 1000
-
-
-def _command(operation: Operation) -> tuple[Arg, ...]:
-    key, value = operation.key, operation.value or ""
-    commands: dict[str, tuple[Arg, ...]] = {
-        WRITE: ("SET", key, value),
-        READ: ("GET", key),
-        DELETE: ("DEL", key),
-        INCREMENT: ("INCR", key),
-        ACQUIRE: ("SET", key, value, "NX"),
-        RELEASE: ("EVAL", _RELEASE, 1, key, value),
-        APPEND: ("RPUSH", key, value),
-        READ_LIST: ("LRANGE", key, 0, -1),
-    }
-    return commands[operation.kind]
+        with self._connect() as client:
+            for keys in by_slot.values():
+                client.request(keys, ["DEL", *keys], time.sleep)

@@ -1,6 +1,4 @@
-"""The simulated clients of `starling sim history`, which follow redirects and record every operation and its
-result.
-"""
+"""The simulated clients of `starling sim history`: which operations they send, where and when."""
 
 from __future__ import annotations
 
@@ -12,8 +10,8 @@ from functools import cache, partial
 from typing import Any
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import Arg, Client, ServerError, UnreachableError
-from starling.tools.sim.history.forms import Form, draw_form
+from starling.tools.admin.client import NO_AUTH, Address, Arg, Client, Clients, ServerError, UnreachableError
+from starling.tools.sim.history.forms import draw_form
 from starling.tools.sim.history.state import RunState, core_of
 from starling.tools.sim.linearizability import (
     ACQUIRE,
@@ -29,6 +27,7 @@ from starling.tools.sim.linearizability import (
 )
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 from starling.tools.sim.nodes.process import SimProcess
+from starling.tools.sim.recording import PLAIN, RETRY_S, RecordingClient, is_refused, tag_of
 
 CLIENT_HOST = "10.9.9.9"
 READER_HOST = "10.9.9.7"
@@ -37,8 +36,6 @@ REPLY_S = 1.3
 """How long a client waits for a reply. It is slightly longer than cluster-write-acks-timeout-ms, the time
 that a primary waits for replica acks.
 """
-_ATTEMPTS = 5
-_RETRY_S = 0.05
 _BURST = 10
 _READERS = 4
 _WATCH_S = 0.02
@@ -50,25 +47,15 @@ _MIX = {
     "lock": (ACQUIRE, ACQUIRE, ACQUIRE, READ),
 }
 _NAMES = ("register:0", "register:1", "list", "counter", "lock")
-_COMMANDS = {
-    WRITE: "SET", READ: "GET", DELETE: "DEL", INCREMENT: "INCR", ACQUIRE: "SET", RELEASE: "DELIFEQ",
-    APPEND: "RPUSH", READ_LIST: "LRANGE",
-}  # fmt: skip
-_OPTIONS = {ACQUIRE: ("NX",), READ_LIST: ("0", "-1")}
 _LOOP = """local length, began = redis.call('RPUSH', KEYS[1], ARGV[1]), os.clock()
 repeat for _ = 1, 200 do end until os.clock() - began > ARGV[2] / 1000
 return length"""
-_REFUSALS = (
-    "MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS", "BUSY",
-)  # fmt: skip
-"""Errors that mean the command was not executed, unless the message says "may have been applied"."""
 
 
 @cache
 def keys_of(slot: int) -> list[str]:
     """Returns the test keys that hash to this slot."""
-    tag = next(number for number in itertools.count() if key_slot(b"%d" % number) == slot)
-    return [f"{{{tag}}}{name}" for name in _NAMES]
+    return [tag_of(slot) + name for name in _NAMES]
 
 
 def type_of(key: str) -> str:
@@ -78,21 +65,21 @@ def type_of(key: str) -> str:
     return key.partition("}")[2].partition(":")[0]
 
 
-class HistoryClient:
+class HistoryClient(RecordingClient):
     """A simulated client that runs one operation at a time and records it for the linearizability check.
 
     `error` is the message of its last failed command.
     """
 
     def __init__(self, number: int, state: RunState) -> None:
+        super().__init__()
         self.error = ""
         self._number = number
         self._state = state
         self._operations = state.operations
         self._random: random.Random = state.random(f"client {number}")
         self._values = (f"{number}.{count}" for count in itertools.count(1))
-        self._owners: dict[int, str] = {}
-        self._connections: dict[str, Client] = {}
+        self._connections = Clients(NO_AUTH, REPLY_S)
         self._tokens: dict[str, str] = {}
         """Maps each lock key that this client holds, or may hold, to the unique value that it set with SET
         NX.
@@ -151,7 +138,7 @@ class HistoryClient:
                 process.sleep(_WATCH_S)
             key = self._random.choice(keys_of(slot)[:4])
             while not (state.is_over or self.run_at(new, self.write, key, process)):
-                process.sleep(_RETRY_S)
+                process.sleep(RETRY_S)
             self._start_readers(old, key)
 
     def _start_readers(self, host: SimHost, key: str) -> None:
@@ -165,7 +152,7 @@ class HistoryClient:
     def run_at(
         self, host: SimHost, run: Callable[[SimProcess, str], bool], key: str, process: SimProcess
     ) -> bool:
-        self._owners[key_slot(key.encode())] = host.host
+        self._owners[key_slot(key.encode())] = host.host, PORT
         return not self._state.is_over and run(process, key)
 
     def read(self, process: SimProcess, key: str) -> bool:
@@ -177,96 +164,39 @@ class HistoryClient:
         return self._run(process, _MIX[type_of(key)][0], [key])
 
     def _run(self, process: SimProcess, kind: str, keys: Sequence[str]) -> bool:
-        simulation = self._state.cluster.simulation
-        parts = [
-            Operation(self._number, kind, key, self._value(kind, key), simulation.now_us) for key in keys
-        ]
-        args: list[Arg] = [("M" if len(keys) > 1 else "") + _COMMANDS[kind]]
-        for part in parts:
-            args += [part.key] if part.value is None else [part.key, part.value]
-        form = draw_form(self._random, self._state.kinds, is_read=kind in READS)
-        host, reply = self._request(process, keys, form, [*args, *_OPTIONS.get(kind, ())])
-        if form != Form():
-            self._state.detail(f"client {self._number}", f"{kind} {keys[0]} was sent as {form}")
-        for part in parts:
-            part.node = host
-        if isinstance(reply, Exception):
-            self._failed(parts, reply)
-            return False
-        for part, result in zip(parts, reply if args[0] == "MGET" else [reply] * len(parts), strict=True):
-            part.returned_us = simulation.now_us
-            self._succeeded(part, result)
-        self._operations += parts
-        return True
+        parts = [Operation(self._number, kind, key, self._value(kind, key), self.now_us()) for key in keys]
+        first, form = parts[0], draw_form(self._random, self._state.kinds, is_read=kind in READS)
+        error = self.perform(parts, self._operations, process.sleep, form)
+        if form != PLAIN:
+            self._state.detail(f"client {self._number}", f"{kind} {first.key} was sent as {form}")
+        if error:
+            self.error = str(error)
+            self._state.detail(f"client {self._number}", f"{first.summary} failed: {error}")
+        if kind == ACQUIRE and (first.result or (error and not is_refused(error))):
+            self._tokens[first.key] = first.value or ""
+        elif kind == RELEASE and not error:
+            self._tokens.pop(first.key, None)
+        return not error
 
     def _value(self, kind: str, key: str) -> str | None:
         if kind == RELEASE:
             return self._tokens[key]
         return next(self._values) if kind in (WRITE, APPEND, ACQUIRE) else None
 
-    def _succeeded(self, operation: Operation, reply: Any) -> None:
-        kind = operation.kind
-        if kind in READS:
-            text = b" ".join(reply) if kind == READ_LIST else reply
-            operation.value = None if text is None else text.decode()
-        elif kind == ACQUIRE:
-            operation.result = int(reply is not None)
-            if operation.result:
-                self._tokens[operation.key] = operation.value or ""
-        elif kind != WRITE:
-            operation.result = reply
-            self._tokens.pop(operation.key, None)
+    def now_us(self) -> int:
+        return self._state.cluster.simulation.now_us
 
-    def _failed(self, parts: list[Operation], error: Exception) -> None:
-        first = parts[0]
-        self.error = str(error)
-        self._state.detail(f"client {self._number}", f"{first.summary} failed: {error}")
-        if isinstance(error, ServerError):
-            is_refused = error.code in _REFUSALS and "may have been applied" not in error.reply
-        else:
-            is_refused = isinstance(error.__cause__, ConnectionRefusedError)
-        if is_refused or first.kind in READS:
-            return
-        self._operations += parts
-        if first.kind == ACQUIRE:
-            self._tokens[first.key] = first.value or ""
+    def _send(self, address: Address, requests: Sequence[Sequence[Arg]]) -> list[Any]:
+        return self._connections[address[0], PORT].pipeline(requests)
 
-    def _any_host(self) -> str:
+    def _any_address(self) -> Address:
         """Avoids the victims of an outage, so that the time without service does not depend on luck."""
         hosts = self._state.cluster.hosts
-        return self._random.choice([each for each in hosts if each not in self._state.victims] or hosts).host
+        spared = [each for each in hosts if each not in self._state.victims]
+        return self._random.choice(spared or hosts).host, PORT
 
-    def _request(
-        self, process: SimProcess, keys: Sequence[str], form: Form, args: list[Arg]
-    ) -> tuple[str, Any]:
-        """Sends a command, following redirects. Returns the IP address of the last node tried, and that
-        node's reply or the exception.
-        """
-        slot, requests = key_slot(keys[0].encode()), form.requests(args, keys)
-        host = self._owners.get(slot) or self._any_host()
-        asking: list[list[Arg]] = []
-        for attempt in range(1, _ATTEMPTS + 1):
-            if host not in self._connections:
-                self._connections[host] = Client((host, PORT), timeout_s=REPLY_S)
-            try:
-                reply = form.result((host, PORT), self._connections[host].pipeline([*asking, *requests]))
-            except UnreachableError as error:
-                reply = error
-                break
-            if not isinstance(reply, ServerError):
-                return host, reply
-            if reply.code not in ("MOVED", "ASK", "TRYAGAIN") or attempt == _ATTEMPTS:
-                break
-            asking = [["ASKING"]] if reply.code == "ASK" else []
-            if reply.code == "TRYAGAIN":
-                process.sleep(_RETRY_S)
-                host = self._owners.get(slot, host)
-            else:
-                host = reply.reply.split()[2].rpartition(":")[0] or host
-                if reply.code == "MOVED":
-                    self._owners[slot] = host
-        self._owners.pop(slot, None)
-        return host, reply
+    def _name_of(self, address: Address) -> str:
+        return address[0]
 
 
 def watch_for_successor(state: RunState, primary: SimHost) -> None:
