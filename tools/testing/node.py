@@ -112,6 +112,11 @@ class Node:
         return self._dir.port
 
     @property
+    def pid(self) -> int:
+        """The id of the node's latest process, or 0 before its first start."""
+        return self._process.pid if self._process else 0
+
+    @property
     def standalone_port(self) -> int:
         """The port on which an unsharded cluster looks like one standalone primary. 0 in a sharded one."""
         return self.plain_ports.standalone
