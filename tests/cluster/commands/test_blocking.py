@@ -39,8 +39,7 @@ def test_a_timeout_in_milliseconds_becomes_a_deadline() -> None:
         timeout_ms(context, b"-1")
 
 
-def test_commands_do_not_block_in_a_transaction() -> None:
-    harness = EngineHarness()
+def test_commands_do_not_block_in_a_transaction(harness: EngineHarness) -> None:
     harness.call("MULTI")
     harness.call("BLPOP", "k", 0)
     harness.call("BLMOVE", "k", "d", "LEFT", "RIGHT", 0)
@@ -48,8 +47,7 @@ def test_commands_do_not_block_in_a_transaction() -> None:
     assert not harness.server.waiters
 
 
-def test_info_and_client_list_show_blocked_clients() -> None:
-    harness = EngineHarness()
+def test_info_and_client_list_show_blocked_clients(harness: EngineHarness) -> None:
     waiting = Client(harness)
     assert waiting.call("BZPOPMIN", "k", 0) is LATER
     assert b"blocked_clients:1\r\n" in harness.client.raw("INFO", "clients")

@@ -95,8 +95,7 @@ def test_random_indexes(size: int, count: int) -> None:
     ("create", "draw"),
     [("SADD k a", "SRANDMEMBER"), ("HSET k a 1", "HRANDFIELD"), ("ZADD k 1 a", "ZRANDMEMBER")],
 )
-def test_counts_of_random_members_are_bounded(create: str, draw: str) -> None:
-    local = Local()
+def test_counts_of_random_members_are_bounded(create: str, draw: str, local: Local) -> None:
     local.call(*create.split())
     assert local.call(draw, "k", (1 << 63) - 1) == [b"a"]
     assert local.call(draw, "k", -REPEATS_MAX - 1) == b"ERR value is out of range"
@@ -104,8 +103,7 @@ def test_counts_of_random_members_are_bounded(create: str, draw: str) -> None:
         random_count(b"9223372036854775807", doubled=True)
 
 
-def test_lmpop_parses_its_keys_side_and_count() -> None:
-    local = Local()
+def test_lmpop_parses_its_keys_side_and_count(local: Local) -> None:
     local.call("RPUSH", "b", 1, 2, 3)
     assert local.call("LMPOP", 2, "a", "b", "LEFT") == [b"b", [b"1"]]
     assert local.call("LMPOP", 1, "b", "right", "count", 7) == [b"b", [b"3", b"2"]]
@@ -115,8 +113,7 @@ def test_lmpop_parses_its_keys_side_and_count() -> None:
     assert local.call("LMPOP", 1, "a", "LEFT", "COUNT", 0) == b"ERR count should be greater than 0"
 
 
-def test_a_write_counts_neither_hit_nor_miss() -> None:
-    local = Local()
+def test_a_write_counts_neither_hit_nor_miss(local: Local) -> None:
     for request in (
         ("HDEL", "h", "f"),
         ("HSET", "h", "f", 1),
@@ -129,8 +126,7 @@ def test_a_write_counts_neither_hit_nor_miss() -> None:
     assert (keyspace.hits, keyspace.misses) == (0, 0)
 
 
-def test_a_read_counts_a_hit_or_a_miss() -> None:
-    local = Local()
+def test_a_read_counts_a_hit_or_a_miss(local: Local) -> None:
     local.call("RPUSH", "l", "a")
     local.call("LLEN", "l")
     local.call("LLEN", "none")
@@ -166,8 +162,7 @@ def test_compact_encodings_respect_the_configured_limits(
     "request_",
     ["SUNIONSTORE d none", "ZRANGESTORE d none 0 -1", "SORT none STORE d", "BITOP AND d none"],
 )
-def test_an_empty_result_deletes_an_expired_destination(request_: str) -> None:
-    local = Local()
+def test_an_empty_result_deletes_an_expired_destination(request_: str, local: Local) -> None:
     local.call("SET", "d", "1", "PX", "100")
     local.now_ms += 101
     local.events.clear()

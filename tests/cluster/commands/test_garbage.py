@@ -49,8 +49,7 @@ def collector() -> Iterator[None]:
 @pytest.mark.usefixtures("collector")
 @pytest.mark.parametrize("group", GROUPS)
 @pytest.mark.slow
-def test_commands_create_no_cyclic_garbage(group: str) -> None:
-    local = Local()
+def test_commands_create_no_cyclic_garbage(group: str, local: Local) -> None:
     for _ in range(2):  # the first round creates long-lived objects
         gc.collect()
         gc.set_debug(gc.DEBUG_SAVEALL)

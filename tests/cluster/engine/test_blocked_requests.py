@@ -65,8 +65,7 @@ def test_the_call_is_counted_and_logged_when_it_ends() -> None:
     assert harness.server.statistics.of("blpop").calls == 1
 
 
-def test_the_logged_duration_includes_serving_but_not_waiting() -> None:
-    harness = EngineHarness()
+def test_the_logged_duration_includes_serving_but_not_waiting(harness: EngineHarness) -> None:
     harness.stopwatch.step_usec = 6000  # Each execution takes 6 ms, and the threshold is 10 ms.
     Client(harness).call("BLPOP", "a", 0)
     for _ in range(5):

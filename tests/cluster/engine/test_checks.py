@@ -174,8 +174,7 @@ def test_a_redirect_inside_multi_fails_the_exec() -> None:
     assert harness.call("EXEC") == b"EXECABORT Transaction discarded because of previous errors."
 
 
-def test_a_replica_serves_reads_and_refuses_writes() -> None:
-    harness = EngineHarness()
+def test_a_replica_serves_reads_and_refuses_writes(harness: EngineHarness) -> None:
     harness.replication.replicate_from("127.0.0.1", 7000, 0)
     harness.engine.role_changed()
     assert harness.call("SET", "k", "v") == b"READONLY You can't write against a read only replica."
@@ -187,8 +186,7 @@ def test_a_replica_serves_reads_and_refuses_writes() -> None:
     assert not isinstance(harness.call("INFO"), ErrorReply)
 
 
-def test_execabort_includes_the_readonly_error() -> None:
-    harness = EngineHarness()
+def test_execabort_includes_the_readonly_error(harness: EngineHarness) -> None:
     harness.call("MULTI")
     harness.call("SET", "k", "v")
     harness.replication.replicate_from("127.0.0.1", 7000, 0)
@@ -197,15 +195,13 @@ def test_execabort_includes_the_readonly_error() -> None:
     )
 
 
-def test_min_replicas_to_write_rejects_writes_only() -> None:
-    harness = EngineHarness()
+def test_min_replicas_to_write_rejects_writes_only(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "min-replicas-to-write", "1")
     assert harness.call("SET", "k", "v") == b"NOREPLICAS Not enough good replicas to write."
     assert harness.call("GET", "k") is None
 
 
-def test_oom_rejects_commands_that_add_data() -> None:
-    harness = EngineHarness()
+def test_oom_rejects_commands_that_add_data(harness: EngineHarness) -> None:
     harness.call("SET", "k", "v")
     harness.call("CONFIG", "SET", "maxmemory", "1mb")
     harness.host.rss_bytes += 2 << 20
@@ -216,8 +212,7 @@ def test_oom_rejects_commands_that_add_data() -> None:
     assert harness.call("SET", "k", "w") == OK
 
 
-def test_a_failed_snapshot_stops_writes_until_one_succeeds() -> None:
-    harness = EngineHarness()
+def test_a_failed_snapshot_stops_writes_until_one_succeeds(harness: EngineHarness) -> None:
     harness.host.last_save = "err"
     harness.engine.tick()
     for argv in (("SET", "k", "v"), ("PING",)):
@@ -230,8 +225,7 @@ def test_a_failed_snapshot_stops_writes_until_one_succeeds() -> None:
     assert harness.call("SET", "k", "v") == OK
 
 
-def test_most_commands_are_rejected_while_loading() -> None:
-    harness = EngineHarness()
+def test_most_commands_are_rejected_while_loading(harness: EngineHarness) -> None:
     harness.server.loading = True
     assert harness.call("GET", "k") == b"LOADING Redis is loading the dataset in memory"
     assert harness.call("SELECT", "0") == OK
@@ -254,8 +248,7 @@ def test_a_subscriber_may_run_other_commands_only_in_resp3(protocol: int, allowe
         )
 
 
-def test_debug_requires_enable_debug_command() -> None:
-    harness = EngineHarness()
+def test_debug_requires_enable_debug_command(harness: EngineHarness) -> None:
     assert isinstance(harness.call("DEBUG", "JMAP"), ErrorReply)
     harness.options.enable_debug_command = "local"
     assert harness.call("DEBUG", "JMAP") == OK

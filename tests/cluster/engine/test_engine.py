@@ -9,8 +9,7 @@ from starling.protocol.resp.types import LATER, NO_REPLY, OK, ErrorReply
 from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 
 
-def test_commands_are_served_in_any_letter_case() -> None:
-    harness = EngineHarness()
+def test_commands_are_served_in_any_letter_case(harness: EngineHarness) -> None:
     assert harness.call("SET", "k", "v") == OK
     assert harness.call("get", "k") == b"v"
     assert harness.call("GeT", "k") == b"v"
@@ -33,8 +32,7 @@ def test_invalid_requests_get_redis_error_messages(argv: tuple[str, ...], reply:
     assert error == reply
 
 
-def test_errors_and_commands_are_counted() -> None:
-    harness = EngineHarness()
+def test_errors_and_commands_are_counted(harness: EngineHarness) -> None:
     harness.stopwatch.step_usec = 10
     for argv in (("SET", "k", "v"), ("INCR", "k"), ("INCR",), ("nosuch",), ("LPUSH", "k", "x")):
         harness.call(*argv)
@@ -81,8 +79,7 @@ def test_rename_command() -> None:
         EngineHarness(options)
 
 
-def test_client_pause_postpones_writes_until_it_ends() -> None:
-    harness = EngineHarness()
+def test_client_pause_postpones_writes_until_it_ends(harness: EngineHarness) -> None:
     other = Client(harness)
     assert harness.call("CLIENT", "PAUSE", 1000, "WRITE") == OK
     assert other.call("SET", "k", "v") is LATER
@@ -96,8 +93,7 @@ def test_client_pause_postpones_writes_until_it_ends() -> None:
     assert harness.call("GET", "k") == b"v"
 
 
-def test_a_postponed_request_is_dropped_when_its_client_disconnects() -> None:
-    harness = EngineHarness()
+def test_a_postponed_request_is_dropped_when_its_client_disconnects(harness: EngineHarness) -> None:
     other = Client(harness)
     harness.server.pause("failover", NOW_MS + 5000, everything=False)
     assert other.call("SET", "k", "v") is LATER
@@ -107,8 +103,7 @@ def test_a_postponed_request_is_dropped_when_its_client_disconnects() -> None:
     assert (other.got, harness.call("EXISTS", "k")) == ([], 0)
 
 
-def test_expiry_propagates_nothing_while_a_failover_pauses_writes() -> None:
-    harness = EngineHarness()
+def test_expiry_propagates_nothing_while_a_failover_pauses_writes(harness: EngineHarness) -> None:
     harness.call("SET", "k", "v", "PX", 10)
     harness.feeds()
     harness.server.pause("failover", NOW_MS + 5000, everything=False)
@@ -134,8 +129,7 @@ def test_a_request_on_a_key_being_migrated_is_postponed(argv: tuple[str, ...]) -
     assert len(harness.client.got) == 1
 
 
-def test_a_transaction_on_a_key_being_migrated_is_postponed() -> None:
-    harness = EngineHarness()
+def test_a_transaction_on_a_key_being_migrated_is_postponed(harness: EngineHarness) -> None:
     for argv in (("MULTI",), ("SET", "k", "v")):
         harness.call(*argv)
     harness.server.in_transfer.add(b"k")
@@ -145,8 +139,7 @@ def test_a_transaction_on_a_key_being_migrated_is_postponed() -> None:
     assert harness.client.got == [[OK]]
 
 
-def test_client_reply_off_and_skip_suppress_replies() -> None:
-    harness = EngineHarness()
+def test_client_reply_off_and_skip_suppress_replies(harness: EngineHarness) -> None:
     assert harness.call("CLIENT", "REPLY", "SKIP") is NO_REPLY
     assert harness.call("SET", "k", "v") is NO_REPLY
     assert harness.call("GET", "k") == b"v"
@@ -157,8 +150,7 @@ def test_client_reply_off_and_skip_suppress_replies() -> None:
     assert harness.call("GET", "k") == b"v"
 
 
-def test_active_expiry_deletes_expired_keys() -> None:
-    harness = EngineHarness()
+def test_active_expiry_deletes_expired_keys(harness: EngineHarness) -> None:
     for number in range(1000):
         harness.call("SET", f"k{number}", "v", "PX", 5)
     harness.clock.now_ms += 10
@@ -167,8 +159,7 @@ def test_active_expiry_deletes_expired_keys() -> None:
     assert harness.call("DBSIZE") == 0
 
 
-def test_slowlog_truncates_long_requests() -> None:
-    harness = EngineHarness()
+def test_slowlog_truncates_long_requests(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "slowlog-log-slower-than", "100", "slowlog-max-len", "2")
     harness.stopwatch.step_usec = 500
     for _ in range(3):
@@ -180,8 +171,7 @@ def test_slowlog_truncates_long_requests() -> None:
     assert slow[0].argv[-1] == b"... (10 more arguments)"
 
 
-def test_commands_in_a_transaction_are_timed_individually() -> None:
-    harness = EngineHarness()
+def test_commands_in_a_transaction_are_timed_individually(harness: EngineHarness) -> None:
     harness.stopwatch.step_usec = 10
     for argv in (("MULTI",), ("SET", "k", "v"), ("GET", "k"), ("EXEC",)):
         harness.call(*argv)

@@ -7,11 +7,6 @@ import pytest
 from tests.support.engine_harness import EngineHarness
 
 
-@pytest.fixture
-def harness() -> EngineHarness:
-    return EngineHarness()
-
-
 def _call_taking(harness: EngineHarness, usec: int, *argv: str) -> None:
     harness.stopwatch.step_usec = usec
     harness.call(*argv)

@@ -2,16 +2,17 @@ from __future__ import annotations
 
 import pytest
 
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
 def test_expired_keys_and_fields_are_propagated_as_deletions() -> None:
-    local = Local()
-    local.call("CONFIG", "SET", "notify-keyspace-events", "KEA")
-    local.call("SET", "key", "v", "PX", "10")
-    local.call("HSET", "hash", "field", "v")
-    local.call("HPEXPIRE", "hash", "10", "FIELDS", "1", "field")
-    local.written.clear()
+    local = prepared(
+        "CONFIG SET notify-keyspace-events KEA",
+        "SET key v PX 10",
+        "HSET hash field v",
+        "HPEXPIRE hash 10 FIELDS 1 field",
+    )
     local.now_ms += 20
     local.engine.tick()
     assert sorted(local.written) == [[b"DEL", b"key"], [b"HDEL", b"hash", b"field"]]
@@ -19,12 +20,7 @@ def test_expired_keys_and_fields_are_propagated_as_deletions() -> None:
 
 
 def with_expiring_key_and_field() -> Local:
-    local = Local()
-    local.call("SET", "k", 5, "PX", 100)
-    local.call("HSET", "h", "f", 5)
-    local.call("HPEXPIRE", "h", 100, "FIELDS", 1, "f")
-    local.written.clear()
-    return local
+    return prepared("SET k 5 PX 100", "HSET h f 5", "HPEXPIRE h 100 FIELDS 1 f")
 
 
 def deletions(local: Local) -> list[bytes]:

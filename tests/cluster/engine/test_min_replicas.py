@@ -9,8 +9,7 @@ from tests.support.engine_harness import EngineHarness
 REFUSED = b"NOREPLICAS Not enough good replicas to write."
 
 
-def test_writes_stop_as_soon_as_a_replica_lags_or_leaves() -> None:
-    harness = EngineHarness()
+def test_writes_stop_as_soon_as_a_replica_lags_or_leaves(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "min-replicas-to-write", "1", "min-replicas-max-lag", "2")
     replica = Replica(1, "127.0.0.1")
     harness.replication.attach(replica, harness.clock.now_ms)

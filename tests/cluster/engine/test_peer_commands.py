@@ -14,8 +14,7 @@ SLOT = key_slot(b"b")
 
 @pytest.mark.parametrize("source", ["apply", "replay"])
 @pytest.mark.parametrize("text", [f"TRIMSLOTS RANGES 2 0 1 {SLOT} {SLOT}", f"cluster flushslot {SLOT} ASYNC"])
-def test_slots_are_emptied_in_all_databases(text: str, source: str) -> None:
-    local = Local()
+def test_slots_are_emptied_in_all_databases(text: str, source: str, local: Local) -> None:
     before = [f"SET {{b}}{number} 1" for number in range(1001)]
     for each in (*before, "SET a 1", "SELECT 2", "SET b 1 PXAT 1", "SELECT 1", text, "SET after 1"):
         getattr(local.engine, source)(each.encode().split())

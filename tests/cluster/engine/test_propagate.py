@@ -13,8 +13,7 @@ def stream(*commands: str) -> bytes:
     return b"".join(encode_command([arg.encode() for arg in command.split()]) for command in commands)
 
 
-def test_a_write_is_propagated_once_after_a_select() -> None:
-    harness = EngineHarness()
+def test_a_write_is_propagated_once_after_a_select(harness: EngineHarness) -> None:
     harness.feeds()
     harness.call("SET", "k", "v")
     harness.call("GET", "k")
@@ -25,8 +24,7 @@ def test_a_write_is_propagated_once_after_a_select() -> None:
     assert harness.feeds() == stream("SELECT 3", "SET k v")
 
 
-def test_a_rewritten_command_is_propagated_instead_of_the_request() -> None:
-    harness = EngineHarness()
+def test_a_rewritten_command_is_propagated_instead_of_the_request(harness: EngineHarness) -> None:
     harness.feeds()
     harness.call("SADD", "s", "only")
     harness.call("SPOP", "s")
@@ -35,8 +33,7 @@ def test_a_rewritten_command_is_propagated_instead_of_the_request() -> None:
     assert fed.endswith((stream("SREM s only"), stream("DEL s")))
 
 
-def test_several_writes_in_a_transaction_are_wrapped_in_multi_exec() -> None:
-    harness = EngineHarness()
+def test_several_writes_in_a_transaction_are_wrapped_in_multi_exec(harness: EngineHarness) -> None:
     harness.feeds()
     for command in ("MULTI", "SET a 1", "GET a", "INCR a", "EXEC"):
         harness.call(*command.split())
@@ -46,8 +43,7 @@ def test_several_writes_in_a_transaction_are_wrapped_in_multi_exec() -> None:
     assert harness.feeds() == stream("SET a 1")
 
 
-def test_a_failed_command_is_not_propagated() -> None:
-    harness = EngineHarness()
+def test_a_failed_command_is_not_propagated(harness: EngineHarness) -> None:
     harness.feeds()
     harness.call("LPUSH", "l", "x")
     harness.call("EXPIRE", "l", "notanumber")
@@ -55,8 +51,7 @@ def test_a_failed_command_is_not_propagated() -> None:
     assert harness.feeds() == stream("SELECT 0", "LPUSH l x", "SET k v")
 
 
-def test_an_expired_key_is_propagated_as_del_or_unlink() -> None:
-    harness = EngineHarness()
+def test_an_expired_key_is_propagated_as_del_or_unlink(harness: EngineHarness) -> None:
     harness.feeds()
     harness.call("SET", "k", "v", "PX", 5)
     harness.feeds()
@@ -71,8 +66,7 @@ def test_an_expired_key_is_propagated_as_del_or_unlink() -> None:
     assert harness.feeds() == stream("UNLINK k")
 
 
-def test_a_write_to_an_expired_key_is_one_transaction_with_the_deletion() -> None:
-    harness = EngineHarness()
+def test_a_write_to_an_expired_key_is_one_transaction_with_the_deletion(harness: EngineHarness) -> None:
     harness.feeds()
     harness.call("SET", "k", "v", "PX", 5)
     harness.feeds()
@@ -81,15 +75,13 @@ def test_a_write_to_an_expired_key_is_one_transaction_with_the_deletion() -> Non
     assert harness.feeds() == stream("MULTI", "DEL k", "INCR k", "EXEC")
 
 
-def test_nothing_is_propagated_without_replicas_or_an_aof() -> None:
-    harness = EngineHarness()
+def test_nothing_is_propagated_without_replicas_or_an_aof(harness: EngineHarness) -> None:
     harness.call("SET", "k", "v")
     assert harness.replication.offset == 0
     assert harness.server.dirty == 1
 
 
-def test_a_client_knows_the_offset_of_its_last_write() -> None:
-    harness = EngineHarness()
+def test_a_client_knows_the_offset_of_its_last_write(harness: EngineHarness) -> None:
     harness.feeds()
     harness.call("SET", "k", "v")
     assert harness.client.session.write_offset == harness.replication.offset > 0
@@ -99,8 +91,7 @@ def test_a_client_knows_the_offset_of_its_last_write() -> None:
     "script",
     [("EVAL_RO", "return 1"), ("EVALSHA_RO", hashlib.sha1(b"return 1").hexdigest()), ("FCALL_RO", "one")],
 )
-def test_the_write_after_a_read_only_script_is_propagated(script) -> None:
-    harness = EngineHarness()
+def test_the_write_after_a_read_only_script_is_propagated(script, harness: EngineHarness) -> None:
     harness.call("SCRIPT", "LOAD", "return 1")
     function = "{function_name='one', callback=function() return 1 end, flags={'no-writes'}}"
     harness.call("FUNCTION", "LOAD", f"#!lua name=lib\nredis.register_function{function}")
@@ -110,8 +101,7 @@ def test_the_write_after_a_read_only_script_is_propagated(script) -> None:
     assert harness.feeds() == stream("SELECT 0", "SET k 1")
 
 
-def test_replacement_commands_from_outside_a_call_are_ignored() -> None:
-    harness = EngineHarness()
+def test_replacement_commands_from_outside_a_call_are_ignored(harness: EngineHarness) -> None:
     harness.feeds()
     harness.client.session.context.instead = []
     harness.call("SET", "k", "1")

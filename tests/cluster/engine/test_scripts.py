@@ -50,8 +50,7 @@ def test_set_repl_excludes_writes_from_replicas_or_the_aof() -> None:
     assert harness.feeds() == stream("SET b 1")
 
 
-def test_a_scripts_writes_trigger_watch_and_client_tracking() -> None:
-    harness = EngineHarness()
+def test_a_scripts_writes_trigger_watch_and_client_tracking(harness: EngineHarness) -> None:
     other = Client(harness)
     other.call("HELLO", 3)
     other.call("CLIENT", "TRACKING", "ON")
@@ -63,16 +62,14 @@ def test_a_scripts_writes_trigger_watch_and_client_tracking() -> None:
     assert other.raw("EXEC").endswith(b"_\r\n")
 
 
-def test_blocked_clients_are_served_after_the_whole_script() -> None:
-    harness = EngineHarness()
+def test_blocked_clients_are_served_after_the_whole_script(harness: EngineHarness) -> None:
     waiting = Client(harness)
     waiting.call("BLPOP", "q", 0)
     assert harness.call("EVAL", "redis.call('rpush', 'q', 1, 2) return redis.call('llen', 'q')", 0) == 2
     assert waiting.got == [[b"q", b"1"]]
 
 
-def test_an_error_is_counted_once() -> None:
-    harness = EngineHarness()
+def test_an_error_is_counted_once(harness: EngineHarness) -> None:
     for script in ("return redis.call('nosuch')", "return redis.pcall('get')", "error('x')"):
         harness.call("EVAL", script, 0)
     statistics = harness.server.statistics

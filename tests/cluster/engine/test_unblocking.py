@@ -14,8 +14,7 @@ from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 NOT_SERVED = b"CLUSTERDOWN Hash slot not served"
 
 
-def test_blocked_clients_are_served_in_arrival_order() -> None:
-    harness = EngineHarness()
+def test_blocked_clients_are_served_in_arrival_order(harness: EngineHarness) -> None:
     first, second = Client(harness), Client(harness)
     assert first.call("BLPOP", "k", 0) is LATER
     assert second.call("BLPOP", "k", 0) is LATER
@@ -26,8 +25,7 @@ def test_blocked_clients_are_served_in_arrival_order() -> None:
     assert first.session.waiting is None
 
 
-def test_blocked_clients_are_served_only_after_exec_finishes() -> None:
-    harness = EngineHarness()
+def test_blocked_clients_are_served_only_after_exec_finishes(harness: EngineHarness) -> None:
     waiting = Client(harness)
     waiting.call("BLPOP", "a", "b", 0)
     for argv in (["MULTI"], ["RPUSH", "b", "1"], ["RPUSH", "a", "2"], ["DEL", "b"], ["EXEC"]):
@@ -35,8 +33,7 @@ def test_blocked_clients_are_served_only_after_exec_finishes() -> None:
     assert waiting.got == [[b"a", b"2"]]
 
 
-def test_a_woken_command_is_propagated_after_the_write_that_woke_it() -> None:
-    harness = EngineHarness()
+def test_a_woken_command_is_propagated_after_the_write_that_woke_it(harness: EngineHarness) -> None:
     harness.feeds()
     popping, moving = Client(harness), Client(harness)
     popping.call("BLPOP", "k", 0)
@@ -51,8 +48,7 @@ def test_a_woken_command_is_propagated_after_the_write_that_woke_it() -> None:
     assert popping.session.write_offset < moving.session.write_offset == harness.replication.offset
 
 
-def test_a_blocked_client_times_out_but_never_early() -> None:
-    harness = EngineHarness()
+def test_a_blocked_client_times_out_but_never_early(harness: EngineHarness) -> None:
     waiting = Client(harness)
     waiting.call("BLPOP", "k", "0.5")
     harness.clock.now_ms = NOW_MS + 499
@@ -65,8 +61,7 @@ def test_a_blocked_client_times_out_but_never_early() -> None:
     assert harness.call("LLEN", "k") == 1
 
 
-def test_a_disconnected_client_consumes_nothing() -> None:
-    harness = EngineHarness()
+def test_a_disconnected_client_consumes_nothing(harness: EngineHarness) -> None:
     gone = Client(harness)
     gone.call("BLPOP", "k", 0)
     gone.session.close()
@@ -74,8 +69,7 @@ def test_a_disconnected_client_consumes_nothing() -> None:
     assert harness.call("LLEN", "k") == 1
 
 
-def test_client_unblock_ends_the_wait() -> None:
-    harness = EngineHarness()
+def test_client_unblock_ends_the_wait(harness: EngineHarness) -> None:
     waiting = Client(harness)
     number = waiting.session.id
     waiting.call("BLPOP", "k", 0)
@@ -88,8 +82,7 @@ def test_client_unblock_ends_the_wait() -> None:
     assert harness.server.statistics.errors == {"UNBLOCKED": 1}
 
 
-def test_becoming_a_replica_unblocks_and_disconnects_clients() -> None:
-    harness = EngineHarness()
+def test_becoming_a_replica_unblocks_and_disconnects_clients(harness: EngineHarness) -> None:
     waiting = Client(harness)
     waiting.call("BLPOP", "k", 0)
     harness.replication.replicate_from("127.0.0.1", 7000, 0)
@@ -100,8 +93,7 @@ def test_becoming_a_replica_unblocks_and_disconnects_clients() -> None:
     assert waiting.closed
 
 
-def test_client_reply_skip_applies_to_a_blocked_command() -> None:
-    harness = EngineHarness()
+def test_client_reply_skip_applies_to_a_blocked_command(harness: EngineHarness) -> None:
     waiting = Client(harness)
     waiting.call("CLIENT", "REPLY", "SKIP")
     waiting.call("BLPOP", "k", 0)
@@ -110,8 +102,7 @@ def test_client_reply_skip_applies_to_a_blocked_command() -> None:
     assert waiting.call("BLPOP", "k", 0) == [b"k", b"2"]
 
 
-def test_a_woken_command_that_fails_consumes_nothing() -> None:
-    harness = EngineHarness()
+def test_a_woken_command_that_fails_consumes_nothing(harness: EngineHarness) -> None:
     waiting = Client(harness)
     waiting.call("BLMOVE", "k", "d", "LEFT", "LEFT", 0)
     harness.call("SET", "d", "no list")

@@ -27,7 +27,6 @@ def test_unknown_commands_get_redis_error_messages(argv: tuple[str, ...], reply:
 
 
 @pytest.mark.parametrize("name", ["POST", "Host:"])
-def test_an_http_request_closes_the_connection(name: str) -> None:
-    harness = EngineHarness()
+def test_an_http_request_closes_the_connection(name: str, harness: EngineHarness) -> None:
     assert isinstance(harness.call(name, "/", "HTTP/1.1"), ErrorReply)
     assert harness.client.session.close_after_reply

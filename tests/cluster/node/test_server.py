@@ -38,8 +38,7 @@ def test_keys_of_an_unassigned_slot_are_dropped_at_once() -> None:
     assert raw.send(b"DBSIZE\r\n") == b":1\r\n"
 
 
-def test_event_loop_lag_is_measured() -> None:
-    single = SingleNode()
+def test_event_loop_lag_is_measured(single: SingleNode) -> None:
     single.world.pause()
     single.simulation.run_for(3000)
     single.world.resume()
@@ -51,8 +50,7 @@ def test_event_loop_lag_is_measured() -> None:
     assert 2000 < int(fields["cluster_loop_lag_max_ms"]) <= 3000
 
 
-def test_the_log_prefix_shows_the_replica_role() -> None:
-    single = SingleNode()
+def test_the_log_prefix_shows_the_replica_role(single: SingleNode) -> None:
     single.node.replicate_from(("10.0.0.9", 7000))
     single.node.log("notice", "something")
     assert ":S " in single.world.lines[-1]
@@ -120,8 +118,7 @@ def nodes(host: SimHost) -> bytes:
     return reply
 
 
-def test_config_set_tcp_keepalive_is_applied() -> None:
-    single = SingleNode()
+def test_config_set_tcp_keepalive_is_applied(single: SingleNode) -> None:
     assert single.connect().send(b"CONFIG SET tcp-keepalive 7\r\n") == b"+OK\r\n"
     assert single.world.keepalive_s == 7
 

@@ -52,8 +52,7 @@ def test_invalid_arguments_are_rejected(arguments: str, reason: bytes) -> None:
     assert reply == ErrorReply(reason)
 
 
-def test_nested_replies_become_nested_tables() -> None:
-    local = Local()
+def test_nested_replies_become_nested_tables(local: Local) -> None:
     local.call("XADD", "s", "1-1", "a", "b")
     local.call("HSET", "h", "f", "v")
     assert local.call("EVAL", "return redis.call('xrange', 's', '-', '+')[1][2][2]", 0) == b"b"
@@ -67,8 +66,7 @@ def test_redis_call_works_in_a_coroutine() -> None:
     assert Local().call("EVAL", script, 1, "n") == 1
 
 
-def test_booleans_and_null_arrays_keep_their_meaning() -> None:
-    local = Local()
+def test_booleans_and_null_arrays_keep_their_meaning(local: Local) -> None:
     assert local.call("EVAL", "return tostring(redis.call('lpop', 'none', 1))", 0) == b"false"
     assert local.call("EVAL", "return {true, false, {ok = 'a\\0b'}, 2 ^ 63}", 0) == [
         1,

@@ -51,8 +51,7 @@ def test_only_scripts_that_cannot_loop_are_brief(script: str, is_brief: bool) ->
     assert Local().server.scripting.runtime().compile(script.encode()).is_brief == is_brief
 
 
-def test_a_function_is_not_brief_if_it_can_reach_other_code() -> None:
-    local = Local()
+def test_a_function_is_not_brief_if_it_can_reach_other_code(local: Local) -> None:
     library = """#!lua name=lib
     local function spin() while true do end end
     redis.register_function('plain', function(keys) return redis.call('get', keys[1]) end)

@@ -61,8 +61,7 @@ def test_invalid_registrations_are_rejected(libraries: Libraries, arguments: str
         libraries.load(f"#!lua name=a\nredis.register_function({arguments})".encode(), replaces=False)
 
 
-def test_a_running_function_cannot_register_another() -> None:
-    local = Local()
+def test_a_running_function_cannot_register_another(local: Local) -> None:
     code = """#!lua name=a
         local kept = redis
         kept.register_function('f', function() kept.register_function('g', function() end) end)"""

@@ -52,16 +52,14 @@ ESCAPES = {
 
 
 @pytest.mark.parametrize("script", ESCAPES.values(), ids=ESCAPES.keys())
-def test_sandbox_escapes_fail(script: str) -> None:
-    local = Local()
+def test_sandbox_escapes_fail(script: str, local: Local) -> None:
     assert type(local.call("EVAL", script, 0)) is ErrorReply
     check = "return {string.format('%d', 1), tostring(rawget(_G, 'leak')), ('x'):upper()}"
     assert local.call("EVAL", check, 0) == [b"1", b"nil", b"X"]
 
 
 @pytest.mark.slow
-def test_the_collector_cannot_be_stopped() -> None:
-    local = Local()
+def test_the_collector_cannot_be_stopped(local: Local) -> None:
     local.call("EVAL", "collectgarbage('stop')", 0)
     before = local.server.scripting.runtime().memory_bytes
     for _ in range(20):
@@ -69,8 +67,7 @@ def test_the_collector_cannot_be_stopped() -> None:
     assert local.server.scripting.runtime().memory_bytes < before + (64 << 20)
 
 
-def test_lua_garbage_is_collected_while_no_script_runs() -> None:
-    local = Local()
+def test_lua_garbage_is_collected_while_no_script_runs(local: Local) -> None:
     scripting = local.server.scripting
     local.call("EVAL", "return 1", 0)
     before = scripting.allocated_bytes
@@ -188,11 +185,10 @@ def program(seed: int) -> str:
 
 
 @pytest.mark.slow
-def test_random_programs_terminate_and_reach_no_python_object() -> None:
+def test_random_programs_terminate_and_reach_no_python_object(local: Local) -> None:
     """Runs randomly generated Lua programs, which must terminate and never obtain a Python object. A crash in
     Lua would abort the test run, so it needs no assertion. Set STARLING_LUA_PROGRAMS to try more programs.
     """
-    local = Local()
     for seed in PROGRAMS:
         reply = local.call("EVAL", program(seed), 0)
         assert b"found " not in (reply if type(reply) is ErrorReply else b""), (seed, reply)

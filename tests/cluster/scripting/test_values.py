@@ -11,8 +11,7 @@ from starling.protocol.resp.types import ErrorReply, MapReply, Reply, SetReply, 
 from tests.support.local import Local
 
 
-def test_long_lists_are_converted_in_both_directions() -> None:
-    local = Local()
+def test_long_lists_are_converted_in_both_directions(local: Local) -> None:
     members = [b"%d" % number for number in range(20_000)]
     echo = "local r = redis.call('lrange', KEYS[1], 0, -1) return r"
     local.call("RPUSH", "k", *members)
@@ -69,8 +68,7 @@ def test_any_reply_may_be_a_key_of_a_table() -> None:
     ) == len(members)
 
 
-def test_nested_replies_of_commands() -> None:
-    local = Local()
+def test_nested_replies_of_commands(local: Local) -> None:
     local.call("XADD", "s", "1-1", "a", "b")
     assert local.call("EVAL", "return redis.call('xrange', 's', '-', '+')", 0) == [[b"1-1", [b"a", b"b"]]]
     assert local.call("EVAL", "return redis.call('xrange', 's', '-', '+')[1][2][2]", 0) == b"b"

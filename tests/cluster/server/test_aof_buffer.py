@@ -41,8 +41,7 @@ def test_timestamps_are_written_at_most_once_a_second() -> None:
     assert aof_buffer.pending == b"#TS:5\r\n" + SELECT[0] + b"xx#TS:6\r\nx"
 
 
-def test_writes_are_rejected_after_an_aof_write_error() -> None:
-    harness = EngineHarness()
+def test_writes_are_rejected_after_an_aof_write_error(harness: EngineHarness) -> None:
     harness.server.aof_buffer.error = "No space left on device"
     harness.server.refresh()
     expected = b"-MISCONF Errors writing to the AOF file: No space left on device\r\n"

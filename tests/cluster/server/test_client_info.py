@@ -4,8 +4,7 @@ from starling.cluster.server.client_info import describe
 from tests.support.local import Local
 
 
-def test_the_client_line_shows_the_sessions_state() -> None:
-    local = Local()
+def test_the_client_line_shows_the_sessions_state(local: Local) -> None:
     local.call("CLIENT", "SETNAME", "worker")
     local.call("MULTI")
     local.call("GET", "a")

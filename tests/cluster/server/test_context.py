@@ -12,11 +12,6 @@ from tests.support.engine_harness import NOW_MS, EngineHarness
 
 
 @pytest.fixture
-def harness() -> EngineHarness:
-    return EngineHarness()
-
-
-@pytest.fixture
 def context(harness: EngineHarness) -> Context:
     context = harness.client.session.context
     assert isinstance(context, Context)

@@ -13,8 +13,7 @@ from tests.support.local import NOW_MS, Local
 SIZE_BYTES = 16384
 
 
-def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas() -> None:
-    local = Local()
+def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas(local: Local) -> None:
     local.options.repl_backlog_size = SIZE_BYTES
     replication = local.replication
     assert overhead(local.server).backlog == overhead(local.server).replicas == 0
@@ -34,8 +33,7 @@ def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas() -> No
 
 
 @pytest.mark.no_shadow("reads the AOF buffer")
-def test_the_total_is_the_sum_of_the_parts() -> None:
-    local = Local()
+def test_the_total_is_the_sum_of_the_parts(local: Local) -> None:
     local.server.aof_buffer.is_open = True
     local.call("SET", "key", "value", "PX", 1000)
     found = overhead(local.server)

@@ -8,8 +8,7 @@ import pytest
 from tests.support.local import Local
 
 
-def test_info_reports_scripts_functions_and_lua_memory() -> None:
-    local = Local()
+def test_info_reports_scripts_functions_and_lua_memory(local: Local) -> None:
     assert set(local.server.scripting.info_fields().values()) == {0}
     local.call("EVAL", "return 1", 0)
     local.call("SCRIPT", "LOAD", "return 22")

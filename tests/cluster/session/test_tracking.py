@@ -20,8 +20,7 @@ def invalidations(client: Client) -> list[Reply]:
     return got
 
 
-def test_a_key_that_was_read_is_invalidated_once() -> None:
-    harness = EngineHarness()
+def test_a_key_that_was_read_is_invalidated_once(harness: EngineHarness) -> None:
     reader = tracking(harness)
     reader.call("GET", "k")
     harness.call("SET", "other", "v")
@@ -31,8 +30,7 @@ def test_a_key_that_was_read_is_invalidated_once() -> None:
     assert (harness.server.tracking.key_count, harness.server.tracking.item_count) == (0, 0)
 
 
-def test_expiry_and_flushall_send_invalidations() -> None:
-    harness = EngineHarness()
+def test_expiry_and_flushall_send_invalidations(harness: EngineHarness) -> None:
     reader = tracking(harness)
     harness.call("PSETEX", "k", 5, "v")
     reader.call("GET", "k")
@@ -44,8 +42,7 @@ def test_expiry_and_flushall_send_invalidations() -> None:
     assert invalidations(reader) == [None]
 
 
-def test_a_clients_own_write_invalidates_after_the_reply_unless_noloop() -> None:
-    harness = EngineHarness()
+def test_a_clients_own_write_invalidates_after_the_reply_unless_noloop(harness: EngineHarness) -> None:
     one, quiet = tracking(harness), tracking(harness, "NOLOOP")
     for client in (one, quiet):
         client.call("GET", "k")
@@ -55,8 +52,7 @@ def test_a_clients_own_write_invalidates_after_the_reply_unless_noloop() -> None
     assert invalidations(quiet) == []
 
 
-def test_broadcasts_by_prefix() -> None:
-    harness = EngineHarness()
+def test_broadcasts_by_prefix(harness: EngineHarness) -> None:
     listener = tracking(harness, "BCAST", "PREFIX", "a", "PREFIX", "b")
     for key in ("b1", "a2", "c", "a1", "a2"):
         harness.call("SET", key, "v")
@@ -65,8 +61,7 @@ def test_broadcasts_by_prefix() -> None:
     assert harness.server.tracking.prefix_count == 2
 
 
-def test_client_caching_yes_applies_to_one_request() -> None:
-    harness = EngineHarness()
+def test_client_caching_yes_applies_to_one_request(harness: EngineHarness) -> None:
     reader = tracking(harness, "OPTIN")
     reader.call("GET", "a")
     reader.call("CLIENT", "CACHING", "YES")
@@ -77,8 +72,7 @@ def test_client_caching_yes_applies_to_one_request() -> None:
     assert invalidations(reader) == [[b"b"]]
 
 
-def test_client_caching_survives_a_repeated_tracking_on() -> None:
-    harness = EngineHarness()
+def test_client_caching_survives_a_repeated_tracking_on(harness: EngineHarness) -> None:
     reader = tracking(harness, "OPTOUT")
     reader.call("CLIENT", "CACHING", "NO")
     reader.call("CLIENT", "TRACKING", "ON", "OPTOUT")
@@ -89,8 +83,7 @@ def test_client_caching_survives_a_repeated_tracking_on() -> None:
     assert invalidations(reader) == [[b"b"]]
 
 
-def test_the_table_is_bounded() -> None:
-    harness = EngineHarness()
+def test_the_table_is_bounded(harness: EngineHarness) -> None:
     harness.options.tracking_table_max_keys = 2
     reader = tracking(harness)
     reader.call("MGET", "a", "b", "c")
@@ -100,8 +93,7 @@ def test_the_table_is_bounded() -> None:
     assert harness.server.tracking.key_count == 2
 
 
-def test_a_lowered_table_limit_is_reached_gradually() -> None:
-    harness = EngineHarness()
+def test_a_lowered_table_limit_is_reached_gradually(harness: EngineHarness) -> None:
     reader = tracking(harness)
     reader.call("MGET", *range(2000))
     harness.call("CONFIG", "SET", "tracking-table-max-keys", "5")
@@ -113,8 +105,7 @@ def test_a_lowered_table_limit_is_reached_gradually() -> None:
     assert len(invalidations(reader)) == 1995
 
 
-def test_a_broken_redirect_is_reported_and_shown_in_client_list() -> None:
-    harness = EngineHarness()
+def test_a_broken_redirect_is_reported_and_shown_in_client_list(harness: EngineHarness) -> None:
     gone = Client(harness)
     reader = tracking(harness, "REDIRECT", str(gone.session.id))
     reader.call("GET", "k")
@@ -124,8 +115,7 @@ def test_a_broken_redirect_is_reported_and_shown_in_client_list() -> None:
     assert b" flags=tR " in harness.client.raw("CLIENT", "LIST", "ID", reader.session.id)
 
 
-def test_a_disconnected_client_stops_tracking() -> None:
-    harness = EngineHarness()
+def test_a_disconnected_client_stops_tracking(harness: EngineHarness) -> None:
     reader = tracking(harness)
     reader.call("GET", "k")
     reader.session.close()
@@ -134,8 +124,7 @@ def test_a_disconnected_client_stops_tracking() -> None:
     assert b"tracking_clients:0\r\n" in harness.client.raw("INFO", "clients")
 
 
-def test_changes_before_a_prefix_was_registered_are_not_broadcast() -> None:
-    harness = EngineHarness()
+def test_changes_before_a_prefix_was_registered_are_not_broadcast(harness: EngineHarness) -> None:
     tracking(harness, "BCAST", "PREFIX", "b")
     late = Client(harness)
     late.call("HELLO", "3")
@@ -147,8 +136,7 @@ def test_changes_before_a_prefix_was_registered_are_not_broadcast() -> None:
     assert harness.server.tracking.prefix_count == 1
 
 
-def test_a_key_changed_while_no_client_tracks_leaves_the_table() -> None:
-    harness = EngineHarness()
+def test_a_key_changed_while_no_client_tracks_leaves_the_table(harness: EngineHarness) -> None:
     reader = tracking(harness)
     reader.call("MGET", "a", "b")
     reader.call("CLIENT", "TRACKING", "OFF")
@@ -159,8 +147,7 @@ def test_a_key_changed_while_no_client_tracks_leaves_the_table() -> None:
     assert invalidations(reader) == [[b"b"]]
 
 
-def test_deferred_invalidations_are_sent_after_tracking_is_turned_off() -> None:
-    harness = EngineHarness()
+def test_deferred_invalidations_are_sent_after_tracking_is_turned_off(harness: EngineHarness) -> None:
     other = Client(harness)
     other.raw("HELLO", 3)
     own = tracking(harness, "REDIRECT", str(other.session.id))
@@ -170,8 +157,7 @@ def test_deferred_invalidations_are_sent_after_tracking_is_turned_off() -> None:
     assert invalidations(own) == []
 
 
-def test_deferred_invalidations_go_to_the_latest_redirect_target() -> None:
-    harness = EngineHarness()
+def test_deferred_invalidations_go_to_the_latest_redirect_target(harness: EngineHarness) -> None:
     other = Client(harness)
     other.raw("HELLO", 3)
     own = tracking(harness, "REDIRECT", str(other.session.id))
@@ -182,8 +168,7 @@ def test_deferred_invalidations_go_to_the_latest_redirect_target() -> None:
     assert invalidations(own) == [None]
 
 
-def test_items_are_counted_once_per_key_and_reader():
-    harness = EngineHarness()
+def test_items_are_counted_once_per_key_and_reader(harness):
     table, readers = harness.server.tracking, [tracking(harness) for _ in range(3)]
     for count, reader in enumerate(readers, 1):
         reader.call("MGET", "a", "b", "a")
@@ -195,8 +180,7 @@ def test_items_are_counted_once_per_key_and_reader():
     assert table.item_count == 0
 
 
-def test_a_full_table_drops_its_oldest_keys_and_skips_invalidated_ones():
-    harness = EngineHarness()
+def test_a_full_table_drops_its_oldest_keys_and_skips_invalidated_ones(harness):
     table, reader = harness.server.tracking, tracking(harness)
     keys = [b"%d" % number for number in range(1000)]
     reader.call("MGET", *keys)

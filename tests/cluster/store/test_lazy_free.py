@@ -102,8 +102,7 @@ def test_a_value_that_is_still_referenced_is_not_freed() -> None:
     assert len(kept) == len(MEMBERS)
 
 
-def test_rename_and_move_keep_the_value() -> None:
-    local = Local()
+def test_rename_and_move_keep_the_value(local: Local) -> None:
     local.call("SADD", "old", *MEMBERS)
     jobs: list[Iterator[bool]] = []
     for each in local.server.databases:

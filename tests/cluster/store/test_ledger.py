@@ -90,8 +90,7 @@ def fill(local: Local, kind: str, elements: list[bytes]) -> None:
 @pytest.mark.parametrize("kind", ["RPUSH", "SADD", "HSET", "ZADD", "XADD"])
 @pytest.mark.no_shadow("replaying this much data takes seconds")
 @pytest.mark.slow
-def test_one_huge_element_among_many_is_counted_once(kind: str, position: int) -> None:
-    local = Local()
+def test_one_huge_element_among_many_is_counted_once(kind: str, position: int, local: Local) -> None:
     database = local.server.databases[0]
     elements = [b"e%d" % number for number in range(COUNT)]
     elements[position] = HUGE
@@ -102,8 +101,7 @@ def test_one_huge_element_among_many_is_counted_once(kind: str, position: int) -
 
 @pytest.mark.no_shadow("replaying this much data takes seconds")
 @pytest.mark.slow
-def test_a_change_behind_a_running_scan_is_found() -> None:
-    local = Local()
+def test_a_change_behind_a_running_scan_is_found(local: Local) -> None:
     database = local.server.databases[0]
     fill(local, "XADD", [HUGE, *[b"small"] * COUNT])
     database.ledger_bytes()

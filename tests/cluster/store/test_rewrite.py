@@ -18,8 +18,7 @@ def commands_of(harness: EngineHarness) -> list[list[bytes]]:
     return found
 
 
-def test_replaying_the_commands_recreates_the_data() -> None:
-    harness = EngineHarness()
+def test_replaying_the_commands_recreates_the_data(harness: EngineHarness) -> None:
     many = range(3 * ITEMS_PER_COMMAND + 1)
     harness.call("SET", "s", "v", "PX", 5000)
     harness.call("RPUSH", "l", *many)

@@ -12,8 +12,7 @@ def text(reply: object) -> str:
     return reply.text.decode()
 
 
-def test_hello_reports_server_details_and_switches_protocol() -> None:
-    harness = EngineHarness()
+def test_hello_reports_server_details_and_switches_protocol(harness: EngineHarness) -> None:
     reply = harness.call("HELLO", 3, "SETNAME", "me")
     assert isinstance(reply, dict)
     assert (reply[b"proto"], reply[b"mode"], reply[b"role"]) == (3, b"standalone", b"master")
@@ -30,16 +29,14 @@ def test_hello_with_a_password() -> None:
     assert harness.call("PING") == b"PONG"
 
 
-def test_failed_hello_changes_nothing() -> None:
-    harness = EngineHarness()
+def test_failed_hello_changes_nothing(harness: EngineHarness) -> None:
     assert harness.call("HELLO", 3, "SETNAME", "a b") == (
         b"ERR Client names cannot contain spaces, newlines or special characters."
     )
     assert harness.client.session.protocol == 2
 
 
-def test_reset_restores_the_initial_connection_state() -> None:
-    harness = EngineHarness()
+def test_reset_restores_the_initial_connection_state(harness: EngineHarness) -> None:
     for argv in (("HELLO", 3, "SETNAME", "x"), ("SELECT", 3), ("WATCH", "k"), ("SUBSCRIBE", "c"), ("MULTI",)):
         harness.call(*argv)
     assert harness.call("RESET") == b"RESET"
@@ -50,14 +47,12 @@ def test_reset_restores_the_initial_connection_state() -> None:
     assert len(harness.server.databases[0]) == 1
 
 
-def test_quit_replies_before_closing() -> None:
-    harness = EngineHarness()
+def test_quit_replies_before_closing(harness: EngineHarness) -> None:
     assert harness.call("QUIT") == OK
     assert harness.client.session.close_after_reply
 
 
-def test_client_list_and_its_filters() -> None:
-    harness = EngineHarness()
+def test_client_list_and_its_filters(harness: EngineHarness) -> None:
     other = Client(harness)
     other.call("CLIENT", "SETNAME", "worker")
     other.call("MULTI")
@@ -85,8 +80,7 @@ def test_client_list_and_its_filters() -> None:
         (("LADDR", "1.1.1.1:1"), 0),
     ],
 )
-def test_client_kill(args: tuple[str, ...], killed: int) -> None:
-    harness = EngineHarness()
+def test_client_kill(args: tuple[str, ...], killed: int, harness: EngineHarness) -> None:
     other = Client(harness)
     assert harness.call("CLIENT", "KILL", *args) == killed
     me = harness.client
@@ -94,8 +88,7 @@ def test_client_kill(args: tuple[str, ...], killed: int) -> None:
     assert not me.closed
 
 
-def test_client_pause_postpones_commands_until_unpaused() -> None:
-    harness = EngineHarness()
+def test_client_pause_postpones_commands_until_unpaused(harness: EngineHarness) -> None:
     other = Client(harness)
     harness.call("CLIENT", "PAUSE", 100000)
     assert other.call("PING") is LATER
@@ -104,8 +97,7 @@ def test_client_pause_postpones_commands_until_unpaused() -> None:
     assert other.got == [b"PONG"]
 
 
-def test_publish_reaches_subscribers_as_pushes() -> None:
-    harness = EngineHarness()
+def test_publish_reaches_subscribers_as_pushes(harness: EngineHarness) -> None:
     listener = Client(harness)
     listener.call("HELLO", 3)
     assert listener.raw("SUBSCRIBE", "c") == b">3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n"

@@ -8,11 +8,6 @@ from starling.protocol.resp.types import OK, ErrorReply, Verbatim
 from tests.support.engine_harness import Client, EngineHarness
 
 
-@pytest.fixture
-def harness() -> EngineHarness:
-    return EngineHarness()
-
-
 def _fields(harness: EngineHarness) -> dict[str, str]:
     reply = harness.call("CLIENT", "INFO")
     assert isinstance(reply, Verbatim)

@@ -13,8 +13,7 @@ from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 from tests.support.local import owner_of_every_slot
 
 
-def test_spublish_reaches_only_shard_channel_subscribers() -> None:
-    harness = EngineHarness()
+def test_spublish_reaches_only_shard_channel_subscribers(harness: EngineHarness) -> None:
     listener, other = Client(harness), Client(harness)
     listener.call("SSUBSCRIBE", "a", "b")
     other.call("SUBSCRIBE", "a")
@@ -28,8 +27,7 @@ def test_spublish_reaches_only_shard_channel_subscribers() -> None:
     assert b" ssub=2 " in harness.client.raw("CLIENT", "LIST", "ID", listener.session.id)
 
 
-def test_spublish_is_replicated_in_standalone_mode() -> None:
-    harness = EngineHarness()
+def test_spublish_is_replicated_in_standalone_mode(harness: EngineHarness) -> None:
     harness.feeds()
     harness.call("SPUBLISH", "a", "hi")
     assert b"SPUBLISH" in harness.feeds()

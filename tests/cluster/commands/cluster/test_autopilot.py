@@ -122,8 +122,7 @@ def test_the_commands_need_admin_permissions() -> None:
     assert names <= set(Local().call("ACL", "CAT", "admin"))
 
 
-def test_hello_reports_the_zone_once_it_is_set() -> None:
-    local = Local()
+def test_hello_reports_the_zone_once_it_is_set(local: Local) -> None:
     assert b"availability_zone" not in local.call("HELLO")
     local.call("CONFIG", "SET", "availability-zone", "eu-1a")
     assert local.call("HELLO")[b"availability_zone"] == b"eu-1a"

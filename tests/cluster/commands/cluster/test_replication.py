@@ -55,8 +55,7 @@ def test_replicaof_is_refused_in_cluster_mode() -> None:
     assert RecordingNode(cluster=True).call("REPLICAOF", "NO", "ONE") == error_reply
 
 
-def test_role_of_a_primary_lists_replicas_that_are_online() -> None:
-    local = Local()
+def test_role_of_a_primary_lists_replicas_that_are_online(local: Local) -> None:
     assert local.call("ROLE") == [b"master", 0, []]
     replica = with_replica(local, ack_offset=17)
     assert local.call("ROLE") == [b"master", 0, [[b"10.0.0.2", b"6380", b"17"]]]
@@ -87,8 +86,7 @@ def test_wait_refuses_bad_numbers(args: tuple[str, str], error: bytes) -> None:
     assert Local().call("WAIT", *args) == ErrorReply(error)
 
 
-def test_wait_returns_immediately_when_enough_replicas_have_acked() -> None:
-    local = Local()
+def test_wait_returns_immediately_when_enough_replicas_have_acked(local: Local) -> None:
     assert local.call("WAIT", "0", "0") == 0
     with_replica(local, ack_offset=10)
     local.session.write_offset = 10
@@ -101,8 +99,7 @@ def finished(local: Local) -> list[Reply]:
     return replies
 
 
-def test_wait_waits_for_the_acknowledgement() -> None:
-    local = Local()
+def test_wait_waits_for_the_acknowledgement(local: Local) -> None:
     replica, replies = with_replica(local), finished(local)
     local.session.write_offset = 10
     assert local.call("WAIT", "1", "0") is LATER
@@ -114,8 +111,7 @@ def test_wait_waits_for_the_acknowledgement() -> None:
     assert local.session.waiting is None
 
 
-def test_wait_ends_at_its_timeout() -> None:
-    local = Local()
+def test_wait_ends_at_its_timeout(local: Local) -> None:
     replies = finished(local)
     assert local.call("WAIT", "1", "500") is LATER
     local.now_ms += 499
@@ -126,16 +122,14 @@ def test_wait_ends_at_its_timeout() -> None:
     assert replies == [0]
 
 
-def test_wait_is_cancelled_when_the_client_disconnects() -> None:
-    local = Local()
+def test_wait_is_cancelled_when_the_client_disconnects(local: Local) -> None:
     local.call("WAIT", "1", "0")
     local.engine.close(local.session)
     local.replication.tick(local.now_ms)
     assert local.replication.attachments.waiters == []
 
 
-def test_wait_does_not_wait_in_a_transaction() -> None:
-    local = Local()
+def test_wait_does_not_wait_in_a_transaction(local: Local) -> None:
     local.call("MULTI")
     local.call("WAIT", "1", "0")
     assert local.call("EXEC") == [0]
@@ -166,8 +160,7 @@ def test_readonly_readwrite_and_asking_set_session_flags() -> None:
     assert not local.session.asking
 
 
-def test_waitaof_refuses_bad_numbers() -> None:
-    local = Local()
+def test_waitaof_refuses_bad_numbers(local: Local) -> None:
     refused = [local.call("WAITAOF", *args) for args in (("x", 0, 0), (2, 0, 0), (0, -1, 0), (0, 0, -1))]
     assert refused == [
         ErrorReply(b"ERR value is not an integer or out of range"),
@@ -204,8 +197,7 @@ def test_failover_rejects_invalid_requests(args: str, error: str) -> None:
         ("TO 10.0.0.2 6381", "FAILOVER target HOST and PORT is not a replica."),
     ],
 )
-def test_failover_refuses_wrong_targets(args: str, error: str) -> None:
-    local = Local()
+def test_failover_refuses_wrong_targets(args: str, error: str, local: Local) -> None:
     with_replica(local)
     assert local.call("FAILOVER", *args.split()) == ErrorReply(b"ERR " + error.encode())
     local.replication.replicas[0].state = "send_bulk"

@@ -8,8 +8,7 @@ from tests.support.local import Local
 SCORE = b"3479099956230698"
 
 
-def test_geoadd_is_propagated_as_zadd() -> None:
-    local = Local()
+def test_geoadd_is_propagated_as_zadd(local: Local) -> None:
     assert local.call("GEOADD", "k", "CH", "13.361389", "38.115556", "Palermo") == 1
     assert local.call("GEOADD", "k", "13.361389", "38.115556", "Palermo") == 0
     assert local.events == [(b"k", b"zadd", 1)]
@@ -17,8 +16,7 @@ def test_geoadd_is_propagated_as_zadd() -> None:
     assert local.call("ZSCORE", "k", "Palermo") == float(SCORE)
 
 
-def test_one_invalid_coordinate_rejects_the_whole_geoadd() -> None:
-    local = Local()
+def test_one_invalid_coordinate_rejects_the_whole_geoadd(local: Local) -> None:
     reply = local.call("GEOADD", "k", 1, 1, "a", 200, 1, "b")
     assert reply == ErrorReply(b"ERR invalid longitude,latitude pair 200.000000,1.000000")
     assert local.call("EXISTS", "k") == 0

@@ -7,6 +7,7 @@ import pytest
 import starling
 from starling.cluster.store.values.scored_list import ScoredList
 from starling.cluster.store.values.sorted_set import SortedSet
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 STORES = [
@@ -18,11 +19,7 @@ STORES = [
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("GEOADD", "k", "13.361389", "38.115556", "Palermo", "15.087269", "37.502669", "Catania")
-    node.events.clear()
-    node.written.clear()
-    return node
+    return prepared("GEOADD k 13.361389 38.115556 Palermo 15.087269 37.502669 Catania")
 
 
 @pytest.mark.parametrize("request_", STORES)

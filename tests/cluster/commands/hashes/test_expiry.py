@@ -11,7 +11,8 @@ import pytest
 from starling.cluster.spec.errors import WRONG_TYPE
 from starling.cluster.store.field_expiry import FieldExpiry
 from starling.protocol.rdb.records import FIELD_EXPIRY_MAX_MS as LATEST
-from starling.protocol.resp.types import NULL_ARRAY, OK, Reply
+from starling.protocol.resp.types import NULL_ARRAY, OK
+from tests.cluster.commands.preparing import prepared, run
 from tests.support.local import NOW_MS, Local
 
 NO_FIELDS = "ERR Mandatory argument FIELDS is missing or not at the right position"
@@ -20,15 +21,7 @@ COUNT_MISMATCH = "ERR The `numfields` parameter must match the number of argumen
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("HSET", "h", "a", "1", "b", "2", "c", "3")
-    node.written.clear()
-    node.events.clear()
-    return node
-
-
-def run(local: Local, text: str) -> Reply:
-    return local.call(*text.split())
+    return prepared("HSET h a 1 b 2 c 3")
 
 
 def test_a_field_expires_after_its_ttl(local: Local) -> None:

@@ -1,11 +1,11 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import ErrorReply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
-def test_changes_fire_keyspace_events() -> None:
-    local = Local()
+def test_changes_fire_keyspace_events(local: Local) -> None:
     local.call("HSET", "h", "a", 1, "b", 2)
     local.call("HINCRBY", "h", "a", 5)
     local.call("HDEL", "h", "a", "x")
@@ -21,9 +21,7 @@ def test_changes_fire_keyspace_events() -> None:
 
 
 def test_no_op_commands_fire_no_events() -> None:
-    local = Local()
-    local.call("HSET", "h", "a", "text")
-    local.events.clear()
+    local = prepared("HSET h a text")
     for request in (
         ("HSETNX", "h", "a", 1),
         ("HDEL", "h", "x"),
@@ -34,22 +32,19 @@ def test_no_op_commands_fire_no_events() -> None:
     assert local.events == []
 
 
-def test_a_failed_write_does_not_create_the_key() -> None:
-    local = Local()
+def test_a_failed_write_does_not_create_the_key(local: Local) -> None:
     assert isinstance(local.call("HINCRBYFLOAT", "h", "f", "inf"), ErrorReply)
     assert isinstance(local.call("HSET", "h", "f"), ErrorReply)
     assert local.call("EXISTS", "h") == 0
 
 
-def test_hincrbyfloat_is_propagated_as_hset() -> None:
-    local = Local()
+def test_hincrbyfloat_is_propagated_as_hset(local: Local) -> None:
     assert local.call("HINCRBYFLOAT", "h", "f", "10.50") == b"10.5"
     assert local.call("HINCRBYFLOAT", "h", "f", "0.1") == b"10.6"
     assert local.written[-1] == [b"HSET", b"h", b"f", b"10.6"]
 
 
-def test_random_fields() -> None:
-    local = Local()
+def test_random_fields(local: Local) -> None:
     local.call("HSET", "h", "a", 1, "b", 2, "c", 3)
     assert {local.call("HRANDFIELD", "h") for _ in range(50)} == {b"a", b"b", b"c"}
     two = local.call("HRANDFIELD", "h", 2)
@@ -62,14 +57,12 @@ def test_random_fields() -> None:
     assert all(values[field] == value for field, value in pairs)  # type: ignore[index]
 
 
-def test_hrandfield_rejects_a_huge_negative_count() -> None:
-    local = Local()
+def test_hrandfield_rejects_a_huge_negative_count(local: Local) -> None:
     local.call("HSET", "h", "a", 1)
     assert local.call("HRANDFIELD", "h", -(1 << 40)) == b"ERR value is out of range"
 
 
-def test_a_later_hset_does_not_alter_an_earlier_reply() -> None:
-    local = Local()
+def test_a_later_hset_does_not_alter_an_earlier_reply(local: Local) -> None:
     local.call("HSET", "h", "a", 1)
     before = local.call("HGETALL", "h")
     local.call("HSET", "h", "b", 2)

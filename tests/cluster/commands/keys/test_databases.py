@@ -8,8 +8,7 @@ from starling.protocol.resp.types import OK, ErrorReply
 from tests.support.local import Local
 
 
-def test_scan_returns_each_matching_key_once() -> None:
-    local = Local()
+def test_scan_returns_each_matching_key_once(local: Local) -> None:
     for number in range(300):
         local.call("SET", f"key:{number}", "")
         local.call("SET", f"{{tag}}{number}", "")
@@ -25,8 +24,7 @@ def test_scan_returns_each_matching_key_once() -> None:
     assert sorted(found) == sorted(b"{tag}%d" % number for number in range(300))
 
 
-def test_scan_skips_and_deletes_expired_keys() -> None:
-    local = Local()
+def test_scan_skips_and_deletes_expired_keys(local: Local) -> None:
     local.call("SET", "k", "v", "PX", 10)
     local.now_ms += 11
     assert local.call("KEYS", "*") == []
@@ -36,22 +34,19 @@ def test_scan_skips_and_deletes_expired_keys() -> None:
     assert local.written[-1] == [b"DEL", b"k"]
 
 
-def test_random_key() -> None:
-    local = Local()
+def test_random_key(local: Local) -> None:
     assert local.call("RANDOMKEY") is None
     local.call("SET", "k", "v")
     assert local.call("RANDOMKEY") == b"k"
 
 
-def test_a_flush_is_propagated_even_when_there_is_nothing_to_remove() -> None:
-    local = Local()
+def test_a_flush_is_propagated_even_when_there_is_nothing_to_remove(local: Local) -> None:
     for command in (["FLUSHDB", "ASYNC"], ["FLUSHALL"]):
         assert local.call(*command) == OK
         assert local.written[-1] == [arg.encode() for arg in command]
 
 
-def test_flushdb_removes_one_database_and_flushall_all() -> None:
-    local = Local()
+def test_flushdb_removes_one_database_and_flushall_all(local: Local) -> None:
     for index in (0, 1, 2):
         local.call("SELECT", index)
         local.call("SET", "k", "v")
@@ -61,8 +56,7 @@ def test_flushdb_removes_one_database_and_flushall_all() -> None:
     assert not any(map(len, local.server.databases))
 
 
-def test_a_flush_breaks_a_transaction_that_watches_a_key() -> None:
-    local = Local()
+def test_a_flush_breaks_a_transaction_that_watches_a_key(local: Local) -> None:
     other = local.connect()
     local.call("SET", "k", "v")
     for command in ("WATCH k", "MULTI", "GET k"):
@@ -71,8 +65,7 @@ def test_a_flush_breaks_a_transaction_that_watches_a_key() -> None:
     assert local.raw("EXEC") == b"*-1\r\n"
 
 
-def test_swapped_databases_keep_their_clients() -> None:
-    local = Local()
+def test_swapped_databases_keep_their_clients(local: Local) -> None:
     local.call("SET", "k", "zero")
     assert local.call("SWAPDB", 0, 1) == OK
     assert local.call("GET", "k") is None

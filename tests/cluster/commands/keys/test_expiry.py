@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.keyslot import key_slot
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import NOW_MS, Local
 
 EXPIRES_AT = b"%d" % (NOW_MS + 10_000)
@@ -21,8 +22,7 @@ EXPIRES_AT = b"%d" % (NOW_MS + 10_000)
         (b"PERSIST volatile", b"PERSIST volatile", b"persist"),
     ],
 )
-def test_propagation_and_events(request_: bytes, written: bytes, event: bytes) -> None:
-    local = Local()
+def test_propagation_and_events(request_: bytes, written: bytes, event: bytes, local: Local) -> None:
     local.call("SET", "k", "v")
     local.call("SET", "volatile", "v", "PX", 1000)
     assert local.call(*request_.split()) == 1
@@ -32,15 +32,12 @@ def test_propagation_and_events(request_: bytes, written: bytes, event: bytes) -
 
 @pytest.mark.parametrize("request_", ["EXPIRE none 10", "EXPIRE k 10 XX", "PERSIST k", "EXPIRE k x"])
 def test_no_op_commands_are_not_propagated(request_: str) -> None:
-    local = Local()
-    local.call("SET", "k", "v")
-    local.written.clear()
+    local = prepared("SET k v")
     local.call(*request_.split())
     assert local.written == []
 
 
-def test_time_left_is_rounded_to_the_nearest_second() -> None:
-    local = Local()
+def test_time_left_is_rounded_to_the_nearest_second(local: Local) -> None:
     local.call("SET", "k", "v", "PX", 2600)
     assert [local.call(name, "k") for name in ("TTL", "PTTL")] == [3, 2600]
     local.now_ms += 1200
@@ -51,9 +48,8 @@ def test_time_left_is_rounded_to_the_nearest_second() -> None:
     ]
 
 
-def test_a_replica_keeps_an_expired_key_until_its_primary_deletes_it() -> None:
+def test_a_replica_keeps_an_expired_key_until_its_primary_deletes_it(local: Local) -> None:
     """The replica must not delete the key itself, because its clock may be ahead of the primary's."""
-    local = Local()
     local.call("SET", "k", "v")
     local.replication.primary = ("127.0.0.1", 7001)
     local.engine.role_changed()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import NULL_ARRAY, ErrorReply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import NOW_MS, Local
 
 
@@ -23,18 +24,13 @@ from tests.support.local import NOW_MS, Local
     ],
 )
 def test_propagation_and_events(request_: bytes, events: list[tuple[bytes, bytes, int]]) -> None:
-    local = Local()
-    local.call("SET", "k", "v")
-    local.call("RPUSH", "list", "element")
-    local.written.clear()
-    local.events.clear()
+    local = prepared("SET k v", "RPUSH list element")
     local.call(*request_.split())
     assert local.events == events
     assert local.written == ([request_.split()] if events else [])
 
 
-def test_rename_keeps_the_expiry_and_overwrites_the_destination() -> None:
-    local = Local()
+def test_rename_keeps_the_expiry_and_overwrites_the_destination(local: Local) -> None:
     local.call("SET", "k", "v", "PX", 1000)
     local.call("SET", "new", "old", "PX", 9000)
     local.call("RENAME", "k", "new")
@@ -44,8 +40,7 @@ def test_rename_keeps_the_expiry_and_overwrites_the_destination() -> None:
     assert local.call("EXISTS", "k", "new") == 0
 
 
-def test_a_copy_is_independent_of_the_original() -> None:
-    local = Local()
+def test_a_copy_is_independent_of_the_original(local: Local) -> None:
     local.call("RPUSH", "list", "one")
     local.call("APPEND", "text", "a")
     local.call("APPEND", "text", "b")
@@ -58,8 +53,7 @@ def test_a_copy_is_independent_of_the_original() -> None:
 
 
 @pytest.mark.parametrize("command", [b"MOVE k 1", b"COPY k k DB 1"])
-def test_move_and_copy_abort_watchers_in_the_destination_database(command: bytes) -> None:
-    local = Local()
+def test_move_and_copy_abort_watchers_in_the_destination_database(command: bytes, local: Local) -> None:
     local.call("SET", "k", "v")
     watcher = local.connect()
     local.call("SELECT", 1, session=watcher)
@@ -70,8 +64,7 @@ def test_move_and_copy_abort_watchers_in_the_destination_database(command: bytes
     assert local.call("EXEC", session=watcher) is NULL_ARRAY
 
 
-def test_copy_to_another_database_does_not_abort_watchers_of_the_source() -> None:
-    local = Local()
+def test_copy_to_another_database_does_not_abort_watchers_of_the_source(local: Local) -> None:
     local.call("SET", "k", "v")
     local.call("WATCH", "k")
     local.call("COPY", "k", "k", "DB", 1)
@@ -80,8 +73,7 @@ def test_copy_to_another_database_does_not_abort_watchers_of_the_source() -> Non
     assert local.call("EXEC") == [b"PONG"]
 
 
-def test_a_key_moves_to_another_database_with_its_expiry() -> None:
-    local = Local()
+def test_a_key_moves_to_another_database_with_its_expiry(local: Local) -> None:
     local.call("SET", "k", "v", "PX", 1000)
     assert local.call("MOVE", "k", 3) == 1
     assert local.call("EXISTS", "k") == 0
@@ -96,8 +88,7 @@ def test_a_cluster_has_one_database() -> None:
     assert local.call("COPY", "{k}", "{k}2") == 1
 
 
-def test_metadata_commands_do_not_reset_idle_time() -> None:
-    local = Local()
+def test_metadata_commands_do_not_reset_idle_time(local: Local) -> None:
     local.call("SET", "k", "v")
     local.now_ms += 5000
     for command in ("EXISTS k", "TYPE k", "TTL k", "OBJECT ENCODING k"):
@@ -108,8 +99,7 @@ def test_metadata_commands_do_not_reset_idle_time() -> None:
     assert local.server.databases[0].hits == 7
 
 
-def test_a_copied_integer_is_not_shared() -> None:
-    local = Local()
+def test_a_copied_integer_is_not_shared(local: Local) -> None:
     local.call("SET", "a", "9999")
     assert local.call("COPY", "a", "b") == 1
     assert [local.call("OBJECT", "REFCOUNT", key) for key in "ab"] == [(1 << 31) - 1, 1]

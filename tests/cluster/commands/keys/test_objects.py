@@ -27,8 +27,7 @@ def test_string_encodings_and_reference_counts(value: str, encoding: bytes, refe
     assert local.call("OBJECT", "REFCOUNT", "k") == references
 
 
-def test_idle_time_is_in_seconds() -> None:
-    local = Local()
+def test_idle_time_is_in_seconds(local: Local) -> None:
     local.call("SET", "k", "v")
     local.now_ms += 2500
     assert local.call("OBJECT", "IDLETIME", "k") == 2
@@ -42,8 +41,7 @@ ADVICE = (
 )
 
 
-def test_freq_needs_an_lfu_policy_and_idletime_needs_another() -> None:
-    local = Local()
+def test_freq_needs_an_lfu_policy_and_idletime_needs_another(local: Local) -> None:
     local.call("SET", "k", "v")
     assert local.call("OBJECT", "FREQ", "k") == (
         b"ERR An LFU maxmemory policy is not selected, access frequency not tracked." + ADVICE

@@ -6,16 +6,13 @@ import pytest
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("RPUSH", "k", "3", "1", "2")
-    node.events.clear()
-    node.written.clear()
-    return node
+    return prepared("RPUSH k 3 1 2")
 
 
 def test_sort_store_fires_an_event_and_is_propagated(local: Local) -> None:

@@ -6,8 +6,7 @@ from starling.protocol.resp.types import LATER
 from tests.support.engine_harness import Client, EngineHarness
 
 
-def test_a_non_empty_list_is_popped_immediately_and_propagated_as_a_plain_pop() -> None:
-    harness = EngineHarness()
+def test_a_non_empty_list_is_popped_immediately_and_propagated_as_a_plain_pop(harness: EngineHarness) -> None:
     harness.feeds()
     harness.call("RPUSH", "k", "1", "2", "3", "4")
     harness.feeds()
@@ -19,8 +18,7 @@ def test_a_non_empty_list_is_popped_immediately_and_propagated_as_a_plain_pop() 
     assert b"RPOPLPUSH" in harness.feeds()
 
 
-def test_a_moved_element_unblocks_a_client_on_the_destination() -> None:
-    harness = EngineHarness()
+def test_a_moved_element_unblocks_a_client_on_the_destination(harness: EngineHarness) -> None:
     last, between = Client(harness), Client(harness)
     assert last.call("BLPOP", "b", 0) is LATER
     assert between.call("BLMOVE", "a", "b", "LEFT", "LEFT", 0) is LATER

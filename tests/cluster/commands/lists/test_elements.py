@@ -1,10 +1,10 @@
 from __future__ import annotations
 
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
-def test_changes_fire_keyspace_events() -> None:
-    local = Local()
+def test_changes_fire_keyspace_events(local: Local) -> None:
     local.call("RPUSH", "l", "a", "b", "c", "d", "e")
     local.call("LTRIM", "l", 1, -1)
     local.call("LSET", "l", 0, "B")
@@ -25,9 +25,7 @@ def test_changes_fire_keyspace_events() -> None:
 
 
 def test_no_op_commands_fire_no_events() -> None:
-    local = Local()
-    local.call("RPUSH", "l", "a", "b")
-    local.events.clear()
+    local = prepared("RPUSH l a b")
     for request in (
         ("LPUSHX", "none", "x"),
         ("LPOP", "l", 0),
@@ -40,8 +38,7 @@ def test_no_op_commands_fire_no_events() -> None:
     assert local.events == []
 
 
-def test_lpos_searches_from_either_end() -> None:
-    local = Local()
+def test_lpos_searches_from_either_end(local: Local) -> None:
     local.call("RPUSH", "l", *"abcabcab")
     assert local.call("LPOS", "l", "a", "RANK", 2) == 3
     assert local.call("LPOS", "l", "a", "RANK", -2) == 3
@@ -50,8 +47,7 @@ def test_lpos_searches_from_either_end() -> None:
     assert local.call("LPOS", "l", "c", "MAXLEN", 2) is None
 
 
-def test_a_trim_that_drops_nothing_touches_the_key_and_is_not_propagated() -> None:
-    local = Local()
+def test_a_trim_that_drops_nothing_touches_the_key_and_is_not_propagated(local: Local) -> None:
     local.call("RPUSH", "l", "a", "b")
     local.call("LTRIM", "l", 0, -1)
     assert local.events[1:] == [(b"l", b"ltrim", 0)]

@@ -93,8 +93,7 @@ def test_a_wrong_type_destination_leaves_the_source_unchanged() -> None:
     assert local.call("LLEN", "a") == 5
 
 
-def test_blmovem_blocks_until_enough_elements_arrive() -> None:
-    harness = EngineHarness()
+def test_blmovem_blocks_until_enough_elements_arrive(harness: EngineHarness) -> None:
     some, exactly = Client(harness), Client(harness)
     assert exactly.call("BLMOVEM", "a", "b", "LEFT", "RIGHT", 0, "EXACTLY", 3, "BULK") is LATER
     harness.call("RPUSH", "a", 1, 2)

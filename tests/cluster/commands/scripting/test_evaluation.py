@@ -8,8 +8,7 @@ from starling.protocol.resp.types import OK, ErrorReply
 from tests.support.local import Local
 
 
-def test_there_is_no_debugger() -> None:
-    local = Local()
+def test_there_is_no_debugger(local: Local) -> None:
     assert local.call("SCRIPT", "DEBUG", "NO") == OK
     assert local.call("SCRIPT", "DEBUG", "YES") == ErrorReply(b"ERR The Lua debugger is not supported")
 
@@ -20,8 +19,7 @@ def test_an_empty_error_table_which_crashes_redis_is_an_error_reply() -> None:
     assert reply.startswith(b"ERR unknown error script: ")
 
 
-def test_errors_within_a_reply_are_counted_once() -> None:
-    local = Local()
+def test_errors_within_a_reply_are_counted_once(local: Local) -> None:
     script = "return {{err = 'MY own'}, redis.pcall('GET'), redis.pcall({}), redis.error_reply('x')}"
     local.call("EVAL", script, 0)
     assert local.server.statistics.errors == {"MY": 1, "ERR": 3}
@@ -36,8 +34,7 @@ def sha(number: int) -> str:
     return hashlib.sha1(f"return {number}".encode()).hexdigest()
 
 
-def test_eval_keeps_the_500_most_recently_used_scripts() -> None:
-    local = Local()
+def test_eval_keeps_the_500_most_recently_used_scripts(local: Local) -> None:
     evaluate(local, range(500))
     assert local.call("EVALSHA", sha(0), 0) == 0
     evaluate(local, range(1, 2))
@@ -50,8 +47,7 @@ def test_eval_keeps_the_500_most_recently_used_scripts() -> None:
     assert local.server.statistics.evicted_scripts == 2
 
 
-def test_scripts_from_script_load_are_never_evicted() -> None:
-    local = Local()
+def test_scripts_from_script_load_are_never_evicted(local: Local) -> None:
     local.call("SCRIPT", "LOAD", "return 0")
     evaluate(local, range(2))
     local.call("SCRIPT", "LOAD", "return 1")

@@ -8,11 +8,6 @@ from starling.protocol.resp.types import OK, ErrorReply
 from tests.support.engine_harness import EngineHarness
 
 
-@pytest.fixture
-def harness() -> EngineHarness:
-    return EngineHarness()
-
-
 def test_config_get_combines_patterns_and_ignores_case(harness: EngineHarness) -> None:
     found = harness.call("CONFIG", "GET", "MAXMEM*-policy", "port", "PORT", "nosuch")
     assert found == {b"maxmemory-policy": b"noeviction", b"port": b"6379"}
@@ -79,8 +74,7 @@ def test_persistence_settings_cannot_change_while_loading(harness: EngineHarness
     assert harness.call("CONFIG", "SET", "save", "60 1") == OK
 
 
-def test_config_set_notifies_the_host_and_is_atomic() -> None:
-    harness = EngineHarness()
+def test_config_set_notifies_the_host_and_is_atomic(harness: EngineHarness) -> None:
     assert harness.call("CONFIG", "SET", "maxclients", "10", "hz", "20") == OK
     assert harness.host.changed == ["maxclients", "hz"]
     harness.host.refuses = "Address already in use"
@@ -112,8 +106,7 @@ def test_config_set_rejects_invalid_arguments(args: tuple[str, ...], reply: byte
     assert EngineHarness().call("CONFIG", "SET", *args) == reply
 
 
-def test_config_rewrite() -> None:
-    harness = EngineHarness()
+def test_config_rewrite(harness: EngineHarness) -> None:
     assert harness.call("CONFIG", "REWRITE") == OK
     harness.host.refuses = "The server is running without a config file"
     assert harness.call("CONFIG", "REWRITE") == b"ERR The server is running without a config file"

@@ -57,8 +57,7 @@ def test_missing_keys_and_bad_subcommands_are_rejected(local: Local) -> None:
         assert reply.startswith(b"ERR unknown subcommand or wrong number of arguments for")
 
 
-def test_reload_and_loadaof_abort_watchers_and_report_errors() -> None:
-    harness = EngineHarness()
+def test_reload_and_loadaof_abort_watchers_and_report_errors(harness: EngineHarness) -> None:
     harness.options.enable_debug_command = "yes"
     other = Client(harness)
     for command in (("RELOAD",), ("RELOAD", "MERGE", "NOSAVE"), ("LOADAOF",)):
@@ -73,8 +72,7 @@ def test_reload_and_loadaof_abort_watchers_and_report_errors() -> None:
     assert b"check server logs" in harness.client.raw("DEBUG", "LOADAOF")
 
 
-def test_debug_sleep_stalls_the_process() -> None:
-    harness = EngineHarness()
+def test_debug_sleep_stalls_the_process(harness: EngineHarness) -> None:
     harness.options.enable_debug_command = "yes"
     now_ms = harness.clock.now_ms
     assert harness.call("DEBUG", "SLEEP", "1.5") == OK
@@ -91,8 +89,7 @@ def test_active_expiry_can_be_stopped(local: Local) -> None:
     assert local.call("DEBUG", "JMAP") == OK
 
 
-def test_a_push_comes_before_the_reply() -> None:
-    harness = EngineHarness()
+def test_a_push_comes_before_the_reply(harness: EngineHarness) -> None:
     harness.options.enable_debug_command = "yes"
     harness.client.call("HELLO", 3)
     assert harness.client.raw("DEBUG", "PROTOCOL", "push") == (

@@ -5,8 +5,7 @@ from __future__ import annotations
 from tests.support.engine_harness import EngineHarness
 
 
-def test_layout_subcommands_report_sizes() -> None:
-    harness = EngineHarness()
+def test_layout_subcommands_report_sizes(harness: EngineHarness) -> None:
     harness.options.enable_debug_command = "yes"
     harness.call("MSET", "k", "text", "{k}2", "x")
     harness.call("HSET", "h", "f", "v" * 100)

@@ -11,11 +11,6 @@ from tests.support.engine_harness import EngineHarness
 from tests.support.oracle import Oracle
 
 
-@pytest.fixture
-def harness() -> EngineHarness:
-    return EngineHarness()
-
-
 def _info(harness: EngineHarness, *sections: str) -> str:
     reply = harness.call("INFO", *sections)
     assert isinstance(reply, Verbatim)
@@ -81,8 +76,7 @@ def test_info_has_the_fields_of_redis_in_their_order(oracle: Oracle) -> None:
     ]
 
 
-def test_info_reflects_executed_commands() -> None:
-    harness = EngineHarness()
+def test_info_reflects_executed_commands(harness: EngineHarness) -> None:
     for argv in (("SET", "k", "v"), ("SET", "j", "v", "EX", "9"), ("GET", "k"), ("GET", "no"), ("NOSUCH",)):
         harness.call(*argv)
     info = fields(harness.call("INFO", "everything"))
@@ -96,8 +90,7 @@ def test_info_reflects_executed_commands() -> None:
     assert fields(harness.call("INFO", "nosuch")) == {}
 
 
-def test_config_resetstat() -> None:
-    harness = EngineHarness()
+def test_config_resetstat(harness: EngineHarness) -> None:
     harness.call("GET", "k")
     harness.call("NOSUCH")
     harness.call("CONFIG", "RESETSTAT")

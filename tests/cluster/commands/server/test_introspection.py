@@ -8,8 +8,7 @@ from tests.support.engine_harness import EngineHarness
 from tests.support.local import Local
 
 
-def test_every_command_describes_itself() -> None:
-    harness = EngineHarness()
+def test_every_command_describes_itself(harness: EngineHarness) -> None:
     assert harness.call("COMMAND", "COUNT") == len(COMMANDS)
     for name in ("COMMAND", "COMMAND INFO", "COMMAND DOCS"):
         reply = harness.call(*name.split())
@@ -58,8 +57,7 @@ def test_getkeysandflags() -> None:
     assert EngineHarness().call("COMMAND", "GETKEYSANDFLAGS", "GET", "a") == [[b"a", [b"RO", b"access"]]]
 
 
-def test_list_filters() -> None:
-    harness = EngineHarness()
+def test_list_filters(harness: EngineHarness) -> None:
     assert harness.call("COMMAND", "LIST", "FILTERBY", "PATTERN", "getex*") == [b"getex"]
     assert harness.call("COMMAND", "LIST", "FILTERBY", "MODULE", "x") == []
     found = harness.call("COMMAND", "LIST", "FILTERBY", "ACLCAT", "transaction")

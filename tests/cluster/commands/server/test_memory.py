@@ -8,8 +8,7 @@ from starling.protocol.resp.types import OK
 from tests.support.engine_harness import EngineHarness
 
 
-def test_usage_grows_with_the_value() -> None:
-    harness = EngineHarness()
+def test_usage_grows_with_the_value(harness: EngineHarness) -> None:
     harness.call("SET", "small", "x")
     harness.call("SET", "large", "x" * 10_000)
     small, large = (harness.call("MEMORY", "USAGE", key) for key in ("small", "large"))
@@ -20,8 +19,7 @@ def test_usage_grows_with_the_value() -> None:
     assert harness.call("MEMORY", "USAGE", "absent") is None
 
 
-def test_usage_counts_all_members_however_few_are_sampled() -> None:
-    harness = EngineHarness()
+def test_usage_counts_all_members_however_few_are_sampled(harness: EngineHarness) -> None:
     harness.call("SADD", "set", *range(5), *[f"{number:01000}" for number in range(200)])
     sampled = harness.call("MEMORY", "USAGE", "set")
     assert 200_000 < sampled == harness.call("MEMORY", "USAGE", "set", "SAMPLES", "0") < 260_000
@@ -41,8 +39,7 @@ def test_usage_rejects_invalid_arguments(args: tuple[str, ...], error: bytes) ->
     assert EngineHarness().call("MEMORY", "USAGE", "k", *args) == error
 
 
-def test_stats_reports_allocations_and_keys() -> None:
-    harness = EngineHarness()
+def test_stats_reports_allocations_and_keys(harness: EngineHarness) -> None:
     harness.call("SET", "k", "v", "EX", "100")
     harness.host.rss_bytes += 1 << 20
     stats = harness.call("MEMORY", "STATS")
@@ -52,8 +49,7 @@ def test_stats_reports_allocations_and_keys() -> None:
     assert b"overhead.hashtable.main" in stats[b"db.0"]  # type: ignore[operator]
 
 
-def test_doctor_reports_a_high_peak_and_exceeded_maxmemory() -> None:
-    harness = EngineHarness()
+def test_doctor_reports_a_high_peak_and_exceeded_maxmemory(harness: EngineHarness) -> None:
     assert b"too little" in harness.client.raw("MEMORY", "DOCTOR")
     harness.host.rss_bytes += 100 << 20
     assert b"No memory problems" in harness.client.raw("MEMORY", "DOCTOR")
@@ -64,7 +60,6 @@ def test_doctor_reports_a_high_peak_and_exceeded_maxmemory() -> None:
     assert b"Limit" in found
 
 
-def test_purge_and_malloc_stats() -> None:
-    harness = EngineHarness()
+def test_purge_and_malloc_stats(harness: EngineHarness) -> None:
     assert harness.call("MEMORY", "PURGE") == OK
     assert b"c_library_bytes" in harness.client.raw("MEMORY", "MALLOC-STATS")

@@ -24,7 +24,6 @@ def test_module_replies_match_redis_without_modules(oracle: Oracle, request_: st
 
 
 @pytest.mark.parametrize("request_", ["MODULE LOAD x", "MODULE LOADEX x CONFIG a 1", "MODULE UNLOAD x"])
-def test_loading_fails_even_with_the_module_command_enabled(request_: str) -> None:
-    harness = EngineHarness()
+def test_loading_fails_even_with_the_module_command_enabled(request_: str, harness: EngineHarness) -> None:
     harness.options.enable_module_command = "yes"
     assert harness.client.raw(*request_.split()).startswith((b"-ERR Error loading", b"-ERR Error unloading"))

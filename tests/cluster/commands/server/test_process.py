@@ -8,8 +8,7 @@ from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply
 from tests.support.engine_harness import NOW_MS, EngineHarness
 
 
-def test_time_and_saves() -> None:
-    harness = EngineHarness()
+def test_time_and_saves(harness: EngineHarness) -> None:
     assert harness.call("TIME") == [b"%d" % (NOW_MS // 1000), b"7"]
     assert harness.call("LASTSAVE") == 1234
     assert (harness.call("SAVE"), harness.call("BGSAVE")) == (OK, b"Background saving started")
@@ -35,7 +34,6 @@ def test_shutdown(args: tuple[str, ...], expected: tuple[bool | None, bool, bool
 @pytest.mark.parametrize(
     "args", [("X",), ("SAVE", "NOSAVE"), ("ABORT", "NOW"), ("ABORT",), ("FAILOVER", "ABORT"), ("FAILOVER",)]
 )
-def test_invalid_shutdown_options_do_not_shut_down(args: tuple[str, ...]) -> None:
-    harness = EngineHarness()
+def test_invalid_shutdown_options_do_not_shut_down(args: tuple[str, ...], harness: EngineHarness) -> None:
     assert isinstance(harness.call("SHUTDOWN", *args), ErrorReply)
     assert harness.host.shutdowns == []

@@ -10,11 +10,6 @@ from starling.protocol.resp.types import OK, ErrorReply, Reply, Verbatim
 from tests.support.engine_harness import NOW_MS, EngineHarness
 
 
-@pytest.fixture
-def harness() -> EngineHarness:
-    return EngineHarness()
-
-
 def _run_for(harness: EngineHarness, usec: int, *argv: str) -> None:
     harness.stopwatch.step_usec = usec
     harness.call(*argv)
@@ -112,8 +107,7 @@ def test_percentiles_in_info(harness: EngineHarness) -> None:
     assert lines() == []
 
 
-def test_slowlog_and_latency() -> None:
-    harness = EngineHarness()
+def test_slowlog_and_latency(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "slowlog-log-slower-than", "1000", "latency-monitor-threshold", "5")
     harness.stopwatch.step_usec = 6000
     harness.call("SET", "k", "v")

@@ -5,17 +5,13 @@ from random import Random
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("SADD", "a", "1", "2", "3")
-    node.call("SADD", "b", "2", "3", "4")
-    node.events.clear()
-    node.written.clear()
-    return node
+    return prepared("SADD a 1 2 3", "SADD b 2 3 4")
 
 
 def test_intersection_union_and_difference(local: Local) -> None:

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
@@ -9,8 +10,7 @@ def members(local: Local, key: str) -> set[object]:
     return set(map(str, reply))
 
 
-def test_changes_fire_keyspace_events() -> None:
-    local = Local()
+def test_changes_fire_keyspace_events(local: Local) -> None:
     local.call("SADD", "s", "a", "b", "a")
     local.call("SADD", "s", "a")
     local.call("SMOVE", "s", "t", "a")
@@ -24,16 +24,14 @@ def test_changes_fire_keyspace_events() -> None:
     ]
 
 
-def test_smove_to_the_same_set_keeps_the_member() -> None:
-    local = Local()
+def test_smove_to_the_same_set_keeps_the_member(local: Local) -> None:
     local.call("SADD", "s", "a")
     assert local.call("SMOVE", "s", "s", "a") == 1
     assert local.call("SMOVE", "s", "s", "b") == 0
     assert local.call("SCARD", "s") == 1
 
 
-def test_spop_is_propagated_as_srem_or_del() -> None:
-    local = Local()
+def test_spop_is_propagated_as_srem_or_del(local: Local) -> None:
     local.call("SADD", "s", *range(10))
     taken = local.call("SPOP", "s", 4)
     assert isinstance(taken, list)
@@ -47,16 +45,13 @@ def test_spop_is_propagated_as_srem_or_del() -> None:
 
 
 def test_popping_nothing_fires_no_event() -> None:
-    local = Local()
-    local.call("SADD", "s", "a")
-    local.events.clear()
+    local = prepared("SADD s a")
     assert local.call("SPOP", "s", 0) == []
     assert local.call("SPOP", "none") is None
     assert local.events == []
 
 
-def test_srandmember_eventually_returns_every_member() -> None:
-    local = Local()
+def test_srandmember_eventually_returns_every_member(local: Local) -> None:
     local.call("SADD", "s", *"abcdef")
     assert {local.call("SRANDMEMBER", "s") for _ in range(200)} == {bytes([code]) for code in b"abcdef"}
     local.call("SADD", "s", "g")
@@ -67,8 +62,7 @@ def test_srandmember_eventually_returns_every_member() -> None:
     assert len(set(map(str, drawn))) == 3
 
 
-def test_a_scan_finds_all_of_a_big_set() -> None:
-    local = Local()
+def test_a_scan_finds_all_of_a_big_set(local: Local) -> None:
     local.call("SADD", "s", *(f"m{number}" for number in range(1000)))
     found: set[object] = set()
     cursor: object = b"0"

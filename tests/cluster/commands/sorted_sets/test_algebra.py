@@ -2,18 +2,13 @@ from __future__ import annotations
 
 import pytest
 
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("ZADD", "a", 1, "x", 2, "y")
-    node.call("ZADD", "b", 10, "y", 20, "z")
-    node.call("SADD", "s", "x", "w")
-    node.events.clear()
-    node.written.clear()
-    return node
+    return prepared("ZADD a 1 x 2 y", "ZADD b 10 y 20 z", "SADD s x w")
 
 
 def test_scores_are_weighted_and_aggregated(local: Local) -> None:

@@ -17,8 +17,7 @@ def test_a_non_empty_sorted_set_is_popped_immediately_and_propagated_as_a_plain_
     assert b"$7\r\nZPOPMIN\r\n$1\r\nk\r\n$1\r\n2\r\n" in harness.feeds()
 
 
-def test_a_list_does_not_unblock_a_sorted_set_client() -> None:
-    harness = EngineHarness()
+def test_a_list_does_not_unblock_a_sorted_set_client(harness: EngineHarness) -> None:
     waiting = Client(harness)
     assert waiting.call("BZPOPMIN", "k", 0) is LATER
     harness.call("RPUSH", "k", "1")

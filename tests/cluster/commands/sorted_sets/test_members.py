@@ -1,10 +1,10 @@
 from __future__ import annotations
 
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
-def test_changes_fire_keyspace_events() -> None:
-    local = Local()
+def test_changes_fire_keyspace_events(local: Local) -> None:
     local.call("ZADD", "z", 1, "a", 2, "b")
     local.call("ZADD", "z", 5, "a", 3, "c")
     local.call("ZINCRBY", "z", 1, "a")
@@ -19,9 +19,7 @@ def test_changes_fire_keyspace_events() -> None:
 
 
 def test_no_op_commands_fire_no_events() -> None:
-    local = Local()
-    local.call("ZADD", "z", 1, "a")
-    local.events.clear()
+    local = prepared("ZADD z 1 a")
     for request in (
         ("ZADD", "z", 1, "a"),
         ("ZADD", "z", "-0", "b", "x"),
@@ -35,8 +33,7 @@ def test_no_op_commands_fire_no_events() -> None:
     assert local.call("EXISTS", "none") == 0
 
 
-def test_flags_of_zadd() -> None:
-    local = Local()
+def test_flags_of_zadd(local: Local) -> None:
     local.call("ZADD", "z", 5, "a")
     assert local.call("ZADD", "z", "GT", "CH", 4, "a", 1, "b") == 1
     assert local.call("ZADD", "z", "lt", "CH", 4, "a", 9, "b") == 1
@@ -45,8 +42,7 @@ def test_flags_of_zadd() -> None:
     assert local.call("ZRANGE", "z", 0, -1, "WITHSCORES") == [b"b", 1.0, b"a", 4.0]
 
 
-def test_a_nan_score_is_rejected() -> None:
-    local = Local()
+def test_a_nan_score_is_rejected(local: Local) -> None:
     local.call("ZADD", "z", "inf", "a")
     assert local.call("ZINCRBY", "z", "-inf", "a") == b"ERR resulting score is not a number (NaN)"
     assert local.call("ZSCORE", "z", "a") == float("inf")
@@ -62,8 +58,7 @@ def test_random_members() -> None:
     assert all(pair in ([b"a", 1.0], [b"b", 2.0], [b"c", 3.0]) for pair in pairs)
 
 
-def test_zscan_of_a_large_sorted_set_returns_scores() -> None:
-    local = Local()
+def test_zscan_of_a_large_sorted_set_returns_scores(local: Local) -> None:
     local.call("ZADD", "z", *(arg for number in range(300) for arg in (number, f"m{number}")))
     reply = local.call("ZSCAN", "z", 0, "COUNT", 1000)
     assert isinstance(reply, list)

@@ -3,15 +3,13 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import NULL_ARRAY
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("ZADD", "z", 1, "a", 2, "b", 3, "c")
-    node.events.clear()
-    return node
+    return prepared("ZADD z 1 a 2 b 3 c")
 
 
 def test_pops_from_both_ends(local: Local) -> None:

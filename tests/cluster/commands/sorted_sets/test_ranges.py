@@ -2,15 +2,13 @@ from __future__ import annotations
 
 import pytest
 
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("ZADD", "z", 1, "a", 2, "b", 3, "c", 4, "d")
-    node.events.clear()
-    return node
+    return prepared("ZADD z 1 a 2 b 3 c 4 d")
 
 
 def test_limit_counts_in_the_direction_of_the_range(local: Local) -> None:

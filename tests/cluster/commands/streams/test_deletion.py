@@ -2,7 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from starling.protocol.resp.types import ErrorReply, Reply
+from starling.protocol.resp.types import ErrorReply
+from tests.cluster.commands.preparing import run
 from tests.support.local import Local
 
 
@@ -19,10 +20,6 @@ def read_by(*groups: str) -> Local:
     local.written.clear()
     local.events.clear()
     return local
-
-
-def run(local: Local, request: str) -> Reply:
-    return local.call(*request.split())
 
 
 def propagated(local: Local) -> list[str]:

@@ -64,8 +64,7 @@ def test_claim_is_ignored_when_reading_history() -> None:
     assert claim(local, "CLAIM 0", "0") == [[b"s", []]]
 
 
-def test_a_blocked_client_claims_an_entry_once_it_is_idle_long_enough() -> None:
-    harness = EngineHarness()
+def test_a_blocked_client_claims_an_entry_once_it_is_idle_long_enough(harness: EngineHarness) -> None:
     waiting = Client(harness)
     harness.call("XADD", "s", "1-1", "f", "v")
     harness.call("XGROUP", "CREATE", "s", "g", 0)
@@ -82,8 +81,7 @@ def test_a_blocked_client_claims_an_entry_once_it_is_idle_long_enough() -> None:
     assert waiting.got == [[[b"s", [[b"1-1", CONTENT, 1000, 2]]]]]
 
 
-def test_a_new_entry_also_unblocks_a_claiming_client() -> None:
-    harness = EngineHarness()
+def test_a_new_entry_also_unblocks_a_claiming_client(harness: EngineHarness) -> None:
     waiting = Client(harness)
     harness.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
     assert waiting.call(*BLOCKING_READ.split()) is LATER
@@ -91,8 +89,7 @@ def test_a_new_entry_also_unblocks_a_claiming_client() -> None:
     assert waiting.got == [[[b"s", [[b"1-1", CONTENT, 0, 0]]]]]
 
 
-def test_claim_works_when_the_group_is_at_the_maximum_id() -> None:
-    local = Local()
+def test_claim_works_when_the_group_is_at_the_maximum_id(local: Local) -> None:
     local.call("XADD", "s", "1-1", "f", "v")
     local.call("XGROUP", "CREATE", "s", "g", 0)
     local.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")

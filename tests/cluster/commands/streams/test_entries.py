@@ -6,8 +6,7 @@ from starling.protocol.resp.types import ErrorReply
 from tests.support.local import NOW_MS, Local
 
 
-def test_ids_follow_the_clock_and_never_go_back() -> None:
-    local = Local()
+def test_ids_follow_the_clock_and_never_go_back(local: Local) -> None:
     assert local.call("XADD", "s", "*", "f", "v") == b"%d-0" % NOW_MS
     assert local.call("XADD", "s", "*", "f", "v") == b"%d-1" % NOW_MS
     local.now_ms -= 1000
@@ -16,8 +15,7 @@ def test_ids_follow_the_clock_and_never_go_back() -> None:
     assert local.call("XADD", "s", "*", "f", "v") == b"%d-0" % (NOW_MS + 1000)
 
 
-def test_xadd_is_propagated_with_the_generated_id() -> None:
-    local = Local()
+def test_xadd_is_propagated_with_the_generated_id(local: Local) -> None:
     local.call("XADD", "s", "*", "f", "v")
     local.call("XADD", "s", "NOMKSTREAM", "9999999999999-*", "f", "v")
     local.call("XADD", "s", "9999999999999-5", "f", "v")
@@ -28,8 +26,7 @@ def test_xadd_is_propagated_with_the_generated_id() -> None:
     ]
 
 
-def test_a_failed_xadd_does_not_create_the_stream() -> None:
-    local = Local()
+def test_a_failed_xadd_does_not_create_the_stream(local: Local) -> None:
     assert isinstance(local.call("XADD", "s", "0-0", "f", "v"), ErrorReply)
     assert local.call("XADD", "s", "NOMKSTREAM", "*", "f", "v") is None
     assert (local.call("EXISTS", "s"), local.written) == (0, [])

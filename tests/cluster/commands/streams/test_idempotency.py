@@ -26,8 +26,7 @@ def idempotency_fields(local: Local) -> dict[bytes, object]:
     }
 
 
-def test_a_message_that_is_sent_again_is_added_once() -> None:
-    local = Local()
+def test_a_message_that_is_sent_again_is_added_once(local: Local) -> None:
     assert add(local, "IDMP p 1") == FIRST
     local.now_ms += 5
     assert add(local, "IDMP p 1", "other", "fields") == FIRST
@@ -44,8 +43,7 @@ def test_a_message_that_is_sent_again_is_added_once() -> None:
     }
 
 
-def test_idmpauto_identifies_messages_by_content() -> None:
-    local = Local()
+def test_idmpauto_identifies_messages_by_content(local: Local) -> None:
     assert add(local, "IDMPAUTO p", "a", "1", "b", "2") == FIRST
     assert add(local, "IDMPAUTO p", "b", "2", "a", "1") == FIRST
     assert add(local, "IDMPAUTO q", "a", "1", "b", "2") != FIRST
@@ -53,8 +51,7 @@ def test_idmpauto_identifies_messages_by_content() -> None:
     assert message_of((b"p", None), (b"a", b"bc")) != message_of((b"p", None), (b"ab", b"c"))
 
 
-def test_idempotent_ids_expire_after_the_duration() -> None:
-    local = Local()
+def test_idempotent_ids_expire_after_the_duration(local: Local) -> None:
     add(local, "IDMP p 1")
     local.now_ms += 99_999
     assert add(local, "IDMP p 1") == FIRST
@@ -62,8 +59,7 @@ def test_idempotent_ids_expire_after_the_duration() -> None:
     assert add(local, "IDMP p 1") != FIRST
 
 
-def test_changing_the_settings_clears_the_idempotent_ids() -> None:
-    local = Local()
+def test_changing_the_settings_clears_the_idempotent_ids(local: Local) -> None:
     add(local, "IDMP p 1")
     assert local.call("XCFGSET", "s", "IDMP-MAXSIZE", 100) == OK
     assert add(local, "IDMP p 1") == FIRST
@@ -80,8 +76,7 @@ def test_changing_the_settings_clears_the_idempotent_ids() -> None:
     assert add(local, "IDMP p 1") not in ids
 
 
-def test_a_stream_without_producers_looks_as_in_redis_7_0() -> None:
-    local = Local()
+def test_a_stream_without_producers_looks_as_in_redis_7_0(local: Local) -> None:
     add(local, "KEEPREF")
     assert idempotency_fields(local) == {}
 
@@ -112,8 +107,7 @@ def test_idempotency_state_survives_replication_replay_and_restore() -> None:
         }
 
 
-def test_clients_cannot_forge_idempotency_records() -> None:
-    local = Local()
+def test_clients_cannot_forge_idempotency_records(local: Local) -> None:
     add(local, "KEEPREF")
     assert local.call("XACK", "s", RESERVED_GROUP, "p", "1", "5-5") == 0
     assert idempotency_fields(local) == {}
@@ -144,8 +138,7 @@ def test_clients_cannot_forge_idempotency_records() -> None:
         ("XCFGSET s IDMP-MAXSIZE 0", "ERR IDMP-MAXSIZE must be between 1 and 10000 entries"),
     ],
 )
-def test_invalid_arguments_are_rejected(request_: str, error: str) -> None:
-    local = Local()
+def test_invalid_arguments_are_rejected(request_: str, error: str, local: Local) -> None:
     add(local, "KEEPREF")
     reply = local.call(*(arg.strip("'") for arg in request_.split()))
     assert isinstance(reply, ErrorReply) and reply == error.encode()

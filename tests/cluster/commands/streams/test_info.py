@@ -61,8 +61,7 @@ def test_an_empty_radix_tree_has_one_node() -> None:
     assert radix_tree_nodes([]) == 1
 
 
-def test_xinfo_reports_consumers_and_pending_entries() -> None:
-    local = Local()
+def test_xinfo_reports_consumers_and_pending_entries(local: Local) -> None:
     local.call("XADD", "s", "1-1", "f", "v")
     local.call("XGROUP", "CREATE", "s", "g", 0)
     local.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
@@ -82,8 +81,7 @@ def times(local: Local, key: str = "s") -> list[tuple[int, int]]:
     return [(each[b"idle"], each[b"inactive"]) for each in local.call("XINFO", "CONSUMERS", key, "g")]
 
 
-def test_a_consumer_is_active_only_when_an_entry_becomes_pending_for_it() -> None:
-    local = Local()
+def test_a_consumer_is_active_only_when_an_entry_becomes_pending_for_it(local: Local) -> None:
     local.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
     for request, inactive_ms in (
         ("XREADGROUP GROUP g ann STREAMS s >", -1),
@@ -117,8 +115,7 @@ def test_the_active_time_is_copied_and_is_saved_in_newer_formats(first_add: str)
     assert times(local, "older") == [(5, 5), (0, 0)]
 
 
-def test_xinfo_stream_full_returns_ten_entries_by_default() -> None:
-    local = Local()
+def test_xinfo_stream_full_returns_ten_entries_by_default(local: Local) -> None:
     for n in range(1, 31):
         local.call("XADD", "s", f"{n}-1", "f", "v")
     for count, expected in (((), 10), (("COUNT", 0), 30), (("COUNT", 3), 3), (("COUNT", -1), 10)):

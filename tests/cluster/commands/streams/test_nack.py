@@ -3,6 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
+from tests.cluster.commands.preparing import run
 from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
 
@@ -17,10 +18,6 @@ def delivered(to: Local | None = None) -> Local:
     local.call("XGROUP", "CREATE", "s", "g", 0)
     local.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
     return local
-
-
-def run(client: Local | Client | EngineHarness, request: str) -> Reply:
-    return client.call(*request.split())
 
 
 def listed(local: Local) -> Reply:
@@ -107,8 +104,7 @@ def test_released_entries_survive_replication_copy_and_restore() -> None:
         assert isinstance(claimed, list) and b"2-1" in str(claimed).encode()
 
 
-def test_a_released_entry_unblocks_a_claiming_client() -> None:
-    harness = EngineHarness()
+def test_a_released_entry_unblocks_a_claiming_client(harness: EngineHarness) -> None:
     waiting = Client(harness)
     harness.call("XADD", "s", "1-1", "f", "v")
     harness.call("XGROUP", "CREATE", "s", "g", 0)

@@ -6,8 +6,9 @@ import pytest
 
 from starling.cluster.spec.command import COMMANDS
 from starling.protocol.resp.types import LATER, NULL_ARRAY, ErrorReply, Reply
+from tests.cluster.commands.preparing import prepared
 from tests.support.engine_harness import Client, EngineHarness
-from tests.support.local import NOW_MS, Local
+from tests.support.local import NOW_MS
 
 ENTRY: Reply = [b"2-1", [b"f", b"v"]]
 BLOCKING_READ = "XREAD BLOCK 0 STREAMS s $"
@@ -78,8 +79,7 @@ def test_a_blocked_read_times_out() -> None:
     assert client.got == [NULL_ARRAY]
 
 
-def test_xread_does_not_block_in_a_transaction() -> None:
-    harness = EngineHarness()
+def test_xread_does_not_block_in_a_transaction(harness: EngineHarness) -> None:
     harness.call("MULTI")
     harness.call("XREAD", "BLOCK", 0, "STREAMS", "s", "$")
     assert harness.call("EXEC") == [NULL_ARRAY]
@@ -94,10 +94,7 @@ def test_an_unblocked_xreadgroup_is_propagated_as_xclaim() -> None:
 
 
 def test_deliveries_are_propagated_one_by_one() -> None:
-    local = Local()
-    local.call("XADD", "s", "1-1", "f", "v")
-    local.call("XGROUP", "CREATE", "s", "g", 0)
-    local.written.clear()
+    local = prepared("XADD s 1-1 f v", "XGROUP CREATE s g 0")
     local.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
     claim = f"XCLAIM s g ann 0 1-1 TIME {NOW_MS} RETRYCOUNT 1 FORCE JUSTID LASTID 1-1"
     assert [b" ".join(argv).decode() for argv in local.written[1:-1]] == [
@@ -108,10 +105,7 @@ def test_deliveries_are_propagated_one_by_one() -> None:
 
 
 def test_noack_is_propagated_as_xgroup_setid() -> None:
-    local = Local()
-    local.call("XADD", "s", "1-1", "f", "v")
-    local.call("XGROUP", "CREATE", "s", "g", 0)
-    local.written.clear()
+    local = prepared("XADD s 1-1 f v", "XGROUP CREATE s g 0")
     local.call("XREADGROUP", "GROUP", "g", "ann", "NOACK", "STREAMS", "s", ">")
     assert [b" ".join(argv) for argv in local.written] == [
         b"MULTI",

@@ -47,8 +47,7 @@ def test_xadd_propagates_an_exact_trim_even_if_nothing_was_removed() -> None:
     assert propagated(local)[1:] == ["XADD s MINID = 1-1 LIMIT 0 400-1 f v"]
 
 
-def test_the_default_limit_depends_on_the_stream_node_size() -> None:
-    local = Local()
+def test_the_default_limit_depends_on_the_stream_node_size(local: Local) -> None:
     local.options.set("stream-node-max-entries", ["1"])
     for n in range(150):
         local.call("XADD", "s", f"{n + 1}-1", "f", "v")

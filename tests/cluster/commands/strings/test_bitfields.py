@@ -17,8 +17,7 @@ from tests.support.local import Local
         (b"BITFIELD_RO k GET u8 0", 0),
     ],
 )
-def test_changed_numbers_are_counted_and_propagated(request_: bytes, count: int) -> None:
-    local = Local()
+def test_changed_numbers_are_counted_and_propagated(request_: bytes, count: int, local: Local) -> None:
     local.call("SET", "k", b"\x07")
     local.events.clear()
     local.written.clear()
@@ -27,11 +26,10 @@ def test_changed_numbers_are_counted_and_propagated(request_: bytes, count: int)
     assert local.written == ([request_.split()] if count else [])
 
 
-def test_a_string_that_only_grows_is_propagated() -> None:
+def test_a_string_that_only_grows_is_propagated(local: Local) -> None:
     """A BITFIELD whose write fails under OVERFLOW FAIL still creates or extends the string. Starling
     propagates that; Redis does not, so its replicas never get the key.
     """
-    local = Local()
     assert local.call("BITFIELD", "k", "OVERFLOW", "FAIL", "SET", "u8", 0, 256) == [None]
     assert local.call("STRLEN", "k") == 1
     assert local.written == [b"BITFIELD k OVERFLOW FAIL SET u8 0 256".split()]

@@ -11,17 +11,13 @@ from starling.cluster.commands.strings.hyperloglogs import CORRUPT
 from starling.cluster.store.values.hyperloglog import hash_element
 from starling.cluster.store.values.sparse_registers import REGISTERS
 from starling.protocol.resp.types import ErrorReply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("PFADD", "k", "a", "b")
-    node.call("PFADD", "other", "c")
-    node.events.clear()
-    node.written.clear()
-    return node
+    return prepared("PFADD k a b", "PFADD other c")
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ import pytest
 from starling.cluster.spec.errors import SYNTAX
 from starling.protocol.resp.large_bulks import LARGE_BYTES
 from starling.protocol.resp.types import OK, ErrorReply, Reply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import NOW_MS, Local
 
 EXPIRES_AT = b"%d" % (NOW_MS + 10_000)
@@ -43,10 +44,7 @@ EXPIRES_AT = b"%d" % (NOW_MS + 10_000)
     ],
 )
 def test_propagation(request_: bytes, written: list[bytes]) -> None:
-    local = Local()
-    local.call("SET", "k", "old")
-    local.call("SET", "volatile", "old", "PX", 5000)
-    local.written.clear()
+    local = prepared("SET k old", "SET volatile old PX 5000")
     local.call(*request_.split())
     assert [b" ".join(argv) for argv in local.written] == written
 
@@ -64,15 +62,12 @@ def test_propagation(request_: bytes, written: list[bytes]) -> None:
     ],
 )
 def test_keyspace_events(request_: bytes, events: list[bytes]) -> None:
-    local = Local()
-    local.call("SET", "k", "old")
-    local.events.clear()
+    local = prepared("SET k old")
     local.call(*request_.split(b" "))
     assert [event for _, event, _ in local.events] == events
 
 
-def test_a_value_lives_until_its_expiry() -> None:
-    local = Local()
+def test_a_value_lives_until_its_expiry(local: Local) -> None:
     local.call("SET", "k", "v", "PX", 100)
     local.now_ms += 100
     assert local.call("GET", "k") == b"v"
@@ -81,8 +76,7 @@ def test_a_value_lives_until_its_expiry() -> None:
     assert local.written[-1] == [b"DEL", b"k"]
 
 
-def test_keepttl_keeps_and_a_plain_set_does_not() -> None:
-    local = Local()
+def test_keepttl_keeps_and_a_plain_set_does_not(local: Local) -> None:
     local.call("SET", "k", "v", "PX", 100)
     local.call("SET", "k", "w", "KEEPTTL")
     assert local.call("PTTL", "k") == 100
@@ -90,16 +84,14 @@ def test_keepttl_keeps_and_a_plain_set_does_not() -> None:
     assert local.call("PTTL", "k") == -1
 
 
-def test_a_reply_does_not_alias_the_stored_value() -> None:
+def test_a_reply_does_not_alias_the_stored_value(local: Local) -> None:
     """Inside MULTI a reply is written only after EXEC, so a later APPEND must not modify it."""
-    local = Local()
     for command in ("MULTI", "APPEND k one", "GET k", "APPEND k two", "GET k"):
         local.call(*command.split())
     assert local.call("EXEC") == [3, b"one", 6, b"onetwo"]
 
 
-def test_strings_are_limited_to_proto_max_bulk_len() -> None:
-    local = Local()
+def test_strings_are_limited_to_proto_max_bulk_len(local: Local) -> None:
     local.options.change({"proto-max-bulk-len": "1mb"})
     long = b"x" * (1 << 20)
     assert local.call("APPEND", "k", long) == 1 << 20
@@ -131,17 +123,14 @@ def test_strings_are_limited_to_proto_max_bulk_len() -> None:
     ],
 )
 def test_set_with_a_value_condition(args: str, reply: Reply | str, propagated: list[str]) -> None:
-    local = Local()
-    local.call("SET", "k", "old")
-    local.written.clear()
+    local = prepared("SET k old")
     assert local.call("SET", "k", "new", *args.split()) == (
         reply.encode() if isinstance(reply, str) else reply
     )
     assert [b" ".join(argv).decode() for argv in local.written] == propagated
 
 
-def test_set_with_a_value_condition_on_a_missing_or_non_string_key() -> None:
-    local = Local()
+def test_set_with_a_value_condition_on_a_missing_or_non_string_key(local: Local) -> None:
     assert local.call("SET", "k", "v", "IFEQ", "x") is None
     assert local.call("SET", "k", "v", "IFDEQ", "x") is None
     assert local.call("SET", "k", "v", "IFNE", "x", "GET") is None
@@ -152,8 +141,7 @@ def test_set_with_a_value_condition_on_a_missing_or_non_string_key() -> None:
     assert reply.startswith(b"WRONGTYPE")
 
 
-def test_msetex_sets_keys_and_expiry_together() -> None:
-    local = Local()
+def test_msetex_sets_keys_and_expiry_together(local: Local) -> None:
     assert local.call("MSETEX", 2, "a", 1, "b", 2, "NX", "EX", 10) == 1
     assert local.call("MSETEX", 2, "b", 5, "c", 5, "NX") == 0
     assert local.call("MSETEX", 2, "b", 5, "c", 5, "XX") == 0
@@ -188,8 +176,7 @@ def test_msetex_rejects_invalid_arguments(args: str, error: str) -> None:
 @pytest.mark.parametrize(
     "change", [("APPEND", "k", "a"), ("SETRANGE", "k", LARGE_BYTES, "a"), ("SETBIT", "k", 8 * LARGE_BYTES, 1)]
 )
-def test_readers_share_a_large_string_that_was_changed_in_place(change):
-    local = Local()
+def test_readers_share_a_large_string_that_was_changed_in_place(change, local):
     local.call("SET", "k", bytes(LARGE_BYTES), "PX", 5000)
     local.call(*change)
     local.written.clear()

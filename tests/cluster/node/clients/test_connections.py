@@ -8,12 +8,10 @@ from hypothesis import strategies as st
 
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import RequestReader
-from tests.cluster.node.single import SingleNode
+from tests.cluster.node.single import RawClient, SingleNode
 
 
-def test_a_pipeline_is_answered_in_order_with_one_write() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_a_pipeline_is_answered_in_order_with_one_write(single: SingleNode, raw: RawClient) -> None:
     before = single.simulation.events
     assert raw.send(b"PING\r\nSET a 1\r\nGET a\r\nNOPE\r\nINCR a\r\n", wait_ms=20).startswith(
         b"+PONG\r\n+OK\r\n$1\r\n1\r\n-ERR unknown command 'NOPE'"
@@ -145,8 +143,7 @@ def test_a_client_that_exceeds_the_query_buffer_limit_is_closed() -> None:
     assert single.logged("Closing client that reached max query buffer length")
 
 
-def test_a_blocked_request_delays_only_its_own_connection() -> None:
-    single = SingleNode()
+def test_a_blocked_request_delays_only_its_own_connection(single: SingleNode) -> None:
     waiting, other = single.connect(), single.connect()
     single.node.pause_writes(single.world.unix_ms() + 1000)
     assert waiting.send(b"SET a 1\r\nGET a\r\nPING\r\n", wait_ms=100) == b""
@@ -155,8 +152,7 @@ def test_a_blocked_request_delays_only_its_own_connection() -> None:
     assert waiting.take() == b"+OK\r\n$1\r\n1\r\n+PONG\r\n"
 
 
-def test_requests_sent_while_blocked_are_answered_after_unblocking() -> None:
-    single = SingleNode()
+def test_requests_sent_while_blocked_are_answered_after_unblocking(single: SingleNode) -> None:
     raw = single.connect()
     single.node.pause_writes(single.world.unix_ms() + 1000)
     raw.send(b"SET a 1\r\n")
@@ -167,14 +163,12 @@ def test_requests_sent_while_blocked_are_answered_after_unblocking() -> None:
     assert len(raw.take(500)) > 4_000_000
 
 
-def test_quit_closes_after_its_reply() -> None:
-    raw = SingleNode().connect()
+def test_quit_closes_after_its_reply(raw: RawClient) -> None:
     assert raw.send(b"PING\r\nQUIT\r\nPING\r\n") == b"+PONG\r\n+OK\r\n"
     assert raw.is_closed
 
 
-def test_a_disconnected_client_leaves_no_session_or_connection() -> None:
-    single = SingleNode()
+def test_a_disconnected_client_leaves_no_session_or_connection(single: SingleNode) -> None:
     for _ in range(20):
         raw = single.connect()
         raw.send(b"WATCH a\r\nMULTI\r\nSET a 1\r\n")
@@ -185,8 +179,7 @@ def test_a_disconnected_client_leaves_no_session_or_connection() -> None:
     assert not single.node.clients.connections
 
 
-def test_a_client_with_a_long_pipeline_yields_to_other_clients() -> None:
-    single = SingleNode()
+def test_a_client_with_a_long_pipeline_yields_to_other_clients(single: SingleNode) -> None:
     single.restart_slow(100_000)
     greedy, other = single.connect(), single.connect()
     greedy.send(b"RPUSH list a\r\n" * 1000, wait_ms=0)
@@ -197,8 +190,7 @@ def test_a_client_with_a_long_pipeline_yields_to_other_clients() -> None:
     assert greedy.take(5000) == b"".join(b":%d\r\n" % number for number in range(1, 1001))
 
 
-def test_a_client_may_disconnect_while_it_has_yielded() -> None:
-    single = SingleNode()
+def test_a_client_may_disconnect_while_it_has_yielded(single: SingleNode) -> None:
     single.restart_slow(100_000)
     greedy = single.connect()
     greedy.send(b"RPUSH list a\r\n" * 1000, wait_ms=0)
@@ -208,8 +200,7 @@ def test_a_client_may_disconnect_while_it_has_yielded() -> None:
     assert not single.node.clients.connections
 
 
-def test_info_reports_a_large_input_buffer_for_a_few_seconds() -> None:
-    single = SingleNode()
+def test_info_reports_a_large_input_buffer_for_a_few_seconds(single: SingleNode) -> None:
     slow, observer = single.connect(), single.connect()
     slow.send(b"*2\r\n$6\r\nEXISTS\r\n$50000\r\n" + b"x" * 40_000, wait_ms=1500)
     slow.send(b"x" * 10_000 + b"\r\n", wait_ms=2000)
@@ -217,11 +208,10 @@ def test_info_reports_a_large_input_buffer_for_a_few_seconds() -> None:
     assert b"client_recent_max_input_buffer:0" in observer.send(b"INFO clients\r\n")
 
 
-def test_the_reader_passes_pipelines_to_the_store_for_prefetching() -> None:
+def test_the_reader_passes_pipelines_to_the_store_for_prefetching(single: SingleNode) -> None:
     """Prefetching a pipeline's keys changes only speed, not replies, so this test checks directly that the
     request parser is wired to the prefetch function.
     """
-    single = SingleNode()
     single.connect().send(b"PING\r\n")
     (connection,) = single.node.clients
     (reader,) = (each for each in gc.get_referents(connection) if isinstance(each, RequestReader))

@@ -36,8 +36,7 @@ def test_large_strings_count_toward_the_output_limit():
     assert single.connect().send(b"EXISTS k\r\n") == b":1\r\n"
 
 
-def test_subscribers_and_blocked_clients_get_large_strings():
-    single = SingleNode()
+def test_subscribers_and_blocked_clients_get_large_strings(single):
     subscriber, blocked, writer = (single.connect() for _ in range(3))
     subscriber.send(b"SUBSCRIBE c\r\n")
     blocked.send(b"BLPOP l 0\r\nPING\r\n")

@@ -15,8 +15,7 @@ def info(raw: RawClient, field: str) -> str:
     return next(line for line in reply.split("\r\n") if line.startswith(field + ":")).partition(":")[2]
 
 
-def test_no_client_is_evicted_without_a_limit() -> None:
-    single = SingleNode()
+def test_no_client_is_evicted_without_a_limit(single: SingleNode) -> None:
     large = single.connect()
     large.send(HALF_A_REQUEST)
     assert not large.is_closed
@@ -125,8 +124,7 @@ def test_a_client_that_does_not_read_is_evicted() -> None:
 
 
 @pytest.mark.parametrize("kind", ["unsent", "unserved"])
-def test_client_list_shows_buffer_memory(kind: str) -> None:
-    single = SingleNode()
+def test_client_list_shows_buffer_memory(kind: str, single: SingleNode) -> None:
     raw, other = single.connect(), single.connect()
     if kind == "unserved":
         raw.send(HALF_A_REQUEST)

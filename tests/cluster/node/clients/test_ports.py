@@ -20,8 +20,7 @@ def test_an_optional_bind_address_may_be_missing() -> None:
         SingleNode(bind="-10.7.7.7")
 
 
-def test_config_set_port_keeps_connections_and_restores_the_old_port_on_failure() -> None:
-    single = SingleNode()
+def test_config_set_port_keeps_connections_and_restores_the_old_port_on_failure(single: SingleNode) -> None:
     raw = single.connect()
     assert raw.send(b"CONFIG SET port 7100\r\n") == b"+OK\r\n"
     assert raw.send(b"PING\r\n") == b"+PONG\r\n"
@@ -36,8 +35,7 @@ def test_config_set_port_keeps_connections_and_restores_the_old_port_on_failure(
     assert single.connect(7100).send(b"PING\r\n") == b"+PONG\r\n"
 
 
-def test_the_metrics_port_can_be_moved_and_reports_errors_like_other_ports() -> None:
-    single = SingleNode()
+def test_the_metrics_port_can_be_moved_and_reports_errors_like_other_ports(single: SingleNode) -> None:
     raw = single.connect()
     live = b"GET /live HTTP/1.1\r\n\r\n"
     assert single.connect(9121).is_closed

@@ -14,9 +14,7 @@ def with_silent_replica() -> tuple[SingleNode, RawClient]:
     return single, replica
 
 
-def test_a_node_without_replicas_exits_at_once() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_a_node_without_replicas_exits_at_once(single: SingleNode, raw: RawClient) -> None:
     assert raw.send(b"SHUTDOWN NOSAVE\r\n") == b""
     assert raw.is_closed
     assert single.world.exit_code == 0
@@ -99,7 +97,6 @@ def test_abort_works_after_the_requesting_client_has_disconnected() -> None:
     assert single.connect().send(b"SHUTDOWN ABORT\r\n") == b"+OK\r\n"
 
 
-def test_a_repeated_shutdown_runs_once() -> None:
-    single = SingleNode()
+def test_a_repeated_shutdown_runs_once(single: SingleNode) -> None:
     single.connect().send(b"SHUTDOWN NOSAVE\r\nSHUTDOWN NOSAVE\r\n")
     assert sum("bye bye" in line for line in single.world.lines) == 1

@@ -49,8 +49,7 @@ def test_no_latency_event_is_recorded_below_the_threshold() -> None:
     assert raw.send(b"LATENCY LATEST\r\n") == b"*0\r\n"
 
 
-def test_lazily_freed_objects_are_pending_and_then_freed() -> None:
-    raw = SingleNode().connect()
+def test_lazily_freed_objects_are_pending_and_then_freed(raw: RawClient) -> None:
     names = ("lazyfree_pending_objects", "lazyfreed_objects")
     raw.send(encode_command([b"SADD", b"set", *LARGE_SET]) + b"RENAME set renamed\r\n", 500)
     assert info(raw, *names) == ["0", "0"]
@@ -63,9 +62,7 @@ def test_lazily_freed_objects_are_pending_and_then_freed() -> None:
     assert info(raw, *names) == ["0", "3002"]
 
 
-def test_blocked_and_watched_keys_count_once() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_blocked_and_watched_keys_count_once(single: SingleNode, raw: RawClient) -> None:
     raw.send(b"XGROUP CREATE s g $ MKSTREAM\r\n")
     for request in (
         *(b"BLPOP a b 0", b"BLPOP b 0", b"XREAD BLOCK 0 STREAMS t $"),
@@ -76,8 +73,7 @@ def test_blocked_and_watched_keys_count_once() -> None:
     assert info(raw, "watching_clients", "total_watched_keys", "pubsub_clients") == ["2", "3", "1"]
 
 
-def test_hashes_with_field_ttls_and_their_expired_fields_are_counted() -> None:
-    raw = SingleNode().connect()
+def test_hashes_with_field_ttls_and_their_expired_fields_are_counted(raw: RawClient) -> None:
     for key in (b"a", b"b", b"c"):
         raw.send(b"HSET %b f 1 g 2 h 3\r\nHEXPIRE %b 100 FIELDS 1 f\r\n" % (key, key))
     raw.send(b"DEL a\r\nRENAME b d\r\nHPEXPIRE c 1 FIELDS 1 g\r\nHPEXPIREAT c 1 FIELDS 1 h\r\n", 300)
@@ -98,16 +94,14 @@ def test_a_backlog_of_expired_keys_shows_as_stale_keys_and_time_caps() -> None:
     assert min(int(caps), int(cpu_ms)) > 10
 
 
-def test_the_time_over_maxmemory_stops_when_the_limit_is_lifted() -> None:
-    raw = SingleNode().connect()
+def test_the_time_over_maxmemory_stops_when_the_limit_is_lifted(raw: RawClient) -> None:
     raw.send(b"SET a b\r\nCONFIG SET maxmemory 1\r\nSET a b\r\nSET a b\r\n", 1000)
     raw.send(b"CONFIG SET maxmemory 0\r\n", 5000)
     current, total = info(raw, "current_eviction_exceeded_time", "total_eviction_exceeded_time")
     assert (current, 800 <= int(total) <= 1100) == ("0", True)
 
 
-def test_errors_beyond_the_limit_of_errorstats_still_count() -> None:
-    raw = SingleNode().connect()
+def test_errors_beyond_the_limit_of_errorstats_still_count(raw: RawClient) -> None:
     raw.send(b"".join(b"EVAL \"return {err='E%d x'}\" 0\r\n" % number for number in range(200)), 500)
     assert info(raw, "total_error_replies") == ["200"]
 
@@ -119,7 +113,6 @@ def test_nested_commands_count_once_in_the_time_of_commands() -> None:
     assert statistics.loop.command_ns == statistics.of("multi").spent_ns + statistics.of("exec").spent_ns
 
 
-def test_uptime_in_days() -> None:
-    single = SingleNode()
+def test_uptime_in_days(single: SingleNode) -> None:
     single.node.server.started_ms -= 2 * 86_400_000
     assert info(single.connect(), "uptime_in_days") == ["2"]

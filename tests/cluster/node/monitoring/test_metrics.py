@@ -5,16 +5,14 @@ from starling.cluster.server.server import Server
 from starling.protocol.resp.types import Verbatim
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.monitoring.http_client import Key, key, values
-from tests.cluster.node.single import SingleNode
+from tests.cluster.node.single import RawClient, SingleNode
 
 
 def scrape(server: Server) -> dict[Key, float]:
     return values(b"".join(exposition(server)).decode())
 
 
-def test_command_key_and_error_counters_are_exported() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_command_key_and_error_counters_are_exported(single: SingleNode, raw: RawClient) -> None:
     raw.send(b"SET a 1 EX 100\r\nSET b 1\r\nGET a\r\nGET c\r\nLPUSH a 1\r\nGET\r\nCONFIG GET port\r\n")
     raw.send(b"SELECT 3\r\nSET a 1\r\n")
     found = scrape(single.node.server)
@@ -33,8 +31,7 @@ def test_command_key_and_error_counters_are_exported() -> None:
     assert found[key("redis_errors_total", err="WRONGTYPE")] == 1
 
 
-def test_command_durations_are_exported_as_a_histogram_and_in_seconds() -> None:
-    single = SingleNode()
+def test_command_durations_are_exported_as_a_histogram_and_in_seconds(single: SingleNode) -> None:
     stats = single.node.server.statistics.of("get")
     stats.calls, stats.spent_ns = 6, 2_000_312_000
     stats.durations.update({1: 2, 5: 1, 6: 1, 300: 1, 2_000_000: 1})
@@ -50,8 +47,7 @@ def test_command_durations_are_exported_as_a_histogram_and_in_seconds() -> None:
     assert found[key("redis_commands_duration_seconds_total", cmd="get")] == 2.000312
 
 
-def test_a_metric_with_many_samples_has_one_type_line() -> None:
-    single = SingleNode()
+def test_a_metric_with_many_samples_has_one_type_line(single: SingleNode) -> None:
     for number in range(2 * SAMPLES_PER_CHUNK + 1):
         single.node.server.statistics.of(f"command{number}").calls = number + 1
     text = b"".join(exposition(single.node.server))
@@ -59,9 +55,7 @@ def test_a_metric_with_many_samples_has_one_type_line() -> None:
     assert text.count(b"\nredis_commands_total{") == 2 * SAMPLES_PER_CHUNK + 1
 
 
-def test_client_controlled_label_values_are_escaped() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_client_controlled_label_values_are_escaped(single: SingleNode, raw: RawClient) -> None:
     for code in (rb"\xff\xfe", rb"a\"b", rb"a\\"):
         raw.send(b'EVAL "return {err=ARGV[1]}" 0 "' + code + b' text"\r\n')
     found = scrape(single.node.server)

@@ -14,8 +14,7 @@ NOT_IN_SYNC = "it is not in sync with its primary"
 IN_FULL_SYNC = "it is receiving a full sync from its primary"
 
 
-def test_a_standalone_node_is_ready_once_its_data_is_loaded() -> None:
-    single = SingleNode()
+def test_a_standalone_node_is_ready_once_its_data_is_loaded(single: SingleNode) -> None:
     assert why_not_ready(single.node.server) == ""
     single.node.server.loading = True
     assert why_not_ready(single.node.server) == "it is loading its data"
@@ -60,8 +59,7 @@ def test_a_replica_that_cannot_sync_with_a_live_primary_is_not_ready() -> None:
     assert why_not_ready(server) == NOT_IN_SYNC
 
 
-def test_a_standalone_replica_is_ready_once_it_has_caught_up() -> None:
-    single = SingleNode()
+def test_a_standalone_replica_is_ready_once_it_has_caught_up(single: SingleNode) -> None:
     replication = single.node.server.replication
     single.node.replicate_from((HOST, 7001))
     assert why_not_ready(single.node.server) == NOT_IN_SYNC

@@ -24,8 +24,7 @@ def renderings(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     return begun
 
 
-def test_scrapes_within_a_second_share_one_rendering(renderings: list[int]) -> None:
-    single = SingleNode()
+def test_scrapes_within_a_second_share_one_rendering(renderings: list[int], single: SingleNode) -> None:
     texts: list[bytes] = []
     cache = Scrapes(single.world, single.node.server)
     cache.request(texts.append)

@@ -4,7 +4,7 @@ import pytest
 
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.world import SimAppendFile
-from tests.cluster.node.single import SingleNode
+from tests.cluster.node.single import RawClient, SingleNode
 
 INCREMENT = "appendonlydir/appendonly.aof.1.incr.aof"
 SET = encode_command([b"SET", b"a", b"1"])
@@ -115,9 +115,7 @@ def test_a_slow_fsync_postpones_writing_for_at_most_two_seconds(monkeypatch: pyt
     assert fields(single)["aof_delayed_fsync"] == 1
 
 
-def test_the_aof_can_be_enabled_and_disabled_at_runtime() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_the_aof_can_be_enabled_and_disabled_at_runtime(single: SingleNode, raw: RawClient) -> None:
     raw.send(SET)
     assert raw.send(b"CONFIG SET appendonly yes\r\n") == b"+OK\r\n"
     raw.send(b"SET b 2\r\n")
@@ -150,9 +148,7 @@ def test_waitaof_returns_at_once_with_always_and_times_out_with_no() -> None:
     assert no.connect().send(b"SET a 1\r\nWAITAOF 1 0 3000\r\n", 4000).endswith(b"*2\r\n:0\r\n:0\r\n")
 
 
-def test_waitaof_waits_for_the_first_base_file() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_waitaof_waits_for_the_first_base_file(raw: RawClient) -> None:
     assert raw.send(b"SET a 1\r\nCONFIG SET appendonly yes\r\nWAITAOF 1 0 1\r\n", wait_ms=0) == b""
     assert raw.take(0) == b""
     assert b":1\r\n:0" in raw.send(b"WAITAOF 1 0 0\r\n", wait_ms=2500)

@@ -4,8 +4,7 @@ from starling.cluster.node.persistence.child_progress import AOF, RDB, ChildTrac
 from tests.cluster.node.single import SingleNode
 
 
-def test_a_childs_progress_is_shown_until_it_ends() -> None:
-    single = SingleNode()
+def test_a_childs_progress_is_shown_until_it_ends(single: SingleNode) -> None:
     tracker = ChildTracker(single.world)
     progress = tracker.open(keys_total=200)
     assert tracker.info_fields()["current_save_keys_total"] == 200

@@ -3,8 +3,7 @@ from __future__ import annotations
 from tests.cluster.node.single import SingleNode
 
 
-def test_the_rdb_file_is_ignored_if_the_aof_is_enabled() -> None:
-    single = SingleNode()
+def test_the_rdb_file_is_ignored_if_the_aof_is_enabled(single: SingleNode) -> None:
     single.connect().send(b"SET a 1\r\nSAVE\r\n")
     single.world.kill()
     single.start(appendonly="yes")

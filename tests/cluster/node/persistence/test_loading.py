@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.persistence.loading import SLICE_NS, LoadError, Work
-from tests.cluster.node.single import SingleNode
+from tests.cluster.node.single import RawClient, SingleNode
 
 LOADING = b"-LOADING Redis is loading the dataset in memory\r\n"
 
@@ -40,9 +40,7 @@ class Slow:
             raise LoadError(self._failure)
 
 
-def test_the_event_loop_runs_between_slices() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_the_event_loop_runs_between_slices(single: SingleNode, raw: RawClient) -> None:
     slow = Slow(single, 3)
     single.node.loading.begin(slow.work(), slow, slow.ends.append)
     assert single.node.server.loading
@@ -55,8 +53,7 @@ def test_the_event_loop_runs_between_slices() -> None:
     assert raw.send(b"PING\r\n") == b"+PONG\r\n"
 
 
-def test_reads_are_served_during_async_loading_but_not_normal_loading() -> None:
-    single = SingleNode()
+def test_reads_are_served_during_async_loading_but_not_normal_loading(single: SingleNode) -> None:
     raw = single.connect()
     raw.send(b"SET a 1\r\n")
     waiting: Work = iter([False])
@@ -88,8 +85,7 @@ def test_a_shutdown_during_loading_saves_nothing() -> None:
     assert single.disk.contents["dump.rdb"] == saved["dump.rdb"]
 
 
-def test_a_load_error_is_passed_to_the_callback() -> None:
-    single = SingleNode()
+def test_a_load_error_is_passed_to_the_callback(single: SingleNode) -> None:
     slow = Slow(single, 2, "dump.rdb: bad at offset 9")
     single.node.loading.begin(slow.work(), slow, slow.ends.append)
     single.simulation.run_for(10)
@@ -126,9 +122,7 @@ def test_a_slow_startup_accepts_connections_while_loading(appendonly: str, keys:
     assert raw.send(b"DBSIZE\r\n") == b":%d\r\n" % keys
 
 
-def test_corruption_found_late_in_loading_stops_the_process() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_corruption_found_late_in_loading_stops_the_process(single: SingleNode, raw: RawClient) -> None:
     for at in range(200):
         raw.send(b"SET key:%d %d\r\n" % (at, at), wait_ms=0)
     raw.send(b"SAVE\r\n")

@@ -10,15 +10,13 @@ from starling.cluster.session.acl.member import MEMBER, renewed
 from tests.cluster.node.migration.moving import Moving
 from tests.cluster.node.replication.shard import KEY
 from tests.cluster.node.replication.unsharded import Unsharded
-from tests.support.local import Local
 
 pytestmark = pytest.mark.slow
 
 SECRETS = renewed(b"", b"first")
 
 
-def test_a_login_outlasts_one_renewal_but_not_two():
-    local = Local()
+def test_a_login_outlasts_one_renewal_but_not_two(local):
     assert local.call("AUTH", MEMBER, "").startswith(b"WRONGPASS")
     second = renewed(SECRETS, b"second")
     third = renewed(second, b"third")
@@ -29,8 +27,7 @@ def test_a_login_outlasts_one_renewal_but_not_two():
         assert local.call("AUTH", MEMBER, wrong).startswith(b"WRONGPASS")
 
 
-def test_the_user_is_not_listed_and_gains_nothing_from_a_user_of_its_name():
-    local = Local()
+def test_the_user_is_not_listed_and_gains_nothing_from_a_user_of_its_name(local):
     local.server.users.member.set_secrets(SECRETS)
     assert local.call("ACL", "USERS") == [b"default"]
     assert local.call("ACL", "SETUSER", MEMBER, "on", ">other", "+@all", "~*") == b"OK"

@@ -30,8 +30,7 @@ class ScriptedPrimary:
         pass
 
 
-def test_garbage_from_a_primary_keeps_the_data_and_causes_a_reconnect() -> None:
-    single = SingleNode()
+def test_garbage_from_a_primary_keeps_the_data_and_causes_a_reconnect(single: SingleNode) -> None:
     single.connect().send(b"SET k v\r\n")
     history = b"a" * 40
     primary = ScriptedPrimary(

@@ -11,7 +11,7 @@ from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.network import SimLink
 from tests.cluster.engine.test_write_acks import Raw
-from tests.cluster.node.single import SingleNode
+from tests.cluster.node.single import RawClient, SingleNode
 
 EOF_PREFIX = b"$EOF:"
 
@@ -201,8 +201,7 @@ def test_a_replica_refuses_psync_while_its_primary_link_is_down() -> None:
     assert raw.send(b"PSYNC ? -1\r\n").startswith(b"-NOMASTERLINK Can't SYNC while not connected")
 
 
-def test_a_replica_without_eof_support_gets_the_snapshot_length() -> None:
-    single = SingleNode()
+def test_a_replica_without_eof_support_gets_the_snapshot_length(single: SingleNode) -> None:
     single.connect().send(b"SET k v\r\n")
     raw = single.connect()
     data = raw.send(b"PSYNC ? -1\r\n", 500)
@@ -217,17 +216,13 @@ def test_a_replica_without_eof_support_gets_the_snapshot_length() -> None:
     assert encode_command([b"SET", b"k", b"w"]) in stream
 
 
-def test_legacy_sync_gets_the_snapshot_without_a_fullresync_line() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_legacy_sync_gets_the_snapshot_without_a_fullresync_line(raw: RawClient) -> None:
     data = raw.send(b"SYNC\r\n", 500).lstrip(b"\n")
     assert data.startswith(b"$")
     assert b"REDIS0010" in data
 
 
-def test_the_stream_waits_for_an_ack_after_a_diskless_sync() -> None:
-    single = SingleNode()
-    raw = single.connect()
+def test_the_stream_waits_for_an_ack_after_a_diskless_sync(single: SingleNode, raw: RawClient) -> None:
     assert raw.send(b"REPLCONF capa eof capa psync2\r\n") == b"+OK\r\n"
     data = raw.send(b"PSYNC ? -1\r\n", 500)
     assert EOF_PREFIX in data
@@ -238,8 +233,7 @@ def test_the_stream_waits_for_an_ack_after_a_diskless_sync() -> None:
     assert raw.send(b"REPLCONF ACK 0\r\n").startswith(encode_command([b"SELECT", b"0"]))
 
 
-def test_replconf_validates_its_options() -> None:
-    raw = SingleNode().connect()
+def test_replconf_validates_its_options(raw: RawClient) -> None:
     for args, reply in (
         (b"REPLCONF a", b"-ERR syntax error\r\n"),
         (b"REPLCONF a b", b"-ERR Unrecognized REPLCONF option: a\r\n"),

@@ -125,8 +125,7 @@ def test_a_partly_loaded_snapshot_is_freed(breaks: bool, monkeypatch: pytest.Mon
     assert sum(map(len, made)) == 0
 
 
-def test_old_data_is_freed_lazily_even_if_the_sync_is_abandoned() -> None:
-    single = SingleNode()
+def test_old_data_is_freed_lazily_even_if_the_sync_is_abandoned(single: SingleNode) -> None:
     single.restart_slow(1_000_000)
     database = single.node.server.databases[0]
     for number in range(20 * STEP_ELEMENTS):

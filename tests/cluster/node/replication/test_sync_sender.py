@@ -51,8 +51,7 @@ def full_sync_bytes(single: SingleNode, *, eof: bool) -> bytes:
     return got + raw.take(200)
 
 
-def test_a_replica_without_eof_support_gets_the_file_with_its_length() -> None:
-    single = SingleNode()
+def test_a_replica_without_eof_support_gets_the_file_with_its_length(single: SingleNode) -> None:
     got = full_sync_bytes(single, eof=False)
     saved = single.disk.contents["dump.rdb"]
     payload = got[got.index(FULLRESYNC) :].partition(b"\r\n")[2]

@@ -55,9 +55,7 @@ def test_failing_expiry_does_not_stop_fsync_or_blocking_timeouts():
     assert count(single, "Unhandled error in cron (keyspace)") == 1
 
 
-def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback():
-    single = SingleNode()
-    raw = single.connect()
+def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback(single, raw):
     single.node.failover.tick = broken
     single.simulation.run_for(LOG_INTERVAL_MS)
     assert count(single, "Unhandled error in cron (failover): RuntimeError('broken')") == 1
@@ -71,8 +69,7 @@ def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback():
     assert b"background_errors:0\r\n" in raw.send(b"CONFIG RESETSTAT\r\nINFO stats\r\n")
 
 
-def test_a_bug_in_a_cron_step_fails_the_simulation():
-    single = SingleNode()
+def test_a_bug_in_a_cron_step_fails_the_simulation(single):
     single.node.failover.tick = lambda: 1 / 0
     with pytest.raises(ZeroDivisionError):
         single.simulation.run_for(200)
@@ -87,18 +84,14 @@ def test_a_failing_background_job_is_reported_and_the_others_finish():
     assert count(single, "Unhandled error in a background job") == 1
 
 
-def test_a_client_whose_queued_request_fails_is_disconnected_not_left_hanging():
-    single = SingleNode()
-    raw = single.connect()
+def test_a_client_whose_queued_request_fails_is_disconnected_not_left_hanging(single, raw):
     raw.send(b"BLPOP nothing 0.2\r\nPING\r\n")
     single.node.before_requests = broken
     single.simulation.run_for(500)
     assert raw.is_closed
 
 
-def test_a_shutdown_that_raises_is_aborted():
-    single = SingleNode()
-    raw = single.connect()
+def test_a_shutdown_that_raises_is_aborted(single, raw):
     single.node.rdb.stop = broken
     assert raw.send(b"SHUTDOWN\r\nSET key value\r\n").endswith(b"Check logs.\r\n+OK\r\n")
 

@@ -158,8 +158,7 @@ class FakeTarget:
         pass
 
 
-def test_requests_for_a_migrating_key_wait_until_the_transfer_ends() -> None:
-    single = SingleNode()
+def test_requests_for_a_migrating_key_wait_until_the_transfer_ends(single: SingleNode) -> None:
     target = FakeTarget(single, "10.0.0.66", b"")
     mover, reader, other = single.connect(), single.connect(), single.connect()
     other.send(b"MSET k 1 l 2\r\n")
@@ -172,8 +171,7 @@ def test_requests_for_a_migrating_key_wait_until_the_transfer_ends() -> None:
     assert reader.take() == b":1\r\n"
 
 
-def test_a_silent_or_garbled_target_gives_an_ioerr_and_keeps_the_key() -> None:
-    single = SingleNode()
+def test_a_silent_or_garbled_target_gives_an_ioerr_and_keeps_the_key(single: SingleNode) -> None:
     FakeTarget(single, "10.0.0.66", b"")
     FakeTarget(single, "10.0.0.67", b"?what\r\n")
     raw = single.connect()
@@ -184,8 +182,7 @@ def test_a_silent_or_garbled_target_gives_an_ioerr_and_keeps_the_key() -> None:
     assert raw.send(b"GET k\r\n") == b"$1\r\nv\r\n"
 
 
-def test_a_node_that_is_demoted_meanwhile_deletes_nothing() -> None:
-    single = SingleNode()
+def test_a_node_that_is_demoted_meanwhile_deletes_nothing(single: SingleNode) -> None:
     target = FakeTarget(single, "10.0.0.66", b"")
     mover, admin = single.connect(), single.connect()
     admin.send(b"SET k v\r\n")
