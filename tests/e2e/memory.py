@@ -7,14 +7,10 @@ of the process's RSS, and the total of MEMORY USAGE.
 from __future__ import annotations
 
 import argparse
-import socket
-import tempfile
-from collections.abc import Callable, Iterator
-from pathlib import Path
+from collections.abc import Callable
 
-from starling.protocol.resp.primitives import encode_command
-from starling.tools.up.ports import free_port
-from tests.support.process import Process, client_of
+from starling.tools.admin.client import Client, info
+from starling.tools.bench.servers import STARLING, running
 
 Request = list[bytes]
 BATCH = 1000
@@ -42,50 +38,23 @@ def _range(at: int, times: int = 1) -> range:
     return range(at, at + MEMBERS * times)
 
 
-def fill(port: int, keys: int, request: Callable[[int], Request]) -> None:
-    """Writes the keys in pipelines. Raises AssertionError on an error reply."""
-    with socket.create_connection(("127.0.0.1", port)) as link:
-        for start in range(0, keys, BATCH):
-            count = min(BATCH, keys - start)
-            link.sendall(b"".join(encode_command(request(at)) for at in range(start, start + count)))
-            _take_lines(link, count, bulks=request(0)[0] == b"XADD")
+def fill(client: Client, keys: int, request: Callable[[int], Request]) -> None:
+    for start in range(0, keys, BATCH):
+        client.call_all([request(at) for at in range(start, min(start + BATCH, keys))])
 
 
-def _take_lines(link: socket.socket, count: int, *, bulks: bool) -> None:
-    got = b""
-    lines = count * (2 if bulks else 1)
-    while got.count(b"\n") < lines:
-        piece = link.recv(1 << 16)
-        assert piece, "the node has closed the connection"
-        got += piece
-    assert b"-" not in {got[:1], *(line[:1] for line in got.split(b"\r\n"))}, got[:200]
-
-
-def measured(folder: Path, keys: int, request: Callable[[int], Request]) -> tuple[int, int, int]:
+def measured(keys: int, request: Callable[[int], Request]) -> tuple[int, int, int]:
     """Fills a new node. Returns the growth of used_memory and of RSS, and the total of MEMORY USAGE."""
-    port = free_port()
-    process = Process(folder, ["--port", str(port), "--bind", "127.0.0.1", "--save", ""])
-    process.wait_for("Ready to accept connections")
-    client = client_of(port)
-    try:
-        fill(port, BATCH, lambda at: [b"SET", b"first:%d" % at, b"value"])  # Warm up one-time allocations.
-        before = client.info("memory")
-        fill(port, keys, request)
-        after = client.info("memory")
+    with running(STARLING, core=None) as server:
+        client = server.client
+        fill(client, BATCH, lambda at: [b"SET", b"first:%d" % at, b"value"])  # Warm up one-time allocations.
+        before = info(client, "memory")
+        fill(client, keys, request)
+        after = info(client, "memory")
         step = max(1, keys // SAMPLED_KEYS)
-        sizes = [client.memory_usage(f"key:{at}") or 0 for at in range(0, keys, step)]
-    finally:
-        client.close()
-        process.process.kill()
-        process.end()
-    grown = [after[name] - before[name] for name in ("used_memory", "used_memory_rss")]
+        sizes = [client.call("MEMORY", "USAGE", f"key:{at}") or 0 for at in range(0, keys, step)]
+    grown = [int(after[name]) - int(before[name]) for name in ("used_memory", "used_memory_rss")]
     return grown[0], grown[1], sum(sizes) * keys // len(sizes)
-
-
-def rows(keys: int, kinds: list[str]) -> Iterator[tuple[str, int, int, int]]:
-    for kind in kinds:
-        with tempfile.TemporaryDirectory() as folder:
-            yield kind, *measured(Path(folder), keys, KINDS[kind])
 
 
 def main() -> int:
@@ -95,7 +64,8 @@ def main() -> int:
     args = parser.parse_args()
     print(f"{args.keys} keys, bytes a key    used_memory  resident  deviation  MEMORY USAGE")
     worst = 0.0
-    for kind, used, resident, usage in rows(args.keys, args.kinds):
+    for kind in args.kinds:
+        used, resident, usage = measured(args.keys, KINDS[kind])
         deviation = used / resident - 1
         worst = max(worst, abs(deviation))
         print(

@@ -10,8 +10,8 @@ from contextlib import ExitStack
 from functools import partial
 
 from starling.tools.bench.conditions import as_user
-from starling.tools.bench.load import KEYS, PIPELINE_IDS, PIPELINES, Load, fill_strings
-from starling.tools.bench.results import TIMES, Plan, Reading, Rows, run_rounds
+from starling.tools.bench.load import KEYS, Load, fill_strings
+from starling.tools.bench.results import TIMES, Plan, Reading, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import RunningServer, running
 
 
@@ -19,22 +19,13 @@ def run_acl(plan: Plan) -> Rows:
     """Measures the SET and GET throughput of an ACL user with key patterns, relative to the default
     user's.
     """
-    with ExitStack() as stack:
-        servers = [stack.enter_context(running(program)) for program in plan.programs]
+    with side_by_side(map(running, plan.programs)) as servers:
         for server in servers:
             fill_strings(server.client, KEYS)
         for command, args in {"SET": ["key:__rand_int__", "abc"], "GET": ["key:__rand_int__"]}.items():
-            for suffix, pipeline in PIPELINES.items():
-                title = f"{command}, ACL key patterns vs. none{suffix}"
-                row_id = f"{command}, key patterns beside none{PIPELINE_IDS[pipeline]}"
-                load = Load(
-                    title,
-                    [command, *args],
-                    plan.seconds,
-                    row_id=row_id,
-                    requests=plan.requests,
-                    pipeline=pipeline,
-                )
+            title, row_id = f"{command}, ACL key patterns vs. none", f"{command}, key patterns beside none"
+            whole = Load(title, [command, *args], plan.seconds, row_id=row_id)
+            for load in whole.at_each_depth(plan.requests):
                 yield from run_rounds(plan, servers, partial(_compare, load))
 
 

@@ -13,6 +13,8 @@ from contextlib import closing, contextmanager
 from itertools import count, islice
 from threading import Event
 
+import psutil
+
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import AdminError, Client, ServerError, info, parse_address
 from starling.tools.admin.common.waiting import wait_until
@@ -32,8 +34,8 @@ from starling.tools.bench.servers import (
     Program,
     RunningServer,
     cpu_s,
+    form_cluster,
     running,
-    wait_for_cluster,
 )
 from starling.tools.bench.workloads.peers import with_newest_redis
 from starling.tools.up.local import HOST
@@ -74,12 +76,7 @@ def run_atomic_migration(plan: Plan) -> Rows:
 @contextmanager
 def _two_primaries(program: Program, keys: list[bytes]) -> Iterator[tuple[RunningServer, RunningServer]]:
     with running(program, *CLUSTER, core=None) as source, running(program, *CLUSTER, core=None) as target:
-        for epoch, (server, first) in enumerate(((source, 0), (target, 8192)), 1):
-            server.client.call("CLUSTER", "ADDSLOTSRANGE", first, first + 8191)
-            server.client.call("CLUSTER", "SET-CONFIG-EPOCH", epoch)
-        source.client.call("CLUSTER", "MEET", HOST, target.port)
-        wait_for_cluster(source)
-        wait_for_cluster(target)
+        form_cluster(source, target)
         fill(source.client, (("SET", key, _VALUE) for key in keys))
         yield source, target
 
@@ -110,8 +107,6 @@ def _wait_for_lazy_freeing(source: RunningServer) -> None:
 
 
 def _clean_up_left(source: RunningServer, dialect: Dialect) -> str:
-    import psutil  # Imported here so that the other subcommands do not pay for loading it.
-
     fields = cluster_info(source.client)
     is_trimming = fields["cluster_slot_migration_active_trim_running"] == "1"
     # Starling hides the keys at once, but deletes them only after a majority has confirmed the new owner.
@@ -126,12 +121,9 @@ def _clean_up_left(source: RunningServer, dialect: Dialect) -> str:
 
 
 def _cpu_of_migration(source: RunningServer, target: RunningServer) -> float:
-    def spent_s() -> float:
-        return sum(cpu_s(each.client, with_children=True) for each in (source, target))
-
-    before_s = spent_s()
+    before_s = cpu_s(source.client, target.client, with_children=True)
     _migrate(source, target)
-    return spent_s() - before_s
+    return cpu_s(source.client, target.client, with_children=True) - before_s
 
 
 def _longest_waits_ms(source: RunningServer, target: RunningServer) -> list[float]:

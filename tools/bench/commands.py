@@ -2,22 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
 from itertools import repeat
 from typing import Final
 
 from starling.tools.admin.client import Client
-from starling.tools.bench.load import (
-    KEYS,
-    PIPELINE_IDS,
-    PIPELINES,
-    Load,
-    fill,
-    fill_by,
-    fill_strings,
-    no_preparation,
-)
-from starling.tools.bench.results import Plan, Rows, run_rounds
+from starling.tools.bench.load import KEYS, Load, fill, fill_by, fill_strings
+from starling.tools.bench.results import Plan, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import RunningServer, running
 
 COMMANDS: Final = {
@@ -42,22 +32,12 @@ def run_commands(plan: Plan) -> Rows:
     """Benchmarks each command in COMMANDS. The data is loaded beforehand, so that the first and the last
     repetition see the same data set.
     """
-    with ExitStack() as stack:
-        servers = [stack.enter_context(running(program)) for program in plan.programs]
+    with side_by_side(map(running, plan.programs)) as servers:
         for server in servers:
             make_data(server.client, KEYS)
         for name, args in COMMANDS.items():
-            prepare = {"RPOP": fill_queue, "SPOP": fill_pool}.get(name, no_preparation)
-            for suffix, pipeline in PIPELINES.items():
-                load = Load(
-                    name + suffix,
-                    args.split(),
-                    plan.seconds,
-                    row_id=name + PIPELINE_IDS[pipeline],
-                    requests=plan.requests,
-                    pipeline=pipeline,
-                    prepare=prepare,
-                )
+            prepare = {"RPOP": fill_queue, "SPOP": fill_pool}.get(name)
+            for load in Load(name, args.split(), plan.seconds, prepare=prepare).at_each_depth(plan.requests):
                 yield from run_rounds(plan, servers, load)
 
 

@@ -14,16 +14,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from starling.tools.admin.client import info
-from starling.tools.bench.load import CLIENTS, KEYS, PIPELINE_IDS, PIPELINES, Load, fill_strings
+from starling.tools.bench.load import CLIENTS, KEYS, Load, fill_strings
 from starling.tools.bench.results import Plan, Rows, run_rounds
-from starling.tools.bench.servers import (
-    CLUSTER,
-    LOAD_CORE,
-    RunningServer,
-    own_all_slots,
-    replicate,
-    running,
-)
+from starling.tools.bench.servers import CLUSTER, RunningServer, form_cluster, running, start_replica
 from starling.tools.up.ports import free_port
 from starling.tools.up.tls import TlsFiles, tls_files
 
@@ -43,14 +36,6 @@ def _no_setup(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa
 
 def _in_resp3(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - a Setup
     return replace(server, access=("-3",))
-
-
-def start_replica(server: RunningServer, stack: ExitStack, *options: str) -> RunningServer:
-    """Starts a replica of the server on the load generator's core, and returns it once it is in sync."""
-    replica = stack.enter_context(running(server.program, *options, core=LOAD_CORE))
-    server.client.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
-    replicate(replica, server)
-    return replica
 
 
 def _with_replica(server: RunningServer, stack: ExitStack) -> RunningServer:
@@ -87,7 +72,7 @@ def _with_tls(server: RunningServer, stack: ExitStack) -> RunningServer:
 
 
 def _in_a_cluster(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - a Setup
-    own_all_slots(server)
+    form_cluster(server)
     return server
 
 
@@ -145,15 +130,7 @@ def _run(plan: Plan, condition: Condition, stack: ExitStack) -> Rows:
         fill_strings(server.client, keys, value)
     for command in condition.commands:
         args = [command, "key:__rand_int__", *([value] if command == "SET" else [])]
-        for suffix, pipeline in PIPELINES.items():
-            load = Load(
-                f"{command}, {condition.label}{suffix}",
-                args,
-                plan.seconds,
-                row_id=f"{command}, {condition.id or condition.label}{PIPELINE_IDS[pipeline]}",
-                requests=plan.requests,
-                pipeline=pipeline,
-                clients=condition.clients,
-                keys=keys,
-            )
+        title, row_id = f"{command}, {condition.label}", f"{command}, {condition.id or condition.label}"
+        whole = Load(title, args, plan.seconds, row_id=row_id, clients=condition.clients, keys=keys)
+        for load in whole.at_each_depth(plan.requests):
             yield from run_rounds(plan, servers, load)

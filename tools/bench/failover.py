@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import signal
 import time
-from contextlib import ExitStack
 from dataclasses import replace
 from itertools import count
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import AdminError, Client, ServerError
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import cluster_info
 from starling.tools.admin.nodes.topology import Cluster
-from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
-from starling.tools.bench.servers import WAIT_TIMEOUT_S, BenchCluster, cluster, link_is_down
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds, side_by_side
+from starling.tools.bench.servers import WAIT_TIMEOUT_S, BenchCluster, cluster, wait_until_ready
 from starling.tools.up.local import HOST
 
 NODE_TIMEOUT_MS = 1000
@@ -25,8 +22,7 @@ _POLL_S = 0.005
 
 def run_failover(plan: Plan) -> Rows:
     """Measures the time from killing a primary until its replica accepts a write, for each server program."""
-    with ExitStack() as stack:
-        clusters = [stack.enter_context(cluster(each, 1, NODE_TIMEOUT_MS)) for each in plan.programs]
+    with side_by_side(cluster(each, 1, NODE_TIMEOUT_MS) for each in plan.programs) as clusters:
         yield from run_rounds(replace(plan, rounds=min(plan.rounds, ROUNDS_MAX)), clusters, read)
 
 
@@ -39,7 +35,7 @@ def read(nodes: BenchCluster) -> list[Reading]:
     primary = topology.find(f"{HOST}:{node_dir.port}")
     replica = topology.client(topology.replicas_of(primary)[0])
     key = next(key for key in map(str, count()) if key_slot(key.encode()) in primary.slots)
-    wait_until("the replica to be ready", lambda: _problem(replica), WAIT_TIMEOUT_S)
+    wait_until_ready(replica)
     nodes.local.processes[node_dir.port].send_signal(signal.SIGKILL)
     began_s = time.monotonic()
     _write(replica, key)
@@ -48,11 +44,6 @@ def read(nodes: BenchCluster) -> list[Reading]:
     title = f"SIGKILL to first accepted write, node timeout {NODE_TIMEOUT_MS} ms"
     row_id = f"from a kill to the next write, node-timeout {NODE_TIMEOUT_MS} ms"
     return [Reading(title, seconds, " s", id=row_id)]
-
-
-def _problem(replica: Client) -> str:
-    state = cluster_info(replica)["cluster_state"]
-    return link_is_down(replica) or ("" if state == "ok" else f"cluster_state:{state}")
 
 
 def _write(client: Client, key: str) -> None:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import subprocess
 import sys
 from collections.abc import Sequence
-from contextlib import ExitStack
 from dataclasses import replace
+from functools import partial
 
 from starling.cluster.node.os.system import pinned_to
 from starling.tools.admin.client import AdminError
 from starling.tools.bench.load import TIMEOUT_S, Load
-from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import LOAD_CORE, RunningServer, running
 from starling.tools.up.processes import environment
 
@@ -30,17 +30,12 @@ def run_latency(plan: Plan) -> Rows:
     """Measures the SET and GET latency of each server at the same request rate: half of the slowest server's
     unpipelined throughput.
     """
-    with ExitStack() as stack:
-        servers = [stack.enter_context(running(program)) for program in plan.programs]
+    with side_by_side(map(running, plan.programs)) as servers:
         for name, args in REQUESTS.items():
             load = Load(name, args, plan.seconds)
             half = min(load(server)[0].value for server in servers) / 2
-
-            def read(server: RunningServer, name: str = name, half: float = half) -> list[Reading]:
-                return paced(
-                    server, f"{name}, {half:,.0f}/s", half, plan.seconds * DURATION_FACTOR, REQUESTS[name]
-                )
-
+            title, seconds = f"{name}, {half:,.0f}/s", plan.seconds * DURATION_FACTOR
+            read = partial(paced, title=title, requests_per_s=half, seconds=seconds, request=args)
             yield from run_rounds(replace(plan, rounds=plan.rounds * ROUNDS_FACTOR), servers, read)
 
 

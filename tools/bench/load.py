@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import csv
 import subprocess
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import KW_ONLY, dataclass, field, replace
 from itertools import chain, islice
 
 from starling.cluster.node.os.system import pinned_to
@@ -29,12 +29,6 @@ _GROWTH_MAX = 20
 _BATCH_SIZE = 5000
 
 
-def no_preparation(server: RunningServer, count: int) -> None:
-    """Does nothing. It is the default for the `prepare` callback, which Load calls before each
-    benchmark run.
-    """
-
-
 @dataclass(frozen=True)
 class _Run:
     """One run of redis-benchmark: the number of requests, the elapsed time, and the server's CPU time."""
@@ -44,6 +38,7 @@ class _Run:
     cpu_s: float
 
 
+@dataclass(frozen=True)
 class Load:
     """Benchmarks one command with redis-benchmark, with as many requests as it takes to run for `seconds`.
 
@@ -52,28 +47,23 @@ class Load:
     run with the server and the number of requests.
     """
 
-    def __init__(
-        self,
-        title: str,
-        args: Sequence[str],
-        seconds: float,
-        *,
-        row_id: str = "",
-        requests: int = 0,
-        pipeline: int = 1,
-        clients: int = CLIENTS,
-        keys: int = KEYS,
-        prepare: Callable[[RunningServer, int], None] = no_preparation,
-    ) -> None:
-        self._title = title
-        self._id = row_id
-        self._args = args
-        self._seconds = seconds
-        self._requests = requests * (PIPELINED_FACTOR if pipeline > 1 else 1)
-        self._smallest = clients * pipeline
-        self._options = ["-P", str(pipeline), "-c", str(clients), "-r", str(keys), "--csv"]
-        self._prepare = prepare
-        self._counts: dict[str, int] = {}
+    title: str
+    args: Sequence[str]
+    seconds: float
+    _: KW_ONLY
+    row_id: str = ""
+    requests: int = 0
+    pipeline: int = 1
+    clients: int = CLIENTS
+    keys: int = KEYS
+    prepare: Callable[[RunningServer, int], None] | None = None
+    _counts: dict[str, int] = field(default_factory=dict, init=False)
+
+    def at_each_depth(self, requests: int) -> Iterator[Load]:
+        """Yields this load unpipelined and pipelined, with `requests` as given by --requests."""
+        for suffix, depth in PIPELINES.items():
+            row_id = (self.row_id or self.title) + PIPELINE_IDS[depth]
+            yield replace(self, title=self.title + suffix, row_id=row_id, requests=requests, pipeline=depth)
 
     def __call__(self, server: RunningServer) -> list[Reading]:
         """Measures the command's throughput and CPU time per request. Raises AdminError if redis-benchmark
@@ -83,32 +73,37 @@ class Load:
         pipeline, and subtracts that time. With TLS, the cost of connecting is mostly handshakes. A fixed
         number of requests is sent in one run, which includes that cost.
         """
-        if self._requests:
-            run = self._run(server, max(self._requests, self._smallest))
-            return [Reading(self._title, run.count / run.seconds, cpu_s=run.cpu_s / run.count, id=self._id)]
-        first = self._run(server, self._smallest)
+        smallest = self.clients * self.pipeline
+        if requests := self.requests * (PIPELINED_FACTOR if self.pipeline > 1 else 1):
+            run = self._run(server, max(requests, smallest))
+            return [Reading(self.title, run.count / run.seconds, cpu_s=run.cpu_s / run.count, id=self.row_id)]
+        first = self._run(server, smallest)
         wanted = self._counts.get(server.name) or self._calibrate(first.count, first.seconds)
         while True:
             run = self._run(server, first.count + wanted)
             count, seconds = run.count - first.count, run.seconds - first.seconds
             self._counts[server.name] = wanted = self._calibrate(count, seconds)
-            if seconds >= self._seconds / 2:
+            if seconds >= self.seconds / 2:
                 cpu_s = max(run.cpu_s - first.cpu_s, 0.0)
-                return [Reading(self._title, count / seconds, cpu_s=cpu_s / count, id=self._id)]
+                return [Reading(self.title, count / seconds, cpu_s=cpu_s / count, id=self.row_id)]
 
     def _calibrate(self, count: int, seconds: float) -> int:
         """Estimates how many requests make a benchmark run last the configured time, given that `count`
         requests took `seconds`.
         """
-        times = self._seconds / max(seconds, 0.001)
-        return max(int(count * min(times, _GROWTH_MAX)), self._smallest)
+        times = self.seconds / max(seconds, 0.001)
+        return max(int(count * min(times, _GROWTH_MAX)), self.clients * self.pipeline)
 
     def _run(self, server: RunningServer, count: int) -> _Run:
-        self._prepare(server, count)
+        if self.prepare:
+            self.prepare(server, count)
         before_s = cpu_s(server.client)
-        args = ["-p", str(server.port), *server.access, "-n", str(count), *self._options, *self._args]
-        row = run_benchmark(args)
-        return _Run(count, count / float(row["rps"]), cpu_s(server.client) - before_s)
+        return _Run(count, self.send(server.port, count, *server.access), cpu_s(server.client) - before_s)
+
+    def send(self, port: int, count: int, *access: str) -> float:
+        """Sends `count` requests, and returns the seconds that they took."""
+        options = f"-n {count} -P {self.pipeline} -c {self.clients} -r {self.keys} --csv".split()
+        return count / float(run_benchmark(["-p", str(port), *access, *options, *self.args])["rps"])
 
 
 def run_benchmark(args: Sequence[str]) -> dict[str, str]:

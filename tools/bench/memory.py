@@ -7,6 +7,8 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
+import psutil
+
 from starling.cluster.node.os.system import proportional_bytes
 from starling.tools.admin.client import Client
 from starling.tools.bench.load import TIMEOUT_S, fill
@@ -20,8 +22,6 @@ def pss_bytes(pid: int) -> int:
     """Returns the proportional set size of a process and its children, which counts shared pages once.
     Where the system does not report it, the resident set size is used.
     """
-    import psutil  # Imported here so that the other subcommands do not pay for loading it.
-
     process, total = psutil.Process(pid), 0
     for member in (process, *process.children()):
         with suppress(psutil.NoSuchProcess):
@@ -50,14 +50,12 @@ def run_memory(plan: Plan) -> Rows:
     """Measures the memory per key of each data type, on a fresh server. Each is measured only once, because
     the result barely varies.
     """
-    for title, make in CONTENTS.items():
+    for title in CONTENTS:
+        yield from run_rounds(replace(plan, rounds=1), plan.programs, partial(_read, title, plan.keys))
 
-        def read(
-            program: Program, title: str = title, make: Callable[[Client, int], None] = make
-        ) -> list[Reading]:
-            with running(program) as server:
-                before = pss_bytes(server.pid)
-                make(server.client, plan.keys)
-                return [Reading(title, (pss_bytes(server.pid) - before) / plan.keys, " bytes")]
 
-        yield from run_rounds(replace(plan, rounds=1), plan.programs, read)
+def _read(title: str, keys: int, program: Program) -> list[Reading]:
+    with running(program) as server:
+        before = pss_bytes(server.pid)
+        CONTENTS[title](server.client, keys)
+        return [Reading(title, (pss_bytes(server.pid) - before) / keys, " bytes")]

@@ -5,14 +5,17 @@ node needs to serve it and what HAProxy needs to forward it to the same primary.
 from __future__ import annotations
 
 import shutil
-import time
 from contextlib import ExitStack, closing
+from functools import partial
+from typing import NamedTuple
+
+import psutil
 
 from starling.cluster.node.os.system import pinned_to
 from starling.tools.admin.client import AdminError, Client, info
 from starling.tools.admin.common.waiting import wait_until
-from starling.tools.bench.load import CLIENTS, KEYS, PIPELINED_FACTOR, PIPELINES, fill_strings, run_benchmark
-from starling.tools.bench.results import TIMES, Plan, Reading, Row, Rows
+from starling.tools.bench.load import KEYS, PIPELINED_FACTOR, PIPELINES, Load, fill_strings
+from starling.tools.bench.results import TIMES, Plan, Row, Rows, alternate, row_of
 from starling.tools.bench.servers import (
     CLUSTER,
     LOAD_CORE,
@@ -20,6 +23,7 @@ from starling.tools.bench.servers import (
     STARLING,
     WAIT_TIMEOUT_S,
     RunningServer,
+    error_of,
     running,
     server_folder,
 )
@@ -42,8 +46,13 @@ listen relay
     server primary {host}:{primary}
 """
 
-Target = tuple[int, int]
-"""The port that gets the load, and the process whose CPU time is measured."""
+
+class Target(NamedTuple):
+    """The port that gets the load, and the process whose CPU time is measured."""
+
+    name: str
+    port: int
+    pid: int
 
 
 def run_relay(plan: Plan) -> Rows:
@@ -53,18 +62,17 @@ def run_relay(plan: Plan) -> Rows:
         node = stack.enter_context(running(STARLING))
         fill_strings(node.client, KEYS)
         primary_port, relay = _start_cluster(stack)
-        targets = {"relay": relay, "serving node": (node.port, node.pid)}
+        targets = [relay, Target("serving node", node.port, node.pid)]
         if haproxy is not None:
-            targets["HAProxy"] = _start_haproxy(stack, haproxy, primary_port)
+            targets.append(_start_haproxy(stack, haproxy, primary_port))
         for suffix, pipeline in PIPELINES.items():
             count = plan.requests or int(plan.seconds * _REQUESTS_PER_S)
             count *= PIPELINED_FACTOR if pipeline > 1 else 1
-            rounds: list[dict[str, float]] = []
-            while not rounds or (len(rounds) < plan.rounds and time.monotonic() < plan.deadline_s):
-                rounds.append({name: _cpu_us(target, count, pipeline) for name, target in targets.items()})
-            for name in targets:
+            load = Load("GET", ["GET", "key:__rand_int__"], plan.seconds, pipeline=pipeline)
+            rounds = alternate(plan, targets, partial(_cpu_us, load, count))
+            for name in rounds[0]:
                 yield _row(f"GET{suffix}: {name}", " us CPU", [each[name] for each in rounds])
-            for name in list(targets)[1:]:
+            for name in list(rounds[0])[1:]:
                 ratios = [each[name] / each["relay"] for each in rounds if each["relay"]]
                 yield _row(f"GET{suffix}: {name} / relay", TIMES, ratios or [0.0])
     if haproxy is None:
@@ -73,19 +81,13 @@ def run_relay(plan: Plan) -> Rows:
 
 def _row(title: str, unit: str, values: list[float]) -> Row:
     # A row without a peer shows its middle round, so sorting makes that the median.
-    return Row(title, unit, [{STARLING.name: Reading(title, value, unit)} for value in sorted(values)])
+    return row_of(title, unit, *({STARLING.name: value} for value in sorted(values)))
 
 
-def _cpu_us(target: Target, count: int, pipeline: int) -> float:
-    import psutil  # Imported here so that the other subcommands do not pay for loading it.
-
-    port, pid = target
-    process = psutil.Process(pid)
+def _cpu_us(load: Load, count: int, target: Target) -> float:
+    process = psutil.Process(target.pid)
     before_s = sum(process.cpu_times()[:2])
-    options = {"-p": port, "-n": count, "-P": pipeline, "-c": CLIENTS, "-r": KEYS}
-    run_benchmark(
-        [*(str(arg) for pair in options.items() for arg in pair), "--csv", "GET", "key:__rand_int__"]
-    )
+    load.send(target.port, count)
     return float(sum(process.cpu_times()[:2]) - before_s) / count * 1e6
 
 
@@ -107,7 +109,7 @@ def _start_cluster(stack: ExitStack) -> tuple[int, Target]:
         wait_until("the failover", lambda: _lacks_replicas(primary), WAIT_TIMEOUT_S)
     fill_strings(primary.client, KEYS)
     primary.client.call("WAIT", 2, int(WAIT_TIMEOUT_S * 1000))
-    return first + 3, (first + 4, relay.pid)
+    return first + 3, Target("relay", first + 4, relay.pid)
 
 
 def _lacks_replicas(*nodes: RunningServer) -> str:
@@ -122,14 +124,6 @@ def _start_haproxy(stack: ExitStack, program: str, primary_port: int) -> Target:
         process = start_detached([program, "-db", "-f", "haproxy.cfg"], folder, folder / "haproxy.log")
     stack.callback(process.wait)
     stack.callback(process.kill)
-
-    def problem() -> str:
-        try:
-            with closing(Client((HOST, port))) as client:
-                client.call("PING")
-        except AdminError as error:
-            return str(error)
-        return ""
-
-    wait_until("HAProxy to start", problem, WAIT_TIMEOUT_S)
-    return port, process.pid
+    with closing(Client((HOST, port))) as client:
+        wait_until("HAProxy to start", lambda: error_of(client, "PING"), WAIT_TIMEOUT_S)
+    return Target("HAProxy", port, process.pid)

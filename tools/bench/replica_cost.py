@@ -6,8 +6,8 @@ from contextlib import ExitStack
 
 from starling.tools.admin.client import info
 from starling.tools.bench.load import TIMEOUT_S, Load
-from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
-from starling.tools.bench.servers import LOAD_CORE, RunningServer, cpu_s, replicate, running
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds, side_by_side
+from starling.tools.bench.servers import RunningServer, cpu_s, running, start_replica
 
 TITLE = "SET, pipeline 16: CPU time on the replica"
 ID = "SET, 16 at a time: the replica's work"
@@ -16,19 +16,11 @@ ID = "SET, 16 at a time: the replica's work"
 def run_replica_cost(plan: Plan) -> Rows:
     """Sends pipelined SETs to a primary, and measures its replica's CPU time per replicated write."""
     load = Load(TITLE, ["SET", "key:__rand_int__", "abc"], plan.seconds, requests=plan.requests, pipeline=16)
-    with ExitStack() as stack:
-        primaries = [
-            stack.enter_context(running(program, "--repl-diskless-sync-delay", "0"))
-            for program in plan.programs
-        ]
-        replicas = {
-            each.name: stack.enter_context(running(each.program, core=LOAD_CORE)) for each in primaries
-        }
-        for each in primaries:
-            replicate(replicas[each.name], each)
+    with side_by_side(map(running, plan.programs)) as primaries, ExitStack() as stack:
+        replicas = {each.name: start_replica(each, stack) for each in primaries}
 
         def read(primary: RunningServer) -> list[Reading]:
-            replica = replicas[primary.name].client
+            replica = replicas[primary.name]
             replica.call("CONFIG", "RESETSTAT")
             before_s = cpu_s(replica)
             load(primary)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from statistics import median
@@ -74,6 +75,7 @@ class Named(Protocol):
 
 
 Measured = TypeVar("Measured", bound=Named)
+_T = TypeVar("_T")
 
 
 @dataclass(frozen=True)
@@ -147,20 +149,38 @@ def ratio(ours: float | None, theirs: float | None, unit: str) -> float | None:
     return ours / theirs if unit in (PER_SECOND, TIMES) else theirs / ours
 
 
+def row_of(row_id: str, unit: str, *rounds: Mapping[str, float]) -> Row:
+    """Returns a row that has each server's value in each round."""
+    readings = [{name: Reading(row_id, value, unit) for name, value in each.items()} for each in rounds]
+    return Row(row_id, unit, readings, row_id)
+
+
+@contextmanager
+def side_by_side(servers: Iterable[AbstractContextManager[Measured]]) -> Iterator[list[Measured]]:
+    """Runs all the servers or clusters during the block."""
+    with ExitStack() as stack:
+        yield [stack.enter_context(each) for each in servers]
+
+
+def alternate(plan: Plan, servers: Sequence[Measured], read: Callable[[Measured], _T]) -> list[dict[str, _T]]:
+    """Measures every server with the `read` callback in each round, so that machine noise affects them alike.
+    Only the first round starts after `plan.deadline_s`.
+    """
+    found: list[dict[str, _T]] = []
+    while not found or (len(found) < plan.rounds and time.monotonic() < plan.deadline_s):
+        found.append({server.name: read(server) for server in servers})
+    return found
+
+
 def run_rounds(
     plan: Plan, servers: Sequence[Measured], read: Callable[[Measured], Sequence[Reading]]
 ) -> list[Row]:
-    """Measures every server `plan.rounds` times with the `read` callback, and returns one row per metric.
-
-    The servers alternate, so that machine noise affects them alike. `read` must return the same metrics in
-    the same order for every server. Raises AdminError if `plan.deadline_s` has passed before the first
-    measurement.
+    """Like alternate(), but returns one row per metric. `read` must return the same metrics in the same order
+    for every server. Raises AdminError if `plan.deadline_s` has passed.
     """
-    found: list[dict[str, Sequence[Reading]]] = []
-    while len(found) < plan.rounds and time.monotonic() < plan.deadline_s:
-        found.append({server.name: read(server) for server in servers})
-    if not found:
+    if time.monotonic() >= plan.deadline_s:
         raise AdminError("remaining rows skipped: the section's time limit was reached")
+    found = alternate(plan, servers, read)
     return [
         Row(first.title, first.unit, [{name: each[name][index] for name in each} for each in found], first.id)
         for index, first in enumerate(found[0][servers[0].name])

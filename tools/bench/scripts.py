@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
 
 from starling.tools.bench.load import KEYS, Load, fill
-from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import RunningServer, running
 
 
@@ -33,8 +32,7 @@ SCRIPTS = (
 
 def run_scripts(plan: Plan) -> Rows:
     """Measures the server's CPU time per script call."""
-    with ExitStack() as stack:
-        servers = [stack.enter_context(running(program)) for program in plan.programs]
+    with side_by_side(map(running, plan.programs)) as servers:
         for script in SCRIPTS:
             for server in servers:
                 name = server.client.text("SCRIPT", "LOAD", script.text)

@@ -3,26 +3,40 @@
 from __future__ import annotations
 
 import shutil
-import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+import psutil
+
 from starling.cluster.node.os.system import pinned_to
 from starling.hot_path import VARIABLE
-from starling.tools.admin.client import AdminError, Client, info
+from starling.tools.admin.client import NO_AUTH, AdminError, Client, as_dict, info
+from starling.tools.admin.common.slots import even_shares
 from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import cluster_info
+from starling.tools.admin.members.form import form, link_is_up
+from starling.tools.admin.migration.plan import Assignment
+from starling.tools.testing.event_log import EventLog
+from starling.tools.testing.health import fetch_view
+from starling.tools.testing.node import Node
 from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, NodeDir, start_detached, wait_until_serving
+from starling.tools.up.processes import NODE_COMMAND
 
 SERVER_CORE, LOAD_CORE = 0, 1
 WAIT_TIMEOUT_S = 30.0
-_BASE_OPTIONS = ("--save", "", "--appendonly", "no", "--bind", HOST, "--enable-debug-command", "yes")
+_DEFAULTS = {
+    "cluster-enabled": "no",
+    "save": "",
+    "appendonly": "no",
+    "bind": HOST,
+    "enable-debug-command": "yes",
+}
+_UNFORKED = (NODE_COMMAND[0], "-P", *NODE_COMMAND[1:])
+"""Replaces NODE_COMMAND, whose nodes would be forked from a helper, and share its memory and its cores."""
 CLUSTER = ("--cluster-enabled", "yes")
 
 
@@ -85,8 +99,6 @@ def server_folder() -> Iterator[Path]:
 
 
 def _kill_processes_in(folder: Path) -> None:
-    import psutil  # Imported here so that the other subcommands do not pay for loading it.
-
     def runs_there(process: psutil.Process) -> bool:
         try:
             return Path(process.cwd()).is_relative_to(folder)
@@ -103,23 +115,21 @@ def _kill_processes_in(folder: Path) -> None:
 @contextmanager
 def started(
     program: Program, options: Sequence[str] = (), core: int | None = SERVER_CORE, port: int = 0
-) -> Iterator[tuple[NodeDir, subprocess.Popen[bytes]]]:
-    """Starts a server without persistence, and kills it when the block ends.
-
-    The server may not be listening yet when the block begins. It does not receive our Ctrl-C.
+) -> Iterator[Node]:
+    """Starts a server without persistence, and kills it when the block ends. `options` are pairs of --NAME
+    and VALUE. The server may not be listening yet when the block begins.
     """
+    command = _UNFORKED if program.command == NODE_COMMAND else program.command
     with server_folder() as folder:
-        node_dir = NodeDir(folder, port or free_port())
-        args = [*program.command, "--port", str(node_dir.port), "--dir", str(folder)]
-        args += [*_BASE_OPTIONS, *options]
-        # Pinning keeps the server and the load generator from competing for the same core.
-        with pinned_to(core):
-            process = start_detached(args, folder, node_dir.log)
+        node = Node(folder, HOST, port or free_port(), command, lambda *_: _DEFAULTS, NO_AUTH, EventLog())
+        node.settings = {name.removeprefix("--"): value for name, value in as_dict([*options]).items()}
         try:
-            yield node_dir, process
+            # Pinning keeps the server and the load generator from competing for the same core.
+            with pinned_to(core):
+                node.start()
+            yield node
         finally:
-            process.kill()
-            process.wait()
+            node.end()
 
 
 @contextmanager
@@ -127,64 +137,61 @@ def running(
     program: Program, *options: str, core: int | None = SERVER_CORE, port: int = 0
 ) -> Iterator[RunningServer]:
     """Starts a server and waits until it answers PING."""
-    with (
-        started(program, options, core, port) as (node_dir, process),
-        closing(Client((HOST, node_dir.port))) as client,
-    ):
-        wait_until_serving(client, node_dir, lambda: process.poll() is not None)
-        yield RunningServer(program, node_dir.port, client, process.pid)
+    with started(program, options, core, port) as node:
+        node.wait_until_serving()
+        yield RunningServer(program, node.port, node.admin, node.pid)
 
 
-def own_all_slots(server: RunningServer) -> None:
-    """Turns the server into a one-node cluster that owns all slots."""
-    server.client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-    wait_for_cluster(server)
+def form_cluster(*primaries: RunningServer, replicas: Sequence[RunningServer] = ()) -> None:
+    """Shares the slots evenly, gives the first primary the replicas, and waits for a healthy cluster."""
+    clients = {each.client.address: each.client for each in (*primaries, *replicas)}
+    roles = [*map(Assignment, clients, even_shares(len(primaries)))]
+    form(roles + [Assignment(each.client.address, primary=roles[0].address) for each in replicas], clients)
 
 
-def wait_for_cluster(server: RunningServer) -> None:
-    """Waits until a cluster node serves requests."""
-
-    def missing() -> str:
-        state = cluster_info(server.client)["cluster_state"]
-        return "" if state == "ok" else f"cluster_state:{state}"
-
-    wait_until(f"{server.name} to be a cluster", missing, WAIT_TIMEOUT_S)
+def wait_until_ready(client: Client) -> None:
+    """Waits until a cluster node serves requests and, if it is a replica, is in sync."""
+    wait_until("a node to be ready", lambda: fetch_view(client).problem, WAIT_TIMEOUT_S)
 
 
-def cpu_s(client: Client, *, with_children: bool = False) -> float:
-    """Returns the CPU seconds that a server has used, optionally including its exited child processes."""
-    fields = info(client, "cpu")
+def error_of(client: Client, *request: str) -> str:
+    """A condition for wait_until(): returns "" once the request succeeds."""
+    try:
+        client.call(*request)
+    except AdminError as error:
+        return str(error)
+    return ""
+
+
+def cpu_s(*clients: Client, with_children: bool = False) -> float:
+    """Returns the CPU seconds that the servers have used, optionally including exited child processes."""
+    reports = [info(client, "cpu") for client in clients]
     names = ["user", "sys", *(["user_children", "sys_children"] if with_children else [])]
-    return sum(float(fields[f"used_cpu_{name}"]) for name in names)
+    return sum(float(fields[f"used_cpu_{name}"]) for fields in reports for name in names)
 
 
-def replicate(replica: RunningServer, primary: RunningServer) -> None:
-    """Makes one server a replica of another, and waits for the full sync to finish."""
-    replica.client.call("REPLICAOF", HOST, primary.port)
-    wait_until("the replica to sync", lambda: link_is_down(replica.client), WAIT_TIMEOUT_S)
-
-
-def link_is_down(replica: Client) -> str:
-    """A condition for wait_until(): returns "" once the replica's link to its primary is up."""
-    return "" if info(replica, "replication")["master_link_status"] == "up" else "the link is not up"
+def start_replica(server: RunningServer, stack: ExitStack, *options: str) -> Client:
+    """Starts a replica of the server on the load generator's core, and waits until it is in sync."""
+    replica = stack.enter_context(running(server.program, *options, core=LOAD_CORE)).client
+    server.client.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    replica.call("REPLICAOF", HOST, server.port)
+    wait_until("the replica", lambda: "" if link_is_up(replica) else "the link is not up", WAIT_TIMEOUT_S)
+    return replica
 
 
 @dataclass(frozen=True)
 class BenchCluster:
     """A running cluster for a benchmark, whose nodes are either all Starling or all redis-server."""
 
-    program: Program
+    name: str
     local: LocalCluster
-
-    @property
-    def name(self) -> str:
-        """The name under which this cluster's results are recorded."""
-        return self.program.name
 
 
 @contextmanager
 def cluster(program: Program, replicas: int, node_timeout_ms: int) -> Iterator[BenchCluster]:
-    """Runs a cluster of three primaries with `replicas` replicas each."""
+    """Runs a cluster of three primaries with `replicas` replicas each, as `starling up` does. A test
+    cluster would distort the times, because its nodes talk through a proxy.
+    """
     options = {
         "save": "",
         "cluster-node-timeout": str(node_timeout_ms),
@@ -196,6 +203,6 @@ def cluster(program: Program, replicas: int, node_timeout_ms: int) -> Iterator[B
         local = LocalCluster(folder, layout, program.command)
         try:
             local.up()
-            yield BenchCluster(program, local)
+            yield BenchCluster(program.name, local)
         finally:
             local.down()

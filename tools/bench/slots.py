@@ -9,7 +9,8 @@ import shutil
 import subprocess
 import time
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import closing
+from functools import partial
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.checks.check import check
@@ -20,7 +21,7 @@ from starling.tools.admin.migration import plan as plans
 from starling.tools.admin.migration.move import move_slots
 from starling.tools.admin.nodes.topology import Cluster, Member
 from starling.tools.bench.load import TIMEOUT_S, fill
-from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds, side_by_side
 from starling.tools.bench.servers import WAIT_TIMEOUT_S, BenchCluster, cluster
 from starling.tools.up.local import HOST
 
@@ -33,44 +34,34 @@ def run_slots(plan: Plan) -> Rows:
     """Measures slots migrated per second in three-node clusters, with redis-cli and with `starling
     reshard`.
     """
-    with ExitStack() as stack:
-        clusters = [stack.enter_context(cluster(each, 0, NODE_TIMEOUT_MS)) for each in plan.programs]
+    with side_by_side(cluster(each, 0, NODE_TIMEOUT_MS) for each in plan.programs) as clusters:
         for content in ("empty slots", f"slots with {KEYS // 16384} small keys each"):
             if content != "empty slots":
                 for each in clusters:
                     _fill(each)
             for tool, move in (("redis-cli", _by_redis_cli), ("starling reshard", _by_starling)):
-
-                def read(
-                    nodes: BenchCluster, move: Move = move, title: str = f"{content}, {tool}"
-                ) -> list[Reading]:
-                    return [Reading(title, SLOTS / _timed(nodes, move))]
-
-                yield from run_rounds(plan, clusters, read)
+                yield from run_rounds(plan, clusters, partial(_read, f"{content}, {tool}", move))
 
 
 Move = Callable[[Cluster, Member, Member], None]
 
 
-def _timed(nodes: BenchCluster, move: Move) -> float:
+def _read(title: str, move: Move, nodes: BenchCluster) -> list[Reading]:
     wait_until("all nodes to agree about the last move", lambda: _problem(nodes), WAIT_TIMEOUT_S)
-    topology = _topology(nodes)
-    source, *_, target = sorted(topology.primaries, key=lambda member: -len(member.slots))
-    began_s = time.monotonic()
-    move(topology, source, target)
-    seconds = time.monotonic() - began_s
-    topology.close()
-    return seconds
+    with _topology(nodes) as topology:
+        source, *_, target = sorted(topology.primaries, key=lambda member: -len(member.slots))
+        began_s = time.monotonic()
+        move(topology, source, target)
+        return [Reading(title, SLOTS / (time.monotonic() - began_s))]
 
 
-def _topology(nodes: BenchCluster) -> Cluster:
-    return Cluster((HOST, nodes.local.layout.port))
+def _topology(nodes: BenchCluster) -> closing[Cluster]:
+    return closing(Cluster((HOST, nodes.local.layout.port)))
 
 
 def _problem(nodes: BenchCluster) -> str:
-    topology = _topology(nodes)
-    health = check(topology)
-    topology.close()
+    with _topology(nodes) as topology:
+        health = check(topology)
     return "" if health.is_healthy else "; ".join(health.lines())
 
 
@@ -91,9 +82,8 @@ def _by_starling(topology: Cluster, source: Member, target: Member) -> None:
 
 
 def _fill(nodes: BenchCluster) -> None:
-    topology = _topology(nodes)
-    keys = [f"key:{number}" for number in range(KEYS)]
-    for member in topology.primaries:
-        own = [key for key in keys if key_slot(key.encode()) in member.slots]
-        fill(topology.client(member), (("SET", key, "x" * 20) for key in own))
-    topology.close()
+    with _topology(nodes) as topology:
+        keys = [f"key:{number}" for number in range(KEYS)]
+        for member in topology.primaries:
+            own = [key for key in keys if key_slot(key.encode()) in member.slots]
+            fill(topology.client(member), (("SET", key, "x" * 20) for key in own))

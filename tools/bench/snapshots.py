@@ -6,11 +6,12 @@ import time
 from collections.abc import Callable
 
 from starling.tools.admin.client import info
+from starling.tools.admin.members.form import link_is_up
 from starling.tools.bench.load import TIMEOUT_S
 from starling.tools.bench.memory import pss_bytes
 from starling.tools.bench.probe import probed
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
-from starling.tools.bench.servers import Program, RunningServer, cpu_s, link_is_down, running
+from starling.tools.bench.servers import Program, RunningServer, cpu_s, running
 from starling.tools.up.local import HOST
 
 VALUE_BYTES = 100
@@ -69,13 +70,12 @@ def load(server: RunningServer) -> Reading:
 
 def full_sync(server: RunningServer, replica: RunningServer) -> list[Reading]:
     """Measures a full sync to an empty replica. CPU time and memory are summed over both nodes."""
-    both = (server, replica)
     server.client.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
-    before_s = sum(cpu_s(each.client, with_children=True) for each in both)
+    before_s = cpu_s(server.client, replica.client, with_children=True)
     with probed(server.port) as waits_ms:
         replica.client.call("REPLICAOF", HOST, server.port)
-        seconds, peak_mb = watch([each.pid for each in both], lambda: not link_is_down(replica.client))
-    spent_s = sum(cpu_s(each.client, with_children=True) for each in both) - before_s
+        seconds, peak_mb = watch([server.pid, replica.pid], lambda: link_is_up(replica.client))
+    spent_s = cpu_s(server.client, replica.client, with_children=True) - before_s
     return [
         Reading("full sync", seconds, " s", spent_s),
         Reading("full sync: longest pause of the primary", waits_ms[-1], " ms"),

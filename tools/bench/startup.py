@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import socket
-import subprocess
 import time
 from contextlib import suppress
 from dataclasses import replace
 
-from starling.tools.admin.client import AdminError, Client
+from starling.tools.admin.client import AdminError
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import WAIT_TIMEOUT_S, Program, cpu_s, started
-from starling.tools.up.local import HOST
-from starling.tools.up.processes import NodeDir, last_lines
+from starling.tools.testing.node import Node
 
 ROUNDS_FACTOR = 3
 _POLL_S = 0.001
@@ -28,27 +26,20 @@ def run_startup(plan: Plan) -> Rows:
 def read(program: Program) -> list[Reading]:
     """Starts a server once, and measures the elapsed and CPU time until it accepts a connection."""
     began_s = time.monotonic()
-    with started(program) as (node_dir, process):
-        wait_until_listening(node_dir, process)
-        seconds = time.monotonic() - began_s
-        client = Client((HOST, node_dir.port))
-        spent_s = cpu_s(client)
-        client.close()
-    return [
-        Reading(
-            "time until a node accepts connections", seconds * 1000, " ms", spent_s, "until a node listens"
-        )
-    ]
+    with started(program) as node:
+        wait_until_listening(node)
+        took_ms, spent_s = (time.monotonic() - began_s) * 1000, cpu_s(node.admin)
+    return [Reading("time until a node accepts connections", took_ms, " ms", spent_s, "until a node listens")]
 
 
-def wait_until_listening(node_dir: NodeDir, process: subprocess.Popen[bytes]) -> None:
+def wait_until_listening(node: Node) -> None:
     """Returns within a millisecond of the first accepted connection. Raises AdminError."""
     deadline_s = time.monotonic() + WAIT_TIMEOUT_S
     while time.monotonic() < deadline_s:
         with suppress(OSError):
-            socket.create_connection((HOST, node_dir.port)).close()
+            socket.create_connection(node.admin.address).close()
             return
-        if process.poll() is not None:
-            raise AdminError(f"the node did not start: {last_lines(node_dir.log)}")
+        if not node.is_running:
+            node.wait_until_serving()  # It raises an error that quotes the log.
         time.sleep(_POLL_S)
     raise AdminError(f"the node does not listen after {WAIT_TIMEOUT_S:.0f} s")

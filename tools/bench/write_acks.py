@@ -12,7 +12,7 @@ from typing import cast
 import uvloop
 
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.admin.client import AdminError, ServerError, UnreachableError
+from starling.tools.admin.client import AdminError
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.load import CLIENTS
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
@@ -23,7 +23,8 @@ from starling.tools.bench.servers import (
     Program,
     RunningServer,
     cpu_s,
-    own_all_slots,
+    error_of,
+    form_cluster,
     running,
 )
 from starling.tools.up.local import HOST
@@ -130,27 +131,12 @@ def _with_replica(program: Program, stack: ExitStack) -> RunningServer:
     options = (*CLUSTER, "--repl-diskless-sync-delay", "0", *(_ACKS if program.is_starling else ()))
     server = stack.enter_context(running(program, *options))
     replica = stack.enter_context(running(program, *options, core=LOAD_CORE))
-    own_all_slots(server)
-    replica.client.call("CLUSTER", "MEET", HOST, server.port)
-    node_id = server.client.text("CLUSTER", "MYID")
-    wait_until(
-        "the replica to meet its primary",
-        lambda: _error_of(replica, "CLUSTER", "REPLICATE", node_id),
-        WAIT_TIMEOUT_S,
-    )
+    form_cluster(server, replicas=[replica])
     wait_until("a replica to have a write", lambda: _missing(server), WAIT_TIMEOUT_S)
     return server
 
 
 def _missing(server: RunningServer) -> str:
-    return _error_of(server, "SET", "key", "value") or (
+    return error_of(server.client, "SET", "key", "value") or (
         "" if server.client.call("WAIT", 1, 100) else "no replica has it"
     )
-
-
-def _error_of(server: RunningServer, *args: str) -> str:
-    try:
-        server.client.call(*args)
-    except (ServerError, UnreachableError) as error:
-        return str(error)
-    return ""

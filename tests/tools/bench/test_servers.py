@@ -10,20 +10,13 @@ import pytest
 from starling.cluster.node.os.system import pinned_to
 from starling.tools.admin.client import AdminError
 from starling.tools.bench import servers
-from starling.tools.bench.servers import (
-    Program,
-    cpu_s,
-    own_all_slots,
-    redis_server,
-    running,
-    server_folder,
-)
+from starling.tools.bench.servers import Program, cpu_s, form_cluster, redis_server, running, server_folder
 from tests.tools.bench.conftest import REDIS_STAND_IN
 
 
 def test_a_server_and_its_children_are_gone_when_the_block_is_left() -> None:
     with pytest.raises(KeyboardInterrupt), running(REDIS_STAND_IN, *servers.CLUSTER) as server:
-        own_all_slots(server)
+        form_cluster(server)
         assert cpu_s(server.client) > 0
         folder = Path(server.client.call("CONFIG", "GET", "dir")[1].decode())
         server.client.call("CONFIG", "SET", "rdb-key-save-delay", 1_000_000)

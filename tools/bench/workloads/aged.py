@@ -9,7 +9,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 
 from starling.tools.admin.client import Client, ServerError, info
-from starling.tools.bench.results import Plan, Reading, Row, Rows
+from starling.tools.bench.results import Plan, Rows, row_of
 from starling.tools.bench.workloads.aging import Aging, agings
 from starling.tools.bench.workloads.connections import TIMEOUT_S, pipelines
 from starling.tools.bench.workloads.targets import Target, fresh_targets, send_to_all
@@ -41,10 +41,8 @@ def run_aged(plan: Plan) -> Rows:
         with closing(fresh_targets(plan.programs, len(selected), standalone=standalone)) as started:
             for (name, aging), targets in zip(selected.items(), started, strict=True):
                 for figure, values in _measure(aging, targets).items():
-                    row_id, unit = f"{name}:{figure}", _UNITS[figure]
-                    readings = {server: Reading(row_id, value, unit) for server, value in values.items()}
-                    if plan.selects(row_id):
-                        yield Row(row_id, unit, [readings], row_id)
+                    if plan.selects(row_id := f"{name}:{figure}"):
+                        yield row_of(row_id, _UNITS[figure], values)
 
 
 def _measure(aging: Aging, targets: Sequence[Target]) -> dict[str, dict[str, float]]:

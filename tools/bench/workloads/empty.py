@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import time
-from contextlib import closing
 from functools import partial
 
-from starling.tools.admin.client import Client
+import psutil
+
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import CLUSTER, Program, cpu_s, started
 from starling.tools.bench.startup import wait_until_listening
-from starling.tools.up.local import HOST
 
 _MODES = {"standalone": (), "cluster": CLUSTER}
 _UNITS = {"start": " ms", "memory": " MB", "private": " MB", "idle": " ms/s"}
@@ -30,19 +29,16 @@ def run_empty(plan: Plan) -> Rows:
 
 
 def _read(mode: str, idle_s: float, program: Program) -> list[Reading]:
-    import psutil  # Imported here so that the other subcommands do not pay for loading it.
-
     began_s = time.monotonic()
-    with started(program, _MODES[mode]) as (node_dir, process):
-        wait_until_listening(node_dir, process)
-        with closing(Client((HOST, node_dir.port))) as client:
-            client.call("PING")
-            start_s = time.monotonic() - began_s
-            memory = psutil.Process(process.pid).memory_info()
-            cpu_s(client)  # The first INFO costs more than later ones.
-            before_s = cpu_s(client)
-            time.sleep(idle_s)
-            idle = (cpu_s(client) - before_s) / idle_s
+    with started(program, _MODES[mode]) as node:
+        wait_until_listening(node)
+        node.admin.call("PING")
+        start_s = time.monotonic() - began_s
+        memory = psutil.Process(node.pid).memory_info()
+        cpu_s(node.admin)  # The first INFO costs more than later ones.
+        before_s = cpu_s(node.admin)
+        time.sleep(idle_s)
+        idle = (cpu_s(node.admin) - before_s) / idle_s
     values = start_s * 1000, memory.rss / 1e6, (memory.rss - getattr(memory, "shared", 0)) / 1e6, idle * 1000
     return [
         Reading(f"empty:{mode}:{figure}", value, unit, id=f"empty:{mode}:{figure}")

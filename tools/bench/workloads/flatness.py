@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 
-from starling.tools.bench.results import Plan, Reading, Row, Rows
+from starling.tools.bench.results import Plan, Rows, row_of
 from starling.tools.bench.workloads.cases import Case
 from starling.tools.bench.workloads.cpu import measure
 from starling.tools.bench.workloads.datasets import Dataset
@@ -65,9 +65,8 @@ def run_flatness(plan: Plan) -> Rows:
                 grown = _measure(plan, name, factor, targets)
                 for figure, row_id in _ids(name, factor).items():
                     growth = {server: each / base[figure][server] for server, each in grown[figure].items()}
-                    readings = {server: Reading(row_id, each, UNIT) for server, each in growth.items()}
                     if plan.selects(row_id):
-                        yield Row(row_id, UNIT, [readings], row_id)
+                        yield row_of(row_id, UNIT, growth)
 
 
 def growth_ids() -> list[str]:
@@ -87,8 +86,7 @@ def run_growth(plan: Plan) -> Rows:
                 small, large = (_costs(plan, cases, _sized(data, n), targets) for n in (base, 10 * base))
                 for case, before, after in zip(cases, small, large, strict=True):
                     growth = {name: each / before[name] for name, each in after.items() if before.get(name)}
-                    readings = {name: Reading(case.id, each, UNIT) for name, each in growth.items()}
-                    yield Row(case.id, UNIT, [readings], case.id)
+                    yield row_of(case.id, UNIT, growth)
 
 
 def _sized(data: Dataset, items: int) -> Dataset:

@@ -6,7 +6,7 @@ import math
 from contextlib import closing
 from typing import TypeAlias
 
-from starling.tools.bench.results import Plan, Reading, Row, Rows
+from starling.tools.bench.results import Plan, Rows, row_of
 from starling.tools.bench.servers import cpu_s
 from starling.tools.bench.workloads.cases import Batch, Batches, Case
 from starling.tools.bench.workloads.datasets import Dataset
@@ -64,11 +64,9 @@ def run_large(plan: Plan) -> Rows:
             found = {target.name: _measure(target, batch) for target in load(targets, case.data)}
             for figure, unit in _UNITS.items():
                 row_id = f"{case.id}:{figure}"
-                readings = {
-                    name: Reading(row_id, of[figure], unit) for name, of in found.items() if figure in of
-                }
-                if readings and plan.selects(row_id):
-                    yield Row(row_id, unit, [readings], row_id)
+                values = {name: of[figure] for name, of in found.items() if figure in of}
+                if values and plan.selects(row_id):
+                    yield row_of(row_id, unit, values)
 
 
 def _measure(target: Target, batch: Batch) -> _Figures:

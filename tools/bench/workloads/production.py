@@ -14,9 +14,9 @@ from functools import partial
 from starling.cluster.node.os.system import pinned_to
 from starling.tools.admin.client import info
 from starling.tools.admin.common.waiting import wait_until
-from starling.tools.bench.conditions import open_tls_port, start_replica
+from starling.tools.bench.conditions import open_tls_port
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
-from starling.tools.bench.servers import LOAD_CORE, WAIT_TIMEOUT_S, cpu_s
+from starling.tools.bench.servers import LOAD_CORE, WAIT_TIMEOUT_S, cpu_s, start_replica
 from starling.tools.bench.workloads.cases import PIPELINE, Batches, Case
 from starling.tools.bench.workloads.connections import TIMEOUT_S, Connection
 from starling.tools.bench.workloads.cpu import UNIT, Player, measure
@@ -202,9 +202,7 @@ def _run_rdb_load(plan: Plan, row_id: str, targets: Sequence[Target], stack: Exi
 
 def _run_replica_apply(plan: Plan, row_id: str, targets: Sequence[Target], stack: ExitStack) -> Rows:
     """Measures the CPU time per SET on a replica that has an AOF."""
-    replicas = {
-        each.name: start_replica(each.server, stack, "--appendonly", "yes").client for each in targets
-    }
+    replicas = {each.name: start_replica(each.server, stack, "--appendonly", "yes") for each in targets}
     writes = plan.requests or round(plan.seconds * 1e6)
     batches = Batches(_SET, {}).make(writes)
 

@@ -14,7 +14,7 @@ import typer
 from starling.tools.admin.client import AdminError
 from starling.tools.bench import page, records, table
 from starling.tools.bench.json_output import row_json
-from starling.tools.bench.results import Plan, Reading, Row, matches
+from starling.tools.bench.results import Plan, Row, matches, row_of
 from starling.tools.bench.run import BUILD, run, single_interrupt, system
 from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING, Program
 from starling.tools.bench.workloads import report
@@ -119,8 +119,7 @@ def _write(
 
 def _as_row(record: records.Record) -> Row:
     figures = {name: getattr(record, field) for name, field in _FIELDS.items()}
-    readings = {name: Reading(record.row, float(text)) for name, text in figures.items() if text}
-    return Row(record.row, record.unit, [readings], record.row)
+    return row_of(record.row, record.unit, {name: float(text) for name, text in figures.items() if text})
 
 
 def _command(text: str) -> tuple[str, ...]:

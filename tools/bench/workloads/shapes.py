@@ -9,7 +9,7 @@ from functools import cache
 from itertools import count
 
 from starling.protocol.keyslot import SLOTS, key_slot
-from starling.tools.bench.results import Plan, Reading, Row, Rows
+from starling.tools.bench.results import Plan, Rows, row_of
 from starling.tools.bench.workloads.connections import Chunk, pipelines
 from starling.tools.bench.workloads.datasets import TTL_S, Dataset
 from starling.tools.bench.workloads.targets import Target, encoded, fresh_targets, load, send_to_all
@@ -53,8 +53,7 @@ def run_shapes(plan: Plan) -> Rows:
     selected = {row_id: data for row_id, data in shapes(plan.keys).items() if plan.selects(row_id)}
     with closing(fresh_targets(plan.programs, len(selected))) as started:
         for (row_id, data), targets in zip(selected.items(), started, strict=True):
-            readings = {name: Reading(row_id, each, UNIT) for name, each in per_item(targets, data).items()}
-            yield Row(row_id, UNIT, [readings], row_id)
+            yield row_of(row_id, UNIT, per_item(targets, data))
 
 
 def per_item(targets: Sequence[Target], data: Dataset) -> dict[str, float]:

@@ -6,9 +6,11 @@ from collections import deque
 from collections.abc import Generator, Iterable, Sequence
 from contextlib import ExitStack, closing
 
+import psutil
+
 from starling.cluster.node.os import system
 from starling.tools.admin.client import info
-from starling.tools.bench.servers import CLUSTER, Program, RunningServer, running, wait_for_cluster
+from starling.tools.bench.servers import CLUSTER, Program, RunningServer, running, wait_until_ready
 from starling.tools.bench.workloads.connections import (
     TIMEOUT_S,
     Chunk,
@@ -44,8 +46,6 @@ class Target:
 
     def resident_bytes(self) -> int:
         """Returns the server's resident memory, without mapped files where the system tells them apart."""
-        import psutil  # Imported here so that the other subcommands do not pay for loading it.
-
         memory = psutil.Process(self._pid).memory_info()
         return int(memory.rss - getattr(memory, "shared", 0))
 
@@ -113,7 +113,7 @@ def fresh_targets(
             stack, servers = waiting.popleft()
             with stack:
                 for server in () if standalone else servers:
-                    wait_for_cluster(server)
+                    wait_until_ready(server.client)
                     server.client.call("CONFIG", "SET", "cluster-node-timeout", _DEFAULT_NODE_TIMEOUT_MS)
                 yield [Target(server, stack) for server in servers]
 

@@ -6,12 +6,14 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
+from dataclasses import replace
+from functools import partial
 
 from starling.cluster.node.os.system import raise_descriptor_limit
 from starling.tools.admin.client import info
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.probe import probed
-from starling.tools.bench.results import Plan, Reading, Row, Rows
+from starling.tools.bench.results import Plan, Rows, alternate, row_of
 from starling.tools.bench.servers import running
 from starling.tools.bench.workloads.aged import settle, start_defragmenting
 from starling.tools.bench.workloads.aging import DELETE, EXPIRE, Phase, Template
@@ -39,24 +41,26 @@ def wait_ids() -> list[str]:
 
 def run_waits(plan: Plan) -> Rows:
     """Each kind of work gets new servers. They are not pinned, since a forked child would share the core."""
-    for name, work in _WORK.items():
+    for name in _WORK:
         ids = [f"wait:{name}:{figure}" for figure in _FIGURES]
         if not any(map(plan.selects, ids)):
             continue
-        rounds: list[dict[str, list[float]]] = [{} for _ in range(plan.rounds)]
-        errors = {}
+        errors: dict[str, str] = {}
         with ExitStack() as stack:
             targets = [Target(stack.enter_context(running(each, core=None)), stack) for each in plan.programs]
-            for found in rounds:
-                for target in targets:
-                    try:
-                        found[target.name] = work(target, plan)
-                    except RejectedError as error:
-                        errors[target.name] = str(error)
+            rounds = alternate(plan, targets, partial(_read, name, plan, errors))
         for at, row_id in enumerate(ids):
-            readings = [{of: Reading(row_id, each[of][at], _UNIT) for of in each} for each in rounds]
+            values = ({of: waits_ms[at] for of, waits_ms in each.items() if waits_ms} for each in rounds)
             if plan.selects(row_id):
-                yield Row(row_id, _UNIT, readings, row_id, errors)
+                yield replace(row_of(row_id, _UNIT, *values), errors=errors)
+
+
+def _read(work: str, plan: Plan, errors: dict[str, str], target: Target) -> list[float]:
+    try:
+        return _WORK[work](target, plan)
+    except RejectedError as error:
+        errors[target.name] = str(error)
+        return []
 
 
 def _populate(target: Target, keys: int, value_bytes: int) -> None:
