@@ -33,7 +33,6 @@ def test_node_starts_without_importing_the_subcommands_dependencies() -> None:
 
 
 @pytest.mark.parametrize("flag", ["--version", "-v"])
-def test_version_is_that_of_the_distribution(flag: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_version_is_that_of_the_distribution(flag: str, starling) -> None:
     project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"]
-    assert main([flag]) == 0
-    assert capsys.readouterr().out.split()[:2] == ["starling", project["version"]]
+    assert starling(flag).out.split()[:2] == ["starling", project["version"]]

@@ -13,9 +13,8 @@ SUBCOMMANDS += ["add-node", "del-node", "failover", "call", "events", "top", "be
 SUBCOMMANDS += ["config", "acl", "function"]
 
 
-def test_help_lists_every_subcommand(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["--help"]) == 0
-    text = capsys.readouterr().out
+def test_help_lists_every_subcommand(starling) -> None:
+    text = starling("--help").out
     for subcommand in SUBCOMMANDS:
         assert f" {subcommand} " in text
 
@@ -27,14 +26,12 @@ def test_importing_the_subcommands_does_not_import_the_server() -> None:
 
 
 @pytest.mark.parametrize("args", [["frobnicate"], ["check"], ["reshard", "h:1", "--slots", "x", "--to", "y"]])
-def test_a_wrong_command_line_is_exit_code_2(args: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(args) == 2
-    assert "Usage" in capsys.readouterr().err
+def test_a_wrong_command_line_is_exit_code_2(args: list[str], starling) -> None:
+    assert "Usage" in starling(*args, code=2).err
 
 
-def test_a_failure_is_one_line_and_exit_code_1(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["check", "nonsense"]) == 1
-    captured = capsys.readouterr()
+def test_a_failure_is_one_line_and_exit_code_1(starling) -> None:
+    captured = starling("check", "nonsense", code=1)
     assert captured.out == ""
     assert (
         captured.err

@@ -61,6 +61,10 @@ class FakeCluster:
     def client(self, address: Address) -> Client:
         return FakeClient(self, address)
 
+    def add_empty(self, *ports: int) -> None:
+        """Adds nodes that know no others."""
+        self.nodes |= {port: FakeNode(port, known={port}) for port in ports}
+
     def fail_over(self, port: int, *, keeps_marks: bool) -> None:
         """Kills a primary and promotes its replica.
 

@@ -4,7 +4,6 @@ import pytest
 
 from starling.tools.admin.access import access, tls_context
 from starling.tools.admin.client import AdminError
-from starling.tools.cli import main
 from tests.support.certificates import Certificates
 
 
@@ -31,7 +30,7 @@ def test_certificate_options_require_tls(certificates: Certificates) -> None:
 
 
 @pytest.mark.slow
-def test_every_admin_subcommand_has_the_access_options(capsys: pytest.CaptureFixture[str]) -> None:
+def test_every_admin_subcommand_has_the_access_options(starling) -> None:
     for subcommand in [
         "create",
         "check",
@@ -44,8 +43,7 @@ def test_every_admin_subcommand_has_the_access_options(capsys: pytest.CaptureFix
         "failover",
         "call",
     ]:
-        main([subcommand, "--help"])
-        text = capsys.readouterr().out
+        text = starling(subcommand, "--help").out
         assert all(option in text for option in ("--user", "--password", "--cacert", "--insecure")), (
             subcommand
         )

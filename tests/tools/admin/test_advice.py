@@ -9,27 +9,22 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.slow
 
 
-def test_create_and_check_say_what_would_make_a_failover_slow(start, tmp_path, capsys):
+def test_create_and_check_say_what_would_make_a_failover_slow(start, tmp_path, starling, capsys):
     ports = [str(free_port()) for _ in range(6)]
     common = "--cluster-enabled", "yes", "--repl-diskless-sync-delay", "0", "--bind", "127.0.0.1"
     for port in ports:
         (tmp_path / port).mkdir()
         start("--port", port, *common, folder=tmp_path / port).wait_for("Ready to accept connections")
     addresses = [f"127.0.0.1:{port}" for port in ports]
-
-    def run(*args):
-        assert main([*args]) == 0
-        return capsys.readouterr().out
-
-    created = run("create", *addresses, "--replicas", "1", "--yes")
+    created = starling("create", *addresses, "--replicas", "1", "--yes").out
     [advised] = (line.split()[1:] for line in created.splitlines() if line.startswith("  starling "))
-    run(*advised)
-    assert run("config", "get", addresses[5], "cluster-fast-failover").split()[-1] == "yes"
+    starling(*advised)
+    assert starling("config", "get", addresses[5], "cluster-fast-failover").out.split()[-1] == "yes"
 
-    assert "cluster-write-acks" not in run("check", addresses[0])
-    run("config", "set", addresses[0], "cluster-write-acks", "1")
+    assert "cluster-write-acks" not in starling("check", addresses[0]).out
+    starling("config", "set", addresses[0], "cluster-write-acks", "1")
     until("the check", lambda: main(["check", addresses[0]]) == 0)
     assert "[WARNING] cluster-write-acks needs every replica of 127.0.0.1:" in capsys.readouterr().out
 
-    run("config", "set", addresses[0], "cluster-write-acks", "2")
-    assert "[WARNING] Writes are refused by 127.0.0.1:" in run("check", addresses[0])
+    starling("config", "set", addresses[0], "cluster-write-acks", "2")
+    assert "[WARNING] Writes are refused by 127.0.0.1:" in starling("check", addresses[0]).out

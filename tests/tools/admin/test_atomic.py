@@ -173,15 +173,14 @@ def test_fix_forgets_a_target_that_was_lost_in_the_hand_over_only_if_forced(fake
     assert sorted(fake.sent("CLUSTER FORGET")) == [1, 2, 4, 5]
 
 
-def test_a_running_migration_is_shown_by_check_and_left_alone(fake, capsys):
+def test_a_running_migration_is_shown_by_check_and_left_alone(fake, starling):
     fake.start(2, range(2))
-    assert main(["check", f"{HOST}:1"]) == 0
-    assert "[INFO] Slots [0-1] are migrating atomically from 127.0.0.1:1" in capsys.readouterr().out
-    assert main(["fix", f"{HOST}:1"]) == 0
-    assert main(["reshard", f"{HOST}:1", "--from", f"{HOST}:1", "--to", f"{HOST}:3", "--slots=1", "-y"]) == 1
-    assert main(["rebalance", f"{HOST}:1", "-y"]) == 1
-    assert main(["del-node", f"{HOST}:1", f"{HOST}:2"]) == 1
-    assert capsys.readouterr().err.count("migrating") == 3
+    text = starling("check", f"{HOST}:1").out
+    assert "[INFO] Slots [0-1] are migrating atomically from 127.0.0.1:1" in text
+    starling("fix", f"{HOST}:1")
+    reshard = ("reshard", "--from", f"{HOST}:1", "--to", f"{HOST}:3", "--slots=1", "-y")
+    for name, *args in (reshard, ("rebalance", "-y"), ("del-node", f"{HOST}:2")):
+        assert starling(name, f"{HOST}:1", *args, code=1).err.count("migrating") == 1
     assert [task["state"] for task in fake.tasks] == ["snapshot"]
 
 
@@ -210,26 +209,24 @@ def test_fix_cancels_an_import_that_redis_keeps_retrying(fake, capsys):
 @pytest.mark.parametrize(
     "command", ["reshard --to 127.0.0.1:2 --from 127.0.0.1:1 --slots 3", "rebalance --by keys"]
 )
-def test_a_dry_run_changes_nothing_and_does_not_ask(fake, capsys, command):
-    assert main([*command.split(), f"{HOST}:1", "--dry-run"]) == 0
-    text = capsys.readouterr().out
+def test_a_dry_run_changes_nothing_and_does_not_ask(fake, starling, command):
+    text = starling(*command.split(), f"{HOST}:1", "--dry-run").out
     assert " keys, about " in text
     assert "atomically" in text
     assert not fake.tasks
     assert len(fake.keys(1)) == 15
 
 
-def test_forcing_atomic_migration_is_refused_before_any_slot_moves(fake, capsys):
+def test_forcing_atomic_migration_is_refused_before_any_slot_moves(fake, starling):
     fake.old_ports.add(3)
-    assert main(["rebalance", f"{HOST}:1", "--weight", f"{HOST}:1=0", "--method=atomic", "-y"]) == 1
-    assert "Nothing was changed" in capsys.readouterr().err
+    text = starling("rebalance", f"{HOST}:1", "--weight", f"{HOST}:1=0", "--method=atomic", "-y", code=1).err
+    assert "Nothing was changed" in text
     assert not fake.tasks
 
 
 @pytest.mark.parametrize("option", ["--max-bandwidth=fast", "--max-bandwidth=-1", "--seconds=nan"])
-def test_invalid_options_are_rejected_in_one_line(fake, capsys, option):
-    assert main(["rebalance", f"{HOST}:1", option]) == 1
-    assert capsys.readouterr().err.count("\n") == 1
+def test_invalid_options_are_rejected_in_one_line(fake, starling, option):
+    assert starling("rebalance", f"{HOST}:1", option, code=1).err.count("\n") == 1
 
 
 def test_an_invalid_status_is_an_error(fake):

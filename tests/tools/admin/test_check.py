@@ -13,16 +13,14 @@ def test_healthy_cluster_passes() -> None:
     ]
 
 
-def test_uncovered_slot_fails_the_check() -> None:
-    fake = three_primaries()
+def test_uncovered_slot_fails_the_check(fake) -> None:
     fake.nodes[2].slots.discard(6000)
     health = check(fake.cluster(1))
     assert not health.is_healthy
     assert "[ERR] Not all 16384 slots are covered by nodes: [6000]." in health.lines()
 
 
-def test_open_slot_fails_the_check() -> None:
-    fake = three_primaries()
+def test_open_slot_fails_the_check(fake) -> None:
     fake.nodes[1].migrating[5] = fake.nodes[2].id
     fake.nodes[2].importing[5] = fake.nodes[1].id
     health = check(fake.cluster(1))
@@ -48,16 +46,14 @@ def test_failed_replica_is_a_warning_only() -> None:
     assert "[WARNING] the replica 127.0.0.1:4 has failed" in "\n".join(health.lines())
 
 
-def test_loading_node_is_waited_for() -> None:
-    fake = three_primaries()
+def test_loading_node_is_waited_for(fake) -> None:
     fake.fail_once[(3, "CLUSTER NODES")] = "LOADING Redis is loading the dataset in memory"
     health = check(fake.cluster(1))
     assert health.is_healthy
     assert fake.sent("CLUSTER NODES").count(3) == 2
 
 
-def test_unreachable_node_fails_the_check() -> None:
-    fake = three_primaries()
+def test_unreachable_node_fails_the_check(fake) -> None:
     fake.nodes[3].is_down = True
     health = check(fake.cluster(1))
     assert not health.is_healthy

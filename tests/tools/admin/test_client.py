@@ -25,6 +25,7 @@ class Scripted:
         self.address: tuple[str, int] = self._listener.getsockname()
         self.replies: list[bytes | None] = []
         self.received: list[bytes] = []
+        self.client = Client(self.address)
         self._thread = threading.Thread(target=self._serve)
         self._thread.start()
 
@@ -43,6 +44,7 @@ class Scripted:
                     connection.sendall(reply)
 
     def stop(self) -> None:
+        self.client.close()
         self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
         self._thread.join()
@@ -72,40 +74,35 @@ def test_invalid_address_is_rejected(text: str) -> None:
 
 def test_a_pipeline_gives_replies_in_order_with_errors_among_them(server: Scripted) -> None:
     server.replies = [b"+OK\r\n$1\r\nv\r\n-MOVED 1 h:2\r\n:5\r\n"]
-    client = Client(server.address)
-    ok, value, error, number = client.pipeline([("SET", "k", "v"), ("GET", b"k"), ("GET", "x"), ("DBSIZE",)])
+    ok, value, error, number = server.client.pipeline(
+        [("SET", "k", "v"), ("GET", b"k"), ("GET", "x"), ("DBSIZE",)]
+    )
     assert (ok, value, number) == (b"OK", b"v", 5)
     assert isinstance(error, ServerError)
     assert (error.code, error.reply) == ("MOVED", "MOVED 1 h:2")
     assert server.received[0].startswith(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n*2\r\n")
-    client.close()
 
 
 def test_an_error_reply_is_raised_with_the_address(server: Scripted) -> None:
     server.replies = [b"-ERR no\r\n"]
-    client = Client(server.address)
     with pytest.raises(ServerError, match=rf"127\.0\.0\.1:{server.address[1]}: ERR no"):
-        client.call("PING")
-    client.close()
+        server.client.call("PING")
 
 
 def test_client_reconnects_after_a_closed_connection(server: Scripted) -> None:
     server.replies = [None, b"+PONG\r\n"]
-    client = Client(server.address)
     with pytest.raises(UnreachableError):
-        client.call("PING")
-    assert client.text("PING") == "PONG"
-    client.close()
+        server.client.call("PING")
+    assert server.client.text("PING") == "PONG"
 
 
 def test_tls_is_suggested_only_if_the_node_has_never_replied(server: Scripted) -> None:
     server.replies = [None, b"+PONG\r\n", None]
-    client = Client(server.address)
     with pytest.raises(UnreachableError, match="pass --tls"):
-        client.call("PING")
-    client.call("PING")
+        server.client.call("PING")
+    server.client.call("PING")
     with pytest.raises(UnreachableError, match=r"the connection was closed$"):
-        client.call("PING")
+        server.client.call("PING")
 
 
 def test_auth_is_sent_first(server: Scripted) -> None:

@@ -97,18 +97,16 @@ def formed(started, capsys):
     return started
 
 
-def test_it_waits_for_the_nodes_and_a_second_run_changes_nothing(formed, capsys):
+def test_it_waits_for_the_nodes_and_a_second_run_changes_nothing(formed, starling):
     assert formed.roles() == FORMED
     formed.clients[0].call("SET", "b", "kept")
-    assert main(formed.arguments) == 0
-    assert "exists already" in capsys.readouterr().out
+    assert "exists already" in starling(*formed.arguments).out
     assert (formed.roles(), formed.clients[0].call("GET", "b")) == (FORMED, b"kept")
 
 
-def test_a_new_cluster_gets_the_advice_on_fast_failover(started, capsys):
+def test_a_new_cluster_gets_the_advice_on_fast_failover(started, starling):
     started.reset()
-    assert main(started.arguments) == 0
-    assert "cluster-fast-failover yes" in capsys.readouterr().out
+    assert "cluster-fast-failover yes" in starling(*started.arguments).out
 
 
 class Killed(Exception):
@@ -136,7 +134,7 @@ def test_it_finishes_although_it_is_killed_after_every_change(started, monkeypat
 
 
 @pytest.mark.parametrize("how", ["del-node", "lost disk"])
-def test_a_node_that_left_the_cluster_is_reported_and_not_added(formed, capsys, how):
+def test_a_node_that_left_the_cluster_is_reported_and_not_added(formed, starling, how):
     if how == "del-node":
         removal = ["del-node", show(formed.clients[0].address), view(formed.clients[5])[0].id]
         subprocess.run([*NODE_COMMAND[:-1], *removal], check=True)
@@ -145,8 +143,7 @@ def test_a_node_that_left_the_cluster_is_reported_and_not_added(formed, capsys, 
         (formed.folder / "5/nodes.conf").unlink()
         (formed.folder / "5/dump.rdb").unlink(missing_ok=True)
         formed.start(5)
-    assert main(formed.arguments) == 0
-    assert f"{show(formed.clients[5].address)} is not in the cluster" in capsys.readouterr().out
+    assert f"{show(formed.clients[5].address)} is not in the cluster" in starling(*formed.arguments).out
     assert formed.roles() == [*FORMED[:5], (0, None)]
 
 
@@ -158,12 +155,11 @@ def test_a_failover_is_not_undone(formed):
     assert formed.roles() == before
 
 
-def test_a_node_that_never_starts_is_named_and_nothing_is_changed(started, monkeypatch, capsys):
+def test_a_node_that_never_starts_is_named_and_nothing_is_changed(started, monkeypatch, starling):
     started.reset()
     monkeypatch.setattr(ensure, "TIMEOUT_S", 0.0)
     absent = f"127.0.0.1:{free_port()}"
-    assert main([*started.arguments[:-1], absent]) == 1
-    assert f"cannot talk to {absent}" in capsys.readouterr().err
+    assert f"cannot talk to {absent}" in starling(*started.arguments[:-1], absent, code=1).err
     assert started.roles() == [(0, None)] * 6
 
 
@@ -171,6 +167,5 @@ def test_a_node_that_never_starts_is_named_and_nothing_is_changed(started, monke
     ("extra", "message"),
     [(["--secret"], "mutually exclusive"), (["--replicas", "2"], "at least 3 primaries")],
 )
-def test_bad_arguments_are_refused(started, capsys, extra, message):
-    assert main([*started.arguments, *extra]) == 1
-    assert message in capsys.readouterr().err
+def test_bad_arguments_are_refused(started, starling, extra, message):
+    assert message in starling(*started.arguments, *extra, code=1).err

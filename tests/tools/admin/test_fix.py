@@ -25,8 +25,7 @@ def test_healthy_cluster_needs_no_repair() -> None:
     assert fixed(three_primaries()) == []
 
 
-def test_assigning_slots_counts_as_progress_toward_the_retry_limit(no_retries) -> None:
-    fake = three_primaries()
+def test_assigning_slots_counts_as_progress_toward_the_retry_limit(fake, no_retries) -> None:
     slot = max(fake.nodes[3].slots)
     fake.nodes[3].slots.remove(slot)
     # The autopilot can make a spare a replica at any moment.
@@ -38,8 +37,7 @@ def test_assigning_slots_counts_as_progress_toward_the_retry_limit(no_retries) -
     assert not fake.fail_once
 
 
-def test_interrupted_migration_is_finished() -> None:
-    fake = three_primaries()
+def test_interrupted_migration_is_finished(fake) -> None:
     fake.nodes[1].migrating[0] = fake.nodes[2].id
     fake.nodes[2].importing[0] = fake.nodes[1].id
     fake.nodes[2].keys = {0: {b"moved already": b"v"}}
@@ -49,16 +47,14 @@ def test_interrupted_migration_is_finished() -> None:
     assert len(fake.nodes[2].keys[0]) == 6
 
 
-def test_migration_open_only_at_the_source_is_undone() -> None:
-    fake = three_primaries()
+def test_migration_open_only_at_the_source_is_undone(fake) -> None:
     fake.nodes[1].migrating[0] = fake.nodes[2].id
     fixed(fake)
     assert 0 in fake.nodes[1].slots
     assert len(fake.nodes[1].keys[0]) == 5
 
 
-def test_an_importer_without_keys_is_closed() -> None:
-    fake = three_primaries()
+def test_an_importer_without_keys_is_closed(fake) -> None:
     fake.nodes[3].importing[0] = fake.nodes[1].id
     fixed(fake)
     assert len(fake.nodes[1].keys[0]) == 5
@@ -222,8 +218,7 @@ def test_keys_in_other_databases_count_and_move():
     assert fake.nodes[2].other_databases == {1: {0: {b"a": b"v"}}, 3: {0: {b"b": b"v"}}}
 
 
-def test_uncovered_slot_goes_to_the_node_with_its_keys() -> None:
-    fake = three_primaries()
+def test_uncovered_slot_goes_to_the_node_with_its_keys(fake) -> None:
     fake.nodes[1].slots.discard(0)
     fake.nodes[2].keys = {0: {b"one": b"v"}}
     fixed(fake)
@@ -231,15 +226,13 @@ def test_uncovered_slot_goes_to_the_node_with_its_keys() -> None:
     assert len(fake.nodes[1].keys[0]) == 6
 
 
-def test_empty_uncovered_slot_goes_to_the_primary_with_fewest_slots() -> None:
-    fake = three_primaries()
+def test_empty_uncovered_slot_goes_to_the_primary_with_fewest_slots(fake) -> None:
     fake.nodes[2].slots -= {6000, 6001}
     fixed(fake)
     assert sorted(len(node.slots) for node in fake.nodes.values()) == [5461, 5461, 5462]
 
 
-def test_empty_uncovered_slots_are_assigned_in_ranges_with_one_epoch_bump_each() -> None:
-    fake = three_primaries()
+def test_empty_uncovered_slots_are_assigned_in_ranges_with_one_epoch_bump_each(fake) -> None:
     fake.nodes[1].slots, fake.nodes[1].keys = set(), {}
     fake.nodes[2].slots.clear()
     fixed(fake)
@@ -247,8 +240,7 @@ def test_empty_uncovered_slots_are_assigned_in_ranges_with_one_epoch_bump_each()
     assert fake.sent("CLUSTER BUMPEPOCH") == [1, 2]
 
 
-def test_slot_with_two_owners_goes_to_the_higher_epoch() -> None:
-    fake = three_primaries()
+def test_slot_with_two_owners_goes_to_the_higher_epoch(fake) -> None:
     fake.nodes[2].slots.add(0)
     fake.nodes[1].migrating[0] = fake.nodes[2].id
     fixed(fake)
@@ -257,8 +249,7 @@ def test_slot_with_two_owners_goes_to_the_higher_epoch() -> None:
 
 
 @pytest.mark.parametrize("flags", [set(), {"fail"}])
-def test_slots_of_an_unreachable_primary_are_reassigned_only_when_forced(flags: set[str]) -> None:
-    fake = three_primaries()
+def test_slots_of_an_unreachable_primary_are_reassigned_only_when_forced(fake, flags: set[str]) -> None:
     fake.nodes[2].is_down, fake.nodes[2].flags = True, flags
     owned, messages = set(fake.nodes[2].slots), list[str]()
     with pytest.raises(AdminError, match="owns slots and can't be reached: wait for its replica"):
@@ -268,8 +259,7 @@ def test_slots_of_an_unreachable_primary_are_reassigned_only_when_forced(flags: 
     assert owned <= fake.nodes[1].slots | fake.nodes[3].slots
 
 
-def test_uncovered_slots_avoid_primaries_that_reject_writes() -> None:
-    fake = three_primaries()
+def test_uncovered_slots_avoid_primaries_that_reject_writes(fake) -> None:
     fake.nodes[2].slots -= {6000, 6001}
     fake.nodes[2].write_acks = 1
     fixed(fake)

@@ -8,20 +8,23 @@ from starling.tools.admin.client import NO_AUTH, AdminError
 from starling.tools.admin.members import ensure
 from starling.tools.admin.members.form import form, require_empty, resolve, wait_until_healthy
 from starling.tools.admin.migration.plan import assign_roles
-from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode, three_primaries
+from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode
 
 
 def empty_nodes(*ports: int) -> FakeCluster:
-    fake = FakeCluster(*ports)
-    for port, node in fake.nodes.items():
-        node.known = {port}
+    fake = FakeCluster()
+    fake.add_empty(*ports)
     return fake
+
+
+def form_all(fake: FakeCluster, replicas: int, **options: float) -> None:
+    clients = {(HOST, port): fake.client((HOST, port)) for port in fake.nodes}
+    form(assign_roles([*clients], replicas), clients, **options)
 
 
 def test_empty_nodes_become_a_cluster() -> None:
     fake = empty_nodes(*range(1, 7))
-    addresses = [(HOST, port) for port in fake.nodes]
-    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
+    form_all(fake, 1)
     assert [len(node.slots) for node in fake.nodes.values()] == [5461, 5462, 5461, 0, 0, 0]
     assert [node.primary_id for node in fake.nodes.values()][3:] == [
         fake.nodes[port].id for port in (1, 2, 3)
@@ -35,8 +38,7 @@ def test_empty_nodes_become_a_cluster() -> None:
 
 def test_replicas_are_attached_only_after_all_have_met() -> None:
     fake = empty_nodes(*range(1, 7))
-    addresses = [(HOST, port) for port in fake.nodes]
-    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
+    form_all(fake, 1)
     lines = [line for _, line in fake.log]
     assert max(i for i, line in enumerate(lines) if "MEET" in line) < min(
         i for i, line in enumerate(lines) if "REPLICATE" in line
@@ -45,15 +47,13 @@ def test_replicas_are_attached_only_after_all_have_met() -> None:
 
 def test_meet_commands_are_pipelined() -> None:
     fake = empty_nodes(*range(1, 7))
-    addresses = [(HOST, port) for port in fake.nodes]
-    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
+    form_all(fake, 1)
     meetings = [number for number, (_, line) in enumerate(fake.log) if "MEET" in line]
     assert meetings == list(range(meetings[0], meetings[0] + 5))
 
 
 def test_all_replicas_are_attached_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     fake = empty_nodes(*range(1, 41))
-    addresses = [(HOST, port) for port in fake.nodes]
     barrier = Barrier(20)
     replicate = FakeClient._cluster_replicate
 
@@ -62,7 +62,7 @@ def test_all_replicas_are_attached_at_once(monkeypatch: pytest.MonkeyPatch) -> N
         return replicate(client, node, args)
 
     monkeypatch.setattr(FakeClient, "_cluster_replicate", replicate_with_the_others)
-    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
+    form_all(fake, 1)
     assert sum(node.primary_id is not None for node in fake.nodes.values()) == 20
 
 
@@ -78,42 +78,35 @@ def test_meet_is_repeated_after_a_dropped_handshake(monkeypatch: pytest.MonkeyPa
         return meet(client, node, args)
 
     monkeypatch.setattr(FakeClient, "_cluster_meet", meet_unless_busy)
-    addresses = [(HOST, port) for port in fake.nodes]
-    form(assign_roles(addresses, 0), {address: fake.client(address) for address in addresses}, timeout_s=2)
+    form_all(fake, 0, timeout_s=2)
     assert all(node.known == {1, 2, 3} for node in fake.nodes.values())
 
 
 def test_rejected_meet_is_reported() -> None:
     fake = empty_nodes(1, 2, 3)
-    addresses = [(HOST, port) for port in fake.nodes]
     fake.fail_once[(1, "CLUSTER MEET 127.0.0.1 3")] = "ERR Invalid node address specified: 127.0.0.1:3"
-    clients = {address: fake.client(address) for address in addresses}
     with pytest.raises(AdminError, match="Invalid node address"):
-        form(assign_roles(addresses, 0), clients)
+        form_all(fake, 0)
 
 
 def test_nodes_that_cannot_meet_are_reset(monkeypatch: pytest.MonkeyPatch) -> None:
     fake = empty_nodes(1, 2, 3)
     monkeypatch.setattr(FakeClient, "_cluster_meet", lambda *_: b"OK")
-    addresses = [(HOST, port) for port in fake.nodes]
-    clients = {address: fake.client(address) for address in addresses}
     with pytest.raises(AdminError, match=r"knows 1 of 3\. .* cluster bus ports, such as 10001\. "):
-        form(assign_roles(addresses, 0), clients, meet_timeout_s=0.01)
+        form_all(fake, 0, meet_timeout_s=0.01)
     assert sorted(fake.sent("CLUSTER RESET HARD")) == [1, 2, 3]
-    for client in clients.values():
-        require_empty(client)
+    for port in fake.nodes:
+        require_empty(fake.client((HOST, port)))
 
 
-def test_timeout_names_what_is_missing() -> None:
-    fake = three_primaries()
+def test_timeout_names_what_is_missing(fake) -> None:
     fake.nodes[3].known = {3}
     clients = {(HOST, port): fake.client((HOST, port)) for port in fake.nodes}
     with pytest.raises(AdminError, match=r"127\.0\.0\.1:3 knows 1 of 3"):
         wait_until_healthy(clients, timeout_s=0)
 
 
-def test_a_node_that_was_added_later_is_not_waited_for() -> None:
-    fake = three_primaries()
+def test_a_node_that_was_added_later_is_not_waited_for(fake) -> None:
     clients = {(HOST, port): fake.client((HOST, port)) for port in (1, 2)}
     wait_until_healthy(clients, timeout_s=0)
     fake.nodes[3].flags = {"fail"}
@@ -123,8 +116,7 @@ def test_a_node_that_was_added_later_is_not_waited_for() -> None:
         wait_until_healthy(clients, timeout_s=0)
 
 
-def test_a_node_in_use_is_refused() -> None:
-    fake = three_primaries()
+def test_a_node_in_use_is_refused(fake) -> None:
     with pytest.raises(AdminError, match="already knows other nodes"):
         require_empty(fake.client((HOST, 1)))
     fake = empty_nodes(1)
@@ -155,16 +147,15 @@ def test_primary_is_awaited_if_it_has_the_replicas_for_its_write_acks(
         return f"master_link_status:up\r\nwrite_acks:{acks}\r\nwrite_acks_status:{status}\r\n".encode()
 
     monkeypatch.setattr(FakeClient, "_info_replication", info)
-    addresses = [(HOST, port) for port in fake.nodes]
-    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
+    form_all(fake, 1)
     assert len(statuses) == polls_left
 
 
 def test_ensure_waits_for_write_acks_too(monkeypatch: pytest.MonkeyPatch) -> None:
     fake = empty_nodes(*range(1, 7))
-    addresses = [(HOST, port) for port in fake.nodes]
-    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
+    form_all(fake, 1)
     monkeypatch.setattr(ensure, "Client", lambda address, _: fake.client(address))
+    addresses = [(HOST, port) for port in fake.nodes]
     nodes = ensure._Nodes(addresses, 1, NO_AUTH)
     assert nodes.why_not_ok(addresses) == ""
     reply = b"write_acks:1\r\nwrite_acks_status:noreplicas\r\n"

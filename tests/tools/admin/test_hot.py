@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import threading
 from contextlib import closing, contextmanager
 from types import SimpleNamespace
 
@@ -14,6 +13,7 @@ from starling.tools.admin.client import Client, show
 from starling.tools.admin.monitoring import sampling
 from starling.tools.admin.monitoring.sampling import parse_line
 from starling.tools.cli import main
+from tests.tools.helpers import repeating
 
 pytestmark = pytest.mark.xdist_group("testing")
 
@@ -32,38 +32,21 @@ def test_monitor_lines_are_unescaped():
 @contextmanager
 def load(node, requests):
     """Repeats the requests during the block."""
-    done, is_running = threading.Event(), threading.Event()
-
-    def send():
-        with closing(Client(node.admin.address)) as client:
-            while not done.wait(0.001):
-                client.call_all(requests)
-                is_running.set()
-
-    thread = threading.Thread(target=send)
-    thread.start()
-    try:
-        assert is_running.wait(30)
+    with closing(Client(node.admin.address)) as client, repeating(lambda: client.call_all(requests), 0.001):
         yield
-    finally:
-        done.set()
-        thread.join()
 
 
-def hot(cluster, capsys, *options):
+def hot(node, starling, *options):
     """Returns the first report that has sampled 100 requests, which takes longer on a busy machine."""
     for seconds in (0.3, 2, 10):
-        assert (
-            main(["hot", show(cluster.nodes[0].admin.address), "--json", f"--seconds={seconds}", *options])
-            == 0
-        )
-        if (report := json.loads(capsys.readouterr().out))["sampled_requests"] >= 100:
+        printed = starling("hot", show(node.admin.address), "--json", f"--seconds={seconds}", *options)
+        if (report := json.loads(printed.out))["sampled_requests"] >= 100:
             break
     return report
 
 
 @pytest.mark.e2e
-def test_hot_finds_hot_and_large_keys_and_changes_no_setting(starling_cluster, capsys, monkeypatch):
+def test_hot_finds_hot_and_large_keys_and_changes_no_setting(starling_cluster, starling, monkeypatch):
     owner, other = starling_cluster.primary_of("a"), starling_cluster.primary_of("b")
     other.admin.call_all([("SET", f"{{b}}{number}", "x") for number in range(1200)])
     other.admin.call("SET", "{b}large", "x" * 100_000)
@@ -71,8 +54,8 @@ def test_hot_finds_hot_and_large_keys_and_changes_no_setting(starling_cluster, c
     settings = owner.admin.call("CONFIG", "GET", "*")
     monkeypatch.setattr(sampling, "BURST_REQUESTS", 100)
     with load(owner, [("LLEN", HOT), ("EVAL", "return 1", 2, "{a}cold", HOT)] + [("LLEN", HOT)] * 8):
-        report = hot(starling_cluster, capsys, "--count=2")
-        assert main(["hot", show(owner.admin.address), "--seconds=0.05", "--scan=0"]) == 0
+        report = hot(starling_cluster.nodes[0], starling, "--count=2")
+        text = starling("hot", show(owner.admin.address), "--seconds=0.05", "--scan=0").out
     first, second = report["hot_keys"]
     assert (first["key"], first["type"]) == (HOT.decode(errors="backslashreplace"), "list")
     assert (second["key"], second["type"]) == ("{a}cold", "none")
@@ -82,20 +65,19 @@ def test_hot_finds_hot_and_large_keys_and_changes_no_setting(starling_cluster, c
         show(other.admin.address),
     )
     assert (report["scanned_keys"], report["total_keys"], report["warnings"]) == (1202, 1202, [])
-    text = capsys.readouterr().out
     assert "in 0 of 1,202 keys" in text
     assert "\x1b" not in text
     assert owner.admin.call("CONFIG", "GET", "*") == settings
 
 
 @pytest.mark.e2e
-def test_a_node_that_denies_monitor_causes_a_warning_but_stops_a_rebalance(starling_cluster, capsys):
+def test_a_node_that_denies_monitor_causes_a_warning_but_stops_a_rebalance(starling_cluster, starling):
     node = starling_cluster.nodes[0]
     node.admin.call("ACL", "SETUSER", "default", "-monitor")
     try:
-        assert main(["hot", show(node.admin.address), "--seconds=0.05"]) == 0
-        assert "[WARNING] requests were not sampled" in capsys.readouterr().out
-        assert main(["rebalance", show(node.admin.address), "--by=load", "--seconds=0.05", "-y"]) == 1
+        text = starling("hot", show(node.admin.address), "--seconds=0.05").out
+        assert "[WARNING] requests were not sampled" in text
+        starling("rebalance", show(node.admin.address), "--by=load", "--seconds=0.05", "-y", code=1)
     finally:
         node.admin.call("ACL", "SETUSER", "default", "+@all")
 
@@ -111,12 +93,11 @@ def test_rebalance_spreads_three_full_slots_of_one_primary(starling_cluster, by)
 
 
 @pytest.mark.e2e
-def test_hot_works_on_a_standalone_node(starling_server, capsys):
+def test_hot_works_on_a_standalone_node(starling_server, starling):
     starling_server.client(db=3).set("large", "x" * 100_000)
     node = SimpleNamespace(admin=Client(("127.0.0.1", starling_server.port)))
     with load(node, [("GET", "hot")] * 10):
-        report = hot(SimpleNamespace(nodes=[node]), capsys)
+        report = hot(node, starling)
     assert (report["slots"], report["hot_keys"][0]["key"], report["warnings"]) == ([], "hot", [])
-    assert main(["hot", starling_server.url, "--seconds=0.05"]) == 0
-    text = capsys.readouterr().out
+    text = starling("hot", starling_server.url, "--seconds=0.05").out
     assert ("large (db 3)" in text, "slot" in text) == (True, False)

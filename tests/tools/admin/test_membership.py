@@ -10,48 +10,40 @@ from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_pr
 def join(fake: FakeCluster) -> list[str]:
     """Adds node 9 to the cluster as a primary, and returns the reported messages."""
     messages = list[str]()
+    fake.add_empty(9)
     assert membership.add_node(fake.cluster(1), (HOST, 9), None, messages.append) == fake.nodes[9].id
     return messages
 
 
-def test_a_primary_joins() -> None:
-    fake = three_primaries()
-    fake.nodes[9] = FakeNode(9, known={9})
+def test_a_primary_joins(fake) -> None:
     assert join(fake) == []
     assert all(node.known == {1, 2, 3, 9} for node in fake.nodes.values())
 
 
-def test_a_new_node_is_given_the_clusters_secret() -> None:
-    fake = three_primaries()
+def test_a_new_node_is_given_the_clusters_secret(fake) -> None:
     fake.nodes[1].secret = "of the cluster"
-    fake.nodes[9] = FakeNode(9, known={9})
     messages = join(fake)
     assert fake.nodes[9].secret == "of the cluster"
     assert fake.sent("CONFIG REWRITE") == [9]
     assert len(messages) == 1
 
 
-def test_a_new_primary_is_given_the_clusters_functions() -> None:
-    fake = three_primaries()
+def test_a_new_primary_is_given_the_clusters_functions(fake) -> None:
     fake.nodes[1].functions = "lib"
-    fake.nodes[9] = FakeNode(9, known={9})
     messages = join(fake)
     assert fake.nodes[9].functions == "lib"
     assert messages == ["127.0.0.1:9 now has the cluster's functions"]
 
 
-def test_functions_of_a_new_node_are_not_mixed_with_the_clusters() -> None:
-    fake = three_primaries()
+def test_functions_of_a_new_node_are_not_mixed_with_the_clusters(fake) -> None:
     fake.nodes[9] = FakeNode(9, known={9}, functions="other")
     with pytest.raises(AdminError, match="it has other functions"):
         membership.add_node(fake.cluster(1), (HOST, 9), None, print)
     assert fake.sent("CLUSTER MEET") == []
 
 
-def test_node_that_rejects_writes_joins_without_the_functions() -> None:
-    fake = three_primaries()
+def test_node_that_rejects_writes_joins_without_the_functions(fake) -> None:
     fake.nodes[1].functions = "lib"
-    fake.nodes[9] = FakeNode(9, known={9})
     fake.fail_once[9, "FUNCTION RESTORE"] = "NOREPLICAS Not enough good replicas to write."
     messages = join(fake)
     assert fake.nodes[1].known == {1, 2, 3, 9}
@@ -60,14 +52,13 @@ def test_node_that_rejects_writes_joins_without_the_functions() -> None:
 
 def test_replica_joins_the_primary_with_fewest_replicas() -> None:
     fake = with_replicas()
-    fake.nodes[9] = FakeNode(9, known={9})
+    fake.add_empty(9)
     cluster = fake.cluster(1)
     membership.add_node(cluster, (HOST, 9), membership.primary_with_fewest_replicas(cluster), print)
     assert fake.nodes[9].primary_id == fake.nodes[3].id
 
 
-def test_a_node_with_slots_is_not_removed() -> None:
-    fake = three_primaries()
+def test_a_node_with_slots_is_not_removed(fake) -> None:
     cluster = fake.cluster(1)
     with pytest.raises(AdminError, match="owns 5461 slots"):
         membership.del_node(cluster, cluster.find("127.0.0.1:1"), lambda line: None)
@@ -136,8 +127,7 @@ def test_forget_is_retried_on_a_loading_node() -> None:
     assert all(5 not in node.known for port, node in fake.nodes.items() if port != 5)
 
 
-def test_a_primary_without_slots_is_not_removed_while_it_imports_or_has_keys():
-    fake = three_primaries()
+def test_a_primary_without_slots_is_not_removed_while_it_imports_or_has_keys(fake):
     fake.nodes[3].slots.clear()
     fake.nodes[3].other_databases = {2: {0: {b"k": b"v"}}}
     fake.nodes[1].migrating[0] = fake.nodes[3].id

@@ -31,15 +31,13 @@ def test_keys_and_slots_arrive() -> None:
     assert not fake.nodes[2].importing
 
 
-def test_target_gets_importing_and_node_before_the_source() -> None:
-    fake = three_primaries()
+def test_target_gets_importing_and_node_before_the_source(fake) -> None:
     move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
     assert fake.sent("CLUSTER SETSLOT") == [2, 1, 2, 1, 3]
     assert fake.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 3]
 
 
-def test_primary_without_slots_first_gets_a_single_slot() -> None:
-    fake = three_primaries()
+def test_primary_without_slots_first_gets_a_single_slot(fake) -> None:
     fake.nodes[2].slots.clear()
     move_slots(fake.cluster(1), moves(fake, 0, 1, 2), CountingProgress())
     commands = [line.split()[2:4] for port, line in fake.log if port == 2 and "CLUSTER SETSLOT" in line]
@@ -48,8 +46,7 @@ def test_primary_without_slots_first_gets_a_single_slot() -> None:
     ]
 
 
-def test_different_copy_at_the_target_is_kept_and_an_identical_one_is_replaced() -> None:
-    fake = three_primaries()
+def test_different_copy_at_the_target_is_kept_and_an_identical_one_is_replaced(fake) -> None:
     fake.nodes[2].keys = {0: {b"0:1": b"other"}, 1: {b"1:1": b"v"}}
     with pytest.raises(MoveError, match=r"slots \[0\] stopped .* '0:1' \(slot 0.* 1 of 2 slots have moved"):
         move_slots(fake.cluster(1), moves(fake, 0, 1), CountingProgress())
@@ -95,16 +92,14 @@ def test_move_survives_a_failover_before_any_step(victim, keeps_marks):
 
 
 @pytest.mark.usefixtures("no_retries")
-def test_a_source_that_is_empty_because_it_restarted_does_not_hand_over():
-    fake = three_primaries()
+def test_a_source_that_is_empty_because_it_restarted_does_not_hand_over(fake):
     fake.nodes[1].keys, fake.nodes[1].state = {}, "fail"
     with pytest.raises(MoveError, match="reports that the cluster is down"):
         move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
     assert not fake.sent("CLUSTER SETSLOT 0 NODE")
 
 
-def test_a_refused_setslot_does_not_close_slots_that_clients_already_use():
-    fake = three_primaries()
+def test_a_refused_setslot_does_not_close_slots_that_clients_already_use(fake):
 
     def other_tool(port, line):
         if "1 MIGRATING" in line:
@@ -118,8 +113,7 @@ def test_a_refused_setslot_does_not_close_slots_that_clients_already_use():
     assert not fake.nodes[2].importing
 
 
-def test_keys_of_all_databases_move():
-    fake = three_primaries()
+def test_keys_of_all_databases_move(fake):
     fake.nodes[1].other_databases = {1: {0: {b"a": b"1"}}, 3: {0: {b"a": b"3"}, 100: {b"b": b"3"}}}
     expected = deepcopy(fake.nodes[1].other_databases)
     assert total(estimate_volumes(fake.cluster(1), moves(fake, 0, 100)).values()).keys == 8
@@ -128,8 +122,7 @@ def test_keys_of_all_databases_move():
     assert not any(fake.selected.values())
 
 
-def test_another_primary_that_fails_does_not_stop_the_move() -> None:
-    fake = three_primaries()
+def test_another_primary_that_fails_does_not_stop_the_move(fake) -> None:
     cluster = fake.cluster(1)
     fake.nodes[3].is_down = True
     move_slots(cluster, moves(fake, 0), CountingProgress())
@@ -137,8 +130,7 @@ def test_another_primary_that_fails_does_not_stop_the_move() -> None:
 
 
 @pytest.mark.usefixtures("no_retries")
-def test_failure_names_the_slots_and_the_next_step() -> None:
-    fake = three_primaries()
+def test_failure_names_the_slots_and_the_next_step(fake) -> None:
     fake.before = lambda _, line: line.startswith("MIGRATE") and setattr(fake.nodes[2], "is_down", True)
     with pytest.raises(
         MoveError,
@@ -148,19 +140,17 @@ def test_failure_names_the_slots_and_the_next_step() -> None:
     assert fake.nodes[1].migrating
 
 
-def test_migrate_uses_the_targets_address_as_the_source_knows_it() -> None:
+def test_migrate_uses_the_targets_address_as_the_source_knows_it(fake) -> None:
     """The admin tool may know the migration's target node as `localhost`, which the source node would take to
     mean its own machine.
     """
-    fake = three_primaries()
     cluster = fake.cluster(1)
     cluster.find(fake.nodes[2].id).address = ("localhost", 2)
     move_slots(cluster, moves(fake, 0), CountingProgress())
     assert any(f"MIGRATE {HOST} 2 " in line for _, line in fake.log)
 
 
-def test_slots_that_another_tool_is_moving_are_not_touched() -> None:
-    fake = three_primaries()
+def test_slots_that_another_tool_is_moving_are_not_touched(fake) -> None:
     fake.nodes[1].migrating[2] = fake.nodes[3].id
     with pytest.raises(MoveError, match=r"Hash slot 2 is already migrating .* 0 of 3 have moved"):
         move_slots(fake.cluster(1), moves(fake, 1, 2, 3), CountingProgress())
@@ -168,8 +158,7 @@ def test_slots_that_another_tool_is_moving_are_not_touched() -> None:
     assert not fake.nodes[2].importing
 
 
-def test_a_replica_that_falls_behind_for_a_moment_does_not_end_the_move() -> None:
-    fake = three_primaries()
+def test_a_replica_that_falls_behind_for_a_moment_does_not_end_the_move(fake) -> None:
     fake.fail_once[(1, "MIGRATE")] = "ERR Target instance replied with error: NOREPLICAS Not enough good ..."
     move_slots(fake.cluster(1), moves(fake, 0, 1), CountingProgress())
     assert {0, 1} <= fake.nodes[2].slots
@@ -185,8 +174,7 @@ def test_loading_source_is_retried() -> None:
     assert progress.keys == len(fake.keys(2)) == 5
 
 
-def test_setslot_node_is_retried_if_the_source_still_holds_keys() -> None:
-    fake = three_primaries()
+def test_setslot_node_is_retried_if_the_source_still_holds_keys(fake) -> None:
     fake.fail_once[(1, "CLUSTER SETSLOT 0 NODE")] = "ERR Can't assign hashslot 0 ... while I still hold keys"
     move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
     assert fake.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 2, 1, 3]

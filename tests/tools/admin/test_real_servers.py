@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import os
 import shutil
-import threading
 from contextlib import closing, contextmanager
 
 import pytest
 
 from starling.protocol.keyslot import key_slot
 from starling.testing import Cluster, Options
-from starling.tools.admin.client import Client, ServerError, checked, parse_address, show
+from starling.tools.admin.client import NO_AUTH, Client, Clients, ServerError, checked, parse_address, show
 from starling.tools.admin.members.form import view
 from starling.tools.admin.nodes.keyspace import database_sizes, in_database
 from starling.tools.cli import main
 from tests.support.waiting import until
+from tests.tools.helpers import repeating
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
@@ -56,7 +56,7 @@ def increment(clients, address, key):
     """Sends INCR and follows redirects like a cluster client. Returns whether the write was acknowledged."""
     prefix = []
     for _ in range(4):
-        reply = clients.setdefault(address, Client(address)).pipeline([*prefix, ("INCR", key)])[-1]
+        reply = clients[address].pipeline([*prefix, ("INCR", key)])[-1]
         if not isinstance(reply, ServerError):
             return True
         assert reply.code in ("ASK", "MOVED"), reply
@@ -72,43 +72,33 @@ def test_counters_survive_a_fix_of_a_slot_that_only_the_source_has_open(cluster)
     set_slot(source, slot, "MIGRATING", target)
     source.call("MIGRATE", *target.address, "", 0, 5000, "KEYS", *list(counts)[::2])
     target.call("CLUSTER", "SETSLOT", slot, "STABLE")
-    done, clients = threading.Event(), {}
 
     def write():
-        while not done.is_set():
-            for key in counts:
-                counts[key] += increment(clients, source.address, key)
+        for key in counts:
+            counts[key] += increment(clients, source.address, key)
 
-    writer = threading.Thread(target=write)
-    writer.start()
-    try:
+    with closing(Clients(NO_AUTH)) as clients, repeating(write):
         until("writes", lambda: max(counts.values()) > 100)
         assert main(["fix", show(source.address)]) == 0
-    finally:
-        done.set()
-        writer.join()
-        for client in clients.values():
-            client.close()
     assert list(map(int, cluster.primary_of("a").admin.call("MGET", *counts))) == list(counts.values())
 
 
 @pytest.mark.parametrize(
     ("tag", "choice", "kept"), [("b", "keep-owner", [b"four"]), ("c", "keep-importer", [b"one", b"two"])]
 )
-def test_diverged_copies_are_kept_until_the_operator_chooses(cluster, capsys, tag, choice, kept):
+def test_diverged_copies_are_kept_until_the_operator_chooses(cluster, starling, tag, choice, kept):
     slot, source, target = slot_and_clients(cluster, tag)
     members = [f"member{number}" for number in range(600)]
     set_slot(target, slot, "IMPORTING", source)
     for command in (("RPUSH", tag, "one", "two"), ("SADD", f"{{{tag}}}set", *members)):
         target.call_all([("ASKING",), command])
     source.call_all([("RPUSH", tag, "four"), ("SADD", f"{{{tag}}}set", *reversed(members))])
-    assert main(["fix", show(source.address)]) == 1
-    error = " ".join(capsys.readouterr().err.split())
+    error = " ".join(starling("fix", show(source.address), code=1).err.split())
     assert f"'{tag}' (slot {slot}" in error
     assert "}set" not in error
     assert source.call("LRANGE", tag, 0, -1) == [b"four"]
     assert target.call_all([("ASKING",), ("LRANGE", tag, 0, -1)])[1] == [b"one", b"two"]
-    assert main(["fix", show(source.address), "--on-conflict", choice]) == 0
+    starling("fix", show(source.address), "--on-conflict", choice)
     assert cluster.primary_of(tag).admin.call("LRANGE", tag, 0, -1) == kept
 
 

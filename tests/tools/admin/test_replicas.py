@@ -1,11 +1,10 @@
 from __future__ import annotations
 
 from starling.tools.admin.nodes.replicas import in_sync_replicas, missing, shortage
-from tests.tools.admin.fake_cluster import HOST, FakeNode, three_primaries
+from tests.tools.admin.fake_cluster import HOST, FakeNode
 
 
-def test_missing_replicas_are_described() -> None:
-    fake = three_primaries()
+def test_missing_replicas_are_described(fake) -> None:
     client = fake.client((HOST, 1))
     assert missing(client) == shortage(client, 0) == ""
     fake.nodes[1].write_acks = 2
@@ -19,8 +18,7 @@ def test_missing_replicas_are_described() -> None:
     assert missing(client) == ""
 
 
-def test_server_without_config_is_assumed_to_have_enough_replicas() -> None:
-    fake = three_primaries()
+def test_server_without_config_is_assumed_to_have_enough_replicas(fake) -> None:
     fake.nodes[1].write_acks = 2
     fake.fail_once[1, "CONFIG"] = "ERR unknown command 'CONFIG', with args beginning with: 'GET' "
     assert missing(fake.client((HOST, 1))) == ""

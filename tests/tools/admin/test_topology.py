@@ -35,8 +35,7 @@ def test_invalid_cluster_nodes_reply_is_reported(text: str) -> None:
         parse_nodes(text, ("h", 1))
 
 
-def test_each_node_is_asked_for_its_own_view() -> None:
-    fake = three_primaries()
+def test_each_node_is_asked_for_its_own_view(fake) -> None:
     fake.nodes[2].importing = {5: fake.nodes[1].id}
     cluster = fake.cluster(1)
     assert [member.address[1] for member in cluster.members] == [1, 2, 3]
@@ -44,16 +43,14 @@ def test_each_node_is_asked_for_its_own_view() -> None:
     assert cluster.lost == {}
 
 
-def test_unreachable_node_is_recorded_as_lost() -> None:
-    fake = three_primaries()
+def test_unreachable_node_is_recorded_as_lost(fake) -> None:
     fake.nodes[3].is_down = True
     cluster = fake.cluster(1)
     assert [member.address[1] for member in cluster.members] == [1, 2]
     assert "Connection refused" in cluster.lost[fake.nodes[3].id]
 
 
-def test_nodes_are_found_by_id_prefix_or_address() -> None:
-    fake = three_primaries()
+def test_nodes_are_found_by_id_prefix_or_address(fake) -> None:
     cluster = fake.cluster(1)
     assert cluster.find("127.0.0.1:2").id == fake.nodes[2].id
     assert cluster.find(fake.nodes[3].id).id == fake.nodes[3].id
@@ -81,16 +78,14 @@ def test_nodes_are_found_by_any_name_of_their_host(monkeypatch: pytest.MonkeyPat
             cluster.find(name)
 
 
-def test_owner_is_the_claimant_with_the_higher_epoch() -> None:
-    fake = three_primaries()
+def test_owner_is_the_claimant_with_the_higher_epoch(fake) -> None:
     fake.nodes[3].slots.add(0)
     owner = fake.cluster(1).owner(0)
     assert owner is not None
     assert owner.id == fake.nodes[3].id
 
 
-def test_node_without_cluster_mode_is_reported() -> None:
-    fake = three_primaries()
+def test_node_without_cluster_mode_is_reported(fake) -> None:
     fake.fail_once[(1, "CLUSTER NODES")] = "ERR This instance has cluster support disabled"
     with pytest.raises(AdminError, match=r"127\.0\.0\.1:1 is not configured as a cluster node"):
         fake.cluster(1)

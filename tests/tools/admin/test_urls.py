@@ -104,10 +104,10 @@ def test_no_error_shows_the_password(line, capsys):
     assert "hunter2" not in out + err
 
 
-def test_a_range_of_slots_is_told_that_a_count_is_expected(capsys):
+def test_a_range_of_slots_is_told_that_a_count_is_expected(starling):
     for slots in ("0-99", "0", "16385"):
-        assert main(["reshard", "127.0.0.1:1", "--to", "abcd", "--slots", slots]) == 2
-        assert "a count of slots from 1 to 16384 is expected" in capsys.readouterr().err
+        text = starling("reshard", "127.0.0.1:1", "--to", "abcd", "--slots", slots, code=2).err
+        assert "a count of slots from 1 to 16384 is expected" in text
 
 
 @pytest.mark.e2e

@@ -66,8 +66,7 @@ def test_two_dashes_end_the_flags(call):
     assert call("h:1 RPUSH -- --user -a -- x") == (["RPUSH", "--user", "-a", "--", "x"], ())
 
 
-def test_flags_before_the_command_are_checked(monkeypatch, capsys):
+def test_flags_before_the_command_are_checked(monkeypatch, starling):
     monkeypatch.delattr(subcommands, "Cluster")
-    assert main(["call", "h:1", "--pasword", "pw", "PING"]) == 2
-    assert main(["call", "h:1", "-h"]) == 0
-    assert "Usage" in capsys.readouterr().out
+    starling("call", "h:1", "--pasword", "pw", "PING", code=2)
+    assert "Usage" in starling("call", "h:1", "-h").out

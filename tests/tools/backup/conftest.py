@@ -8,7 +8,6 @@ from itertools import count
 import pytest
 
 from starling.testing import Cluster, Options
-from starling.tools.cli import main
 from tests.conftest import real_server
 from tests.support.oracle import Oracle
 from tests.support.peers import peer_program
@@ -16,19 +15,6 @@ from tests.support.server_process import ServerProcess
 from tests.tools.backup.helpers import connect
 
 _PATIENT_MS = 60_000
-
-
-@pytest.fixture
-def starling(capsys):
-    """Returns a function that runs a subcommand, checks its exit code, and returns its output."""
-
-    def run(*args, code=0):
-        ended = main([str(arg) for arg in args])
-        output = "".join(capsys.readouterr())
-        assert ended == code, output
-        return output
-
-    return run
 
 
 @pytest.fixture

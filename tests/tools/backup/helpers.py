@@ -8,7 +8,7 @@ from collections import defaultdict
 from contextlib import closing
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import Client, ServerError
+from starling.tools.admin.client import Client, ServerError, as_dict, info
 from starling.tools.admin.members.form import view
 
 FAR_MS = 4_000_000_000_000
@@ -26,8 +26,7 @@ def at(port):
 
 
 def field(client, section, name):
-    lines = client.text("INFO", section).splitlines()
-    return next((line.partition(":")[2] for line in lines if line.startswith(f"{name}:")), "")
+    return info(client, section).get(name, "")
 
 
 def ports(cluster):
@@ -130,26 +129,22 @@ def _read(client, keys):
     return found
 
 
-def _pairs(items):
-    return dict(zip(items[::2], items[1::2], strict=True))
-
-
 def _canonical(kind, reply):
     if kind == b"set":
         return set(reply)
     if kind == b"hash":
-        return _pairs(reply)
+        return as_dict(reply)
     if kind == b"zset":
-        return [(member, float(score)) for member, score in _pairs(reply).items()]
+        return [(member, float(score)) for member, score in as_dict(reply).items()]
     if kind != b"stream":
         return reply
-    fields = _pairs(reply)
+    fields = as_dict(reply)
     groups = [
         (
             [group[name] for name in (b"name", b"last-delivered-id", b"pending")],
-            [(each[b"name"], each[b"pending"]) for each in map(_pairs, group[b"consumers"])],
+            [(each[b"name"], each[b"pending"]) for each in map(as_dict, group[b"consumers"])],
         )
-        for group in map(_pairs, fields[b"groups"])
+        for group in map(as_dict, fields[b"groups"])
     ]
     names = (b"length", b"last-generated-id", b"max-deleted-entry-id", b"entries-added", b"entries")
     return [fields[name] for name in names], groups

@@ -36,6 +36,7 @@ from tests.tools.backup.helpers import (
     fill,
     ports,
 )
+from tests.tools.helpers import before, repeating
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]
 
@@ -64,19 +65,6 @@ def replica_of(server, primary, *args):
     return replica
 
 
-def once(monkeypatch, owner, name, action):
-    """Runs `action` before the first call of a method, and holds up other threads' calls meanwhile."""
-    original, lock, actions = getattr(owner, name), threading.Lock(), [action]
-
-    def hooked(*args, **kwargs):
-        with lock:
-            if actions:
-                actions.pop()()
-        return original(*args, **kwargs)
-
-    monkeypatch.setattr(owner, name, hooked)
-
-
 def test_a_cluster_is_copied_from_its_replicas_and_described_in_the_manifest(nodes, starling, tmp_path):
     fill(ports(nodes), commands(200))
     output = starling("backup", at(nodes.entry().port), tmp_path / "new" / "backup")
@@ -99,25 +87,21 @@ def test_a_cluster_is_copied_from_its_replicas_and_described_in_the_manifest(nod
 @pytest.mark.parametrize("delay", [0, 600])
 def test_consistent_snapshots_show_one_moment_whatever_the_sync_delay(nodes, delay, starling, tmp_path):
     keys = {key_of(node): connect(node.port) for node in nodes.primaries()}
-    stop = threading.Event()
+    numbers = count()
 
     def write_in_turn():
-        for number in count():
-            for key, client in keys.items():
-                client.call("SET", key, number)
-            if stop.is_set():
-                return
+        number = next(numbers)
+        for key, client in keys.items():
+            client.call("SET", key, number)
 
-    writer = threading.Thread(target=write_in_turn)
-    writer.start()
     try:
         for node in nodes.nodes:
             node.admin.call("CONFIG", "SET", "repl-diskless-sync-delay", delay)
-        until("writes", lambda: all(node.admin.call("DBSIZE") for node in nodes.primaries()), TIMEOUT_S)
-        assert "Writes were paused" in starling("backup", at(nodes.entry().port), tmp_path, "--consistent")
+        with repeating(write_in_turn):
+            assert "Writes were paused" in starling(
+                "backup", at(nodes.entry().port), tmp_path, "--consistent"
+            )
     finally:
-        stop.set()
-        writer.join()
         for node in nodes.nodes:
             node.admin.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
         for client in keys.values():
@@ -135,7 +119,7 @@ def test_a_write_after_a_lapsed_pause_discards_the_attempt(redis_nodes, starling
             node.admin.call("SET", key, "late", timeout_s=60)
             node.admin.call("WAIT", 1, 0, timeout_s=60)
 
-    once(monkeypatch, SnapshotConnection, "start", write_once_the_pauses_end)
+    before(monkeypatch, SnapshotConnection, "start", write_once_the_pauses_end)
     assert "retrying" in starling("backup", at(redis_nodes.entry().port), tmp_path, "--consistent")
     assert strings(tmp_path) == dict.fromkeys(keys, b"late")
 
@@ -179,7 +163,7 @@ def test_the_pause_waits_for_a_running_snapshot(redis_nodes, starling, tmp_path,
     replica.admin.call("CONFIG", "SET", "rdb-key-save-delay", 0)
     primary.admin.call("SET", key_of(primary), "new")
     saving = []
-    once(
+    before(
         monkeypatch,
         pause.PauseLease,
         "_send",
@@ -200,7 +184,7 @@ def test_an_older_snapshot_that_the_request_joins_is_not_accepted(server, starli
             other.start(lambda: None)
             source.call_all([("SET", "key", "new"), ("CONFIG", "SET", "rdb-key-save-delay", 0)])
 
-        once(monkeypatch, ShardCopy, "_primary_position", start_another_snapshot)
+        before(monkeypatch, ShardCopy, "_primary_position", start_another_snapshot)
         starling("backup", at(source.port), tmp_path / "backup")
     assert strings(tmp_path / "backup") == {b"key": b"new"}
 
@@ -276,7 +260,7 @@ def test_an_open_slot_is_refused_and_a_slot_that_moves_causes_a_retry(nodes, sta
     next(steps)
     assert "are being migrated" in starling("backup", at(source.port), tmp_path, "--timeout", 0, code=1)
     next(steps, None)
-    once(monkeypatch, SnapshotConnection, "prepare", lambda: [*move_slot(nodes, key, target, source)])
+    before(monkeypatch, SnapshotConnection, "prepare", lambda: [*move_slot(nodes, key, target, source)])
     assert "failover or reshard happened" in starling("backup", at(source.port), tmp_path)
     assert sum(shard["keys"] for shard in manifest(tmp_path)["shards"]) == 1
     assert strings(tmp_path) == {key: b"value"}
@@ -292,7 +276,7 @@ def test_a_failover_while_the_snapshots_start_causes_a_retry(starling_nodes, sta
         until("the failover", lambda: view(replica.admin)[0].is_primary, TIMEOUT_S)
         replica.admin.call("SET", key, "new", timeout_s=60)
 
-    once(monkeypatch, SnapshotConnection, "prepare", fail_over)
+    before(monkeypatch, SnapshotConnection, "prepare", fail_over)
     assert "retrying" in starling("backup", at(primary.port), tmp_path)
     assert strings(tmp_path) == {key: b"new"}
 
@@ -335,11 +319,11 @@ def test_the_connection_does_not_count_for_wait(kind, diskless, server, starling
 def test_a_directory_with_a_backup_or_other_shard_files_is_left_alone(server, starling, tmp_path):
     where, folder = at(server().port), tmp_path / "backup"
     starling("backup", where, folder)
-    before = (folder / "shard-0.rdb").read_bytes()
+    original = (folder / "shard-0.rdb").read_bytes()
     assert "already holds a backup" in starling("backup", where, folder, code=1)
     (folder / "manifest.json").unlink()
     assert "shard-0.rdb already exists" in starling("backup", where, folder, code=1)
-    assert (folder / "shard-0.rdb").read_bytes() == before
+    assert (folder / "shard-0.rdb").read_bytes() == original
     assert "is not a directory" in starling("backup", where, folder / "shard-0.rdb", code=1)
     with BackupFolder(tmp_path / "busy"):
         assert "another backup is writing" in starling("backup", where, tmp_path / "busy", code=1)

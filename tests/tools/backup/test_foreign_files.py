@@ -12,7 +12,6 @@ from starling.protocol.rdb.records import StreamRecord
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.tools.backup.large_key import LargeKey
 from starling.tools.backup.rdb_file import RdbFile
-from starling.tools.cli import main
 from tests.tools.backup.helpers import FAR_MS, assert_equal, at, commands, contents, fill
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]
@@ -22,26 +21,22 @@ LARGE_KEY = b"\x00\x05large\x80" + len(LARGE).to_bytes(4, "big") + LARGE
 END = b"\xff" + bytes(8)
 
 
-def restore(target, *args):
-    return main(["restore", at(target.port), *map(str, args), "--yes"])
-
-
-def test_gzipped_files_and_backups_are_restored(server, tmp_path):
+def test_gzipped_files_and_backups_are_restored(server, tmp_path, starling):
     source, target, folder = server(), server(), tmp_path / "backup"
     fill([source.port], commands(100))
     source.call("SET", "large", LARGE)
-    assert main(["backup", at(source.port), str(folder)]) == 0
+    starling("backup", at(source.port), str(folder))
     (plain,) = folder.glob("*.rdb")
     packed = plain.with_name(plain.name + ".gz")
     packed.write_bytes(gzip.compress(plain.read_bytes()))
     plain.unlink()
     for path in (packed, folder):
         target.call("FLUSHALL")
-        assert restore(target, path) == 0
+        starling("restore", at(target.port), path, "--yes")
         assert_equal(contents(target.port), contents(source.port))
 
 
-def test_a_bad_gzip_file_changes_nothing(server, tmp_path, capsys):
+def test_a_bad_gzip_file_changes_nothing(server, tmp_path, starling):
     target, path, whole = server(), tmp_path / "dump.rdb.gz", gzip.compress(b"REDIS0010" + LARGE_KEY + END)
     for data, reason in (
         (whole[:-3], "the gzip file is truncated"),
@@ -49,8 +44,7 @@ def test_a_bad_gzip_file_changes_nothing(server, tmp_path, capsys):
         (gzip.compress(bytes(100)), "not an RDB file"),
     ):
         path.write_bytes(data)
-        assert restore(target, path) == 1
-        assert reason in " ".join(capsys.readouterr().err.split())
+        assert reason in " ".join(starling("restore", at(target.port), path, "--yes", code=1).err.split())
     assert target.call("DBSIZE") == 0
 
 
@@ -60,19 +54,18 @@ def test_a_large_key_after_the_opcode_of_redis_enterprise_is_read_in_pieces(tmp_
     assert [(type(part), part.expire_ms) for part in RdbFile(path).parts()] == [(LargeKey, FAR_MS)]
 
 
-def test_the_template_hashes_of_redis_8_10_are_named_and_can_be_skipped(server, tmp_path, capsys):
+def test_the_template_hashes_of_redis_8_10_are_named_and_can_be_skipped(server, tmp_path, starling):
     target, path = server(), tmp_path / "dump.rdb"
     path.write_bytes(b"REDIS0015\xf2\x07\x01\x01f" + LARGE_KEY + b"\x20\x04user\x07\x01v" + END)
-    assert restore(target, path) == 1
-    assert "template hash" in " ".join("".join(capsys.readouterr()).split())
-    assert restore(target, path, "--skip-unsupported") == 0
+    assert "template hash" in " ".join(starling("restore", at(target.port), path, "--yes", code=1).split())
+    starling("restore", at(target.port), path, "--skip-unsupported", "--yes")
     assert target.call("KEYS", "*") == [b"large"]
 
 
-def test_a_large_stream_may_have_counters_that_xsetid_refuses(server, tmp_path):
+def test_a_large_stream_may_have_counters_that_xsetid_refuses(server, tmp_path, starling):
     target, path, node = server(), tmp_path / "dump.rdb", StreamNode(1, (b"f",))
     node.append(1, (b"f", LARGE))
     payload = dump_payload(StreamRecord([node], 1, 1, 1, 5, 2**64 - 1, []))
     path.write_bytes(b"REDIS0010" + payload[:1] + b"\x01s" + payload[1:-10] + END)
-    assert restore(target, path) == 0
+    starling("restore", at(target.port), path, "--yes")
     assert target.call("XLEN", "s") == 1

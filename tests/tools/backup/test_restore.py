@@ -9,7 +9,7 @@ import random
 import subprocess
 import sys
 import time
-from itertools import count, pairwise
+from itertools import pairwise
 
 import pytest
 from rich.console import Console
@@ -38,6 +38,7 @@ from tests.tools.backup.helpers import (
     ports,
     stream,
 )
+from tests.tools.helpers import before
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]
 
@@ -52,18 +53,6 @@ def write_rdb(path, *keys, libraries=()):
 def saved(source):
     source.call("SAVE")
     return source.folder / "dump.rdb"
-
-
-def before(monkeypatch, owner, name, action, call=0):
-    """Runs `action` before one call of a method. Calls are numbered from 0."""
-    original, calls = getattr(owner, name), count()
-
-    def hooked(*args, **kwargs):
-        if next(calls) == call:
-            action()
-        return original(*args, **kwargs)
-
-    monkeypatch.setattr(owner, name, hooked)
 
 
 @pytest.fixture

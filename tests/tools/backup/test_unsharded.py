@@ -5,8 +5,8 @@ from contextlib import closing, suppress
 import pytest
 import redis
 
+from starling.testing import Cluster
 from starling.tools.admin.client import AdminError
-from starling.tools.up.ports import free_port
 from tests.support.waiting import until
 from tests.tools.backup.helpers import LIBRARY, assert_equal, at, commands, connect, contents, field
 
@@ -14,26 +14,12 @@ DATABASES = (0, 3, 15)
 
 
 @pytest.fixture
-def nodes(start, tmp_path):
-    """The processes of three nodes, by port."""
-    ports = [free_port() for _ in range(3)]
-    settings = {
-        "cluster-enabled": "yes",
-        "cluster-unsharded": "yes",
-        "cluster-seeds": " ".join(map(at, ports)),
-        "cluster-settle-ms": "300",
-        "cluster-write-acks": "1",
-        "cluster-write-acks-timeout-ms": "30000",
-        "bind": "127.0.0.1",
-        "save": "",
-    }
-    arguments = [arg for name, value in settings.items() for arg in (f"--{name}", value)]
-    processes = {}
-    for port in ports:
-        folder = tmp_path / str(port)
-        folder.mkdir()
-        processes[port] = start("--port", str(port), *arguments, folder=folder)
-    return processes
+def nodes():
+    """The three nodes, by port."""
+    options = {"cluster_settle_ms": 300, "cluster_write_acks_timeout_ms": 30_000}
+    with Cluster(unsharded=True, node_timeout_ms=15_000, **options) as cluster:
+        yield {node.port: node for node in cluster.nodes}
+        assert not any("Unhandled error in" in log.read_text() for log in cluster.folder.glob("*/node.log"))
 
 
 def primary(ports):
@@ -68,7 +54,7 @@ def test_all_databases_go_in_and_out_and_survive_a_failover(nodes, server, starl
     for subcommand in (["rebalance", "--dry-run"], ["reshard", "--to", at(first), "--slots", 1]):
         assert "this cluster is unsharded" in starling(*subcommand, at(first), code=1)
 
-    nodes[first].process.kill()
+    nodes[first].kill()
     second = primary(replicas)
     assert_same_databases(second, source.port)
     with redis.RedisCluster("127.0.0.1", second) as client:

@@ -55,9 +55,8 @@ def sections(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("sections")
-def test_a_failing_section_does_not_end_the_others(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["bench"]) == 0
-    text = capsys.readouterr().out
+def test_a_failing_section_does_not_end_the_others(starling) -> None:
+    text = starling("bench").out
     assert text.count("PING") == 3
     assert text.index("\nNot\n") < text.index("no luck today") < text.index("\nLast\n")
     assert "pure Python" not in text
@@ -76,24 +75,19 @@ def test_only_selects_sections(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.usefixtures("sections")
-def test_pure_python_build_has_its_own_columns(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_pure_python_build_has_its_own_columns(starling, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(subcommands, "IS_COMPILED", True)
-    assert main(["bench", "--interpreted", "--only", "lucky"]) == 0
-    (row,) = [line for line in capsys.readouterr().out.splitlines() if "PING" in line]
+    text = starling("bench", "--interpreted", "--only", "lucky").out
+    (row,) = [line for line in text.splitlines() if "PING" in line]
     assert row.split() == ["PING", "50.0/s", "100/s", "0.50", "150/s", "1.50"]
 
 
 @pytest.mark.usefixtures("sections")
-def test_a_page_gets_a_summary_the_rows_and_a_plot(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_page_gets_a_summary_the_rows_and_a_plot(tmp_path: Path, starling) -> None:
     page = tmp_path / "page.md"
-    assert main(["bench", "--write", str(page)]) == 1
-    assert capsys.readouterr().out == ""
+    assert starling("bench", "--write", page, code=1).out == ""
     page.write_text("\n".join(MARKERS["benchmark"]))
-    assert main(["bench", "--write", str(page)]) == 0
+    starling("bench", "--write", page)
     text = page.read_text()
     assert text.count("| PING | /s | 50.0 | 100 | 0.50 |") == 3
     assert "Not ended early: no luck today" in text
@@ -116,9 +110,8 @@ def test_peers_are_both_recorded_and_the_better_counts(
 
 
 @pytest.mark.usefixtures("sections")
-def test_json_has_each_sections_rows_and_failure(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["bench", "--json"]) == 0
-    found = json.loads(capsys.readouterr().out)
+def test_json_has_each_sections_rows_and_failure(starling) -> None:
+    found = json.loads(starling("bench", "--json").out)
     assert ", Starling with its hot path " in found["machine"]
     assert [each["failure"] for each in found["sections"].values()] == ["", "no luck today", ""]
     assert found["sections"]["lucky"]["rows"][0]["rounds"][0]["Starling"]["value"] == 50.0
@@ -162,9 +155,7 @@ def _runs_in(process: psutil.Process, folder: Path) -> bool:
         return False
 
 
-def test_keys_sizes_the_memory_and_snapshots_sections(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_keys_sizes_the_memory_and_snapshots_sections(starling, monkeypatch: pytest.MonkeyPatch) -> None:
     plans: list[Plan] = []
 
     def record(plan: Plan) -> Generator[Row, None, None]:
@@ -173,10 +164,9 @@ def test_keys_sizes_the_memory_and_snapshots_sections(
 
     names = ["requests", "memory", "snapshots"]
     monkeypatch.setattr(subcommands, "SECTIONS", {name: Section(name, record, 1) for name in names})
-    assert main(["bench", "--json", "--keys", "1234", "--requests", "5000"]) == 0
-    assert list(json.loads(capsys.readouterr().out)["sections"]) == names
+    text = starling("bench", "--json", "--keys", "1234", "--requests", "5000").out
+    assert list(json.loads(text)["sections"]) == names
     assert {(plan.keys, plan.requests, plan.deadline_s) for plan in plans} == {(1234, 5000, math.inf)}
-    assert main(["bench", "--json", "--keys", "0"]) == 0
-    assert list(json.loads(capsys.readouterr().out)["sections"]) == ["requests"]
-    assert main(["bench", "--keys", "0", "--only", "memory"]) == 2
-    assert "--keys 0 leaves out every section" in capsys.readouterr().err
+    assert list(json.loads(starling("bench", "--json", "--keys", "0").out)["sections"]) == ["requests"]
+    text = starling("bench", "--keys", "0", "--only", "memory", code=2).err
+    assert "--keys 0 leaves out every section" in text

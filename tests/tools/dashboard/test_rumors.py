@@ -7,12 +7,13 @@ import pytest
 from starling.tools.admin.nodes.topology import Member
 from starling.tools.dashboard.rumors import Rumors
 from starling.tools.live.monitor import NodeStatus
-from tests.tools.admin.fake_cluster import HOST, FakeCluster, three_primaries
+from tests.tools.admin.fake_cluster import HOST, FakeCluster
 
 
-@pytest.fixture(autouse=True)
-def settled(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture
+def rumors(monkeypatch: pytest.MonkeyPatch) -> Rumors:
     monkeypatch.setattr("starling.tools.dashboard.rumors._SETTLING_S", 0)
+    return Rumors()
 
 
 def poll(rumors: Rumors, fake: FakeCluster, *ports: int) -> None:
@@ -25,8 +26,7 @@ def x(primary_id=None, slots=0, *flags):
     return [Member("x", (HOST, 7000), 0, frozenset(flags), primary_id, 0, set(range(slots)))]
 
 
-def test_path_of_a_rumor_is_reconstructed() -> None:
-    fake, rumors = three_primaries(), Rumors()
+def test_path_of_a_rumor_is_reconstructed(fake, rumors) -> None:
     a, b, c = (fake.nodes[port].id for port in (1, 2, 3))
     fail = {"rumor": "fail", "node": "dead", "version": 7}
     fake.nodes[2].rumors = [{"id": 5, "time": 1004, **fail, "from": a}]
@@ -47,23 +47,20 @@ def test_path_of_a_rumor_is_reconstructed() -> None:
     ]
 
 
-def test_a_sender_counts_as_reached_without_its_own_report() -> None:
-    fake, rumors = three_primaries(), Rumors()
+def test_a_sender_counts_as_reached_without_its_own_report(fake, rumors) -> None:
     a, b = fake.nodes[1].id, fake.nodes[2].id
     fake.nodes[2].rumors = [{"id": 5, "time": 1004, "rumor": "fail", "node": "x", "version": 7, "from": a}]
     poll(rumors, fake, 1, 2)
     assert rumors.to_json({}, 2, [])[0]["tellings"] == [(a, "", 0), (b, a, 0)]
 
 
-def test_each_poll_resumes_after_the_nodes_last_rumor() -> None:
-    fake, rumors = three_primaries(), Rumors()
+def test_each_poll_resumes_after_the_nodes_last_rumor(fake, rumors) -> None:
     fake.nodes[1].rumors = [{"id": 5, "time": 1, "rumor": "member", "node": "x", "version": 1}]
     poll(rumors, fake, 1, 1)
     assert [line for _, line in fake.log if "RUMORS" in line] == ["CLUSTER RUMORS 0", "CLUSTER RUMORS 5"]
 
 
-def test_node_without_cluster_rumors_is_queried_only_once() -> None:
-    fake, rumors = three_primaries(), Rumors()
+def test_node_without_cluster_rumors_is_queried_only_once(fake, rumors) -> None:
     fake.fail_once = {(1, "CLUSTER RUMORS"): "ERR unknown subcommand 'RUMORS'"}
     poll(rumors, fake, 1, 1)
     assert fake.sent("CLUSTER RUMORS") == [1]
@@ -78,8 +75,7 @@ def test_node_without_cluster_rumors_is_queried_only_once() -> None:
         ({"rumor": "member"}, "7000 is alive"),
     ],
 )
-def test_rumor_descriptions(fields: dict[str, Any], text: str) -> None:
-    fake, rumors = three_primaries(), Rumors()
+def test_rumor_descriptions(fake, rumors, fields: dict[str, Any], text: str) -> None:
     fake.nodes[1].rumors = [{"id": 1, "time": 1, "node": "x", "version": 1, **fields}]
     poll(rumors, fake, 1)
     assert (
@@ -87,8 +83,7 @@ def test_rumor_descriptions(fields: dict[str, Any], text: str) -> None:
     )
 
 
-def test_only_the_latest_non_redundant_rumors_about_a_node_are_shown() -> None:
-    fake, rumors = three_primaries(), Rumors()
+def test_only_the_latest_non_redundant_rumors_about_a_node_are_shown(fake, rumors) -> None:
     common = {"node": "x", "time": 1}
     fake.nodes[1].rumors = [
         {"id": 1, "rumor": "member", "version": 1, **common},
@@ -100,23 +95,20 @@ def test_only_the_latest_non_redundant_rumors_about_a_node_are_shown() -> None:
     assert [rumor["key"] for rumor in rumors.to_json({}, 3, x(slots=2))] == ["member x 1", "claim x 3"]
 
 
-def test_alive_count_is_fixed_when_the_rumor_is_first_shown() -> None:
-    fake, rumors = three_primaries(), Rumors()
+def test_alive_count_is_fixed_when_the_rumor_is_first_shown(fake, rumors) -> None:
     fake.nodes[1].rumors = [{"id": 1, "time": 1, "rumor": "member", "node": "x", "version": 1}]
     poll(rumors, fake, 1)
     assert [rumors.to_json({}, alive, [])[0]["alive"] for alive in (2, 3)] == [2, 2]
 
 
-def test_only_the_20_latest_rumors_are_shown() -> None:
-    fake, rumors = three_primaries(), Rumors()
+def test_only_the_20_latest_rumors_are_shown(fake, rumors) -> None:
     common = {"rumor": "member", "version": 1}
     fake.nodes[1].rumors = [{"id": at, "time": at, "node": str(at), **common} for at in range(1, 100)]
     poll(rumors, fake, 1)
     assert [rumor["time"] for rumor in rumors.to_json({}, 3, [])] == list(range(80, 100))
 
 
-def test_a_former_role_is_hidden_and_a_former_failure_is_marked() -> None:
-    fake, rumors = three_primaries(), Rumors()
+def test_a_former_role_is_hidden_and_a_former_failure_is_marked(fake, rumors) -> None:
     fake.nodes[1].rumors = [
         {"id": 1, "time": 1, "node": "x", "rumor": "claim", "version": 2, "slots": 5},
         {"id": 2, "time": 2, "node": "x", "rumor": "claim", "version": 1, "primary": "y"},

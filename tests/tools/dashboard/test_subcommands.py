@@ -1,10 +1,8 @@
 from __future__ import annotations
 
-import pytest
-
-from starling.tools.cli import main
+from starling.tools.up.ports import free_port
 
 
-def test_unreachable_cluster_is_an_error(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["dashboard", "127.0.0.1:1"]) == 1
-    assert "cannot talk to 127.0.0.1:1" in capsys.readouterr().err
+def test_unreachable_cluster_is_an_error(starling) -> None:
+    where = f"127.0.0.1:{free_port()}"
+    assert f"cannot talk to {where}" in starling("dashboard", where, code=1).err

@@ -8,7 +8,6 @@ import subprocess
 import sys
 from contextlib import ExitStack, closing, contextmanager, suppress
 from random import Random
-from threading import Event, Thread
 from time import monotonic
 from types import SimpleNamespace
 
@@ -33,6 +32,7 @@ from tests.peers.content import assert_equal
 from tests.peers.servers import REDIS_7_0, Server
 from tests.peers.workloads import fill, newer_writes
 from tests.support.waiting import until
+from tests.tools.helpers import repeating
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("import"), pytest.mark.timeout(900)]
 
@@ -136,22 +136,16 @@ def assert_switched(old, target):
 @contextmanager
 def writer(port):
     """Increments a counter until that is refused. Yields the times of the replies."""
-    times, stop = [], Event()
+    times, refusals = [], []
 
     def write():
-        with closing(Client((HOST, port), timeout_s=60)) as client, suppress(ServerError):
-            while not stop.wait(0.001):
-                client.call_all([("INCR", "counter")])
-                times.append(monotonic())
+        if not refusals:
+            [reply] = client.pipeline([("INCR", "counter")])
+            (refusals if isinstance(reply, ServerError) else times).append(monotonic())
 
-    thread = Thread(target=write)
-    thread.start()
-    try:
-        until("a write", lambda: times)
+    with closing(Client((HOST, port), timeout_s=60)) as client, repeating(write, 0.001):
+        assert times
         yield times
-    finally:
-        stop.set()
-        thread.join()
 
 
 @pytest.mark.parametrize("kind", [REDIS_7_0, "redis-7.4", "redis-8.8", "valkey-9.1"])

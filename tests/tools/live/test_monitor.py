@@ -11,7 +11,7 @@ from starling.testing import Cluster
 from starling.tools.admin.client import Address, AdminError, Arg, Client
 from starling.tools.live.monitor import ClusterMonitor
 from tests.support.waiting import until
-from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode, three_primaries
+from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode
 from tests.tools.live.helpers import four_nodes, member_at, monitored
 
 
@@ -32,8 +32,7 @@ def test_entry_node_dies_and_comes_back() -> None:
         until("the node to recover", lambda: states(monitor)[1] == "ok")
 
 
-def test_node_that_alone_reports_cluster_down_is_cut_off() -> None:
-    fake = three_primaries()
+def test_node_that_alone_reports_cluster_down_is_cut_off(fake) -> None:
     with monitored(fake) as monitor:
         fake.nodes[3].state = "fail"
         until("a node to be cut off", lambda: states(monitor) == {1: "ok", 2: "ok", 3: "cut off"})
@@ -42,8 +41,7 @@ def test_node_that_alone_reports_cluster_down_is_cut_off() -> None:
         until("all nodes to recover", lambda: set(states(monitor).values()) == {"ok"})
 
 
-def test_joining_node_is_polled_and_forgotten_node_is_dropped() -> None:
-    fake = three_primaries()
+def test_joining_node_is_polled_and_forgotten_node_is_dropped(fake) -> None:
     with monitored(fake) as monitor:
         fake.nodes[4] = FakeNode(4, known={1, 2, 3, 4})
         for port in (1, 2, 3):
@@ -54,8 +52,7 @@ def test_joining_node_is_polled_and_forgotten_node_is_dropped() -> None:
         until("the node to be gone", lambda: 4 not in states(monitor))
 
 
-def test_hanging_node_does_not_block_the_others() -> None:
-    fake = three_primaries()
+def test_hanging_node_does_not_block_the_others(fake) -> None:
     release = threading.Event()
 
     class Hanging(FakeClient):
@@ -76,8 +73,7 @@ def test_hanging_node_does_not_block_the_others() -> None:
         release.set()
 
 
-def test_idle_monitor_does_not_poll() -> None:
-    fake = three_primaries()
+def test_idle_monitor_does_not_poll(fake) -> None:
 
     skips: Counter[int] = Counter()
 
@@ -98,8 +94,7 @@ def test_idle_monitor_does_not_poll() -> None:
         until("polling to resume", lambda: len(fake.log) > requests)
 
 
-def test_late_report_is_sorted_into_the_timeline() -> None:
-    fake = three_primaries()
+def test_late_report_is_sorted_into_the_timeline(fake) -> None:
     fake.add_event(1, 1000, "fail", node=fake.nodes[3].id)
     fake.add_event(1, 3000, "fail-cleared", node=fake.nodes[3].id)
     with monitored(fake) as monitor:
@@ -112,8 +107,7 @@ def test_late_report_is_sorted_into_the_timeline() -> None:
         )
 
 
-def test_nodes_without_events_are_asked_for_them_once() -> None:
-    fake = three_primaries()
+def test_nodes_without_events_are_asked_for_them_once(fake) -> None:
     fake.fail_once = {(port, "CLUSTER EVENTS"): "ERR unknown subcommand 'EVENTS'" for port in (1, 2, 3)}
     with monitored(fake) as monitor:
         requests = len(fake.sent("INFO"))

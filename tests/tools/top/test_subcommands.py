@@ -6,16 +6,15 @@ import sys
 
 import pytest
 
-from starling.tools.cli import main
 from starling.tools.up.ports import free_port
 from tests.support.process import Start
 
 pytestmark = pytest.mark.slow
 
 
-def test_top_requires_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["top", "127.0.0.1:1"]) == 1
-    assert capsys.readouterr().err == "starling: `top` needs a terminal; use `info` or `events` instead\n"
+def test_top_requires_a_terminal(starling) -> None:
+    text = starling("top", "127.0.0.1:1", code=1).err
+    assert text == "starling: `top` needs a terminal; use `info` or `events` instead\n"
 
 
 def test_other_subcommands_do_not_import_textual() -> None:

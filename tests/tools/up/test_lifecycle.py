@@ -19,7 +19,6 @@ import pytest
 
 from starling.tools.admin.client import Access, AdminError, Client
 from starling.tools.admin.common import waiting
-from starling.tools.cli import main
 from starling.tools.up import subcommands
 from starling.tools.up.local import HOST
 from starling.tools.up.node_dir import NodeDir, running_nodes
@@ -38,15 +37,8 @@ QUICK = ("--option", "repl-diskless-sync-delay=0", "--option", "shutdown-on-sigt
 
 
 @pytest.fixture
-def run(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Iterator[Run]:
-    """Returns a function that runs a subcommand and returns its output. Nodes are killed after the test."""
-
-    def starling(*args: object, code: int = 0) -> str:
-        ended_with = main([str(arg) for arg in args])
-        printed = "".join(capsys.readouterr())
-        assert ended_with == code, printed
-        return printed
-
+def run(tmp_path: Path, starling: Run) -> Iterator[Run]:
+    """Like `starling`, but kills the nodes after the test."""
     yield starling
     for folder in tmp_path.iterdir():
         for node_dir in running_nodes(folder):

@@ -17,9 +17,10 @@ from starling.tools.up.local import LocalCluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import environment
 from starling.tools.up.tls import TlsFiles, tls_files
-from tests.support.certificates import Certificates
 from tests.support.waiting import until
+from tests.tools.up.test_lifecycle import QUICK, call, run
 
+__all__ = ["run"]
 # Without a fork server, detached nodes are subprocesses that outlive their Popen object.
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
 
@@ -71,11 +72,10 @@ def test_a_folder_keeps_its_layout(tmp_path: Path, layouts: list[Layout]) -> Non
 
 @pytest.mark.parametrize("args", [["--port", "7000"], ["--tls"]])
 def test_options_that_contradict_the_saved_layout_are_rejected(
-    tmp_path: Path, layouts: list[Layout], args: list[str], capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, layouts: list[Layout], args: list[str], starling
 ) -> None:
     save_layout(tmp_path)
-    assert main(["up", "--detach", "--dir", str(tmp_path), *args]) == 1
-    assert "use another --dir" in capsys.readouterr().err
+    assert "use another --dir" in starling("up", "--detach", "--dir", tmp_path, *args, code=1).err
     assert layouts == []
 
 
@@ -110,20 +110,19 @@ def test_one_new_shape_directive_keeps_the_other_number_of_a_resized_cluster(
 
 @pytest.mark.parametrize("option", ["x", "=1"])
 def test_option_without_a_name_or_value_is_rejected(
-    tmp_path: Path, layouts: list[Layout], option: str, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, layouts: list[Layout], option: str, starling
 ) -> None:
-    assert main(["up", "--dir", str(tmp_path), "--option", option]) == 1
-    assert "is not NAME=VALUE" in capsys.readouterr().err
+    assert "is not NAME=VALUE" in starling("up", "--dir", tmp_path, "--option", option, code=1).err
 
 
 @pytest.mark.parametrize(
     "option", ["port=7100", "port=0", "tls-port=7100", "dir=..", "daemonize=yes", "Cluster-Enabled=no"]
 )
 def test_option_that_would_hide_the_nodes_is_rejected(
-    tmp_path: Path, layouts: list[Layout], option: str, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, layouts: list[Layout], option: str, starling
 ) -> None:
-    assert main(["up", "--dir", str(tmp_path), "--port", "7100", "--option", option]) == 1
-    assert "so --option cannot: use" in capsys.readouterr().err
+    text = starling("up", "--dir", tmp_path, "--port", "7100", "--option", option, code=1).err
+    assert "so --option cannot: use" in text
     assert layouts == []
 
 
@@ -166,16 +165,14 @@ def test_input_files_are_found_in_the_current_directory(
 
 
 def test_password_variable_is_never_ignored_silently(
-    tmp_path: Path, layouts: list[Layout], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, layouts: list[Layout], monkeypatch: pytest.MonkeyPatch, starling
 ) -> None:
     up = ["up", "--dir", str(tmp_path), "--port", "7100"]
     monkeypatch.setenv("STARLING_REQUIREPASS", "")
-    main(up)
-    assert "STARLING_REQUIREPASS is empty" in capsys.readouterr().err
+    assert "STARLING_REQUIREPASS is empty" in starling(*up, code=1).err
     monkeypatch.setenv("STARLING_REQUIREPASS", "new")
     save_layout(tmp_path)
-    main(up)
-    assert "STARLING_REQUIREPASS is ignored" in capsys.readouterr().out
+    assert "STARLING_REQUIREPASS is ignored" in starling(*up, code=1).out
     assert layouts == [Layout(7100, 3, 0, {"save": ""})]
 
 
@@ -188,12 +185,10 @@ def test_password_file_in_a_config_file_overrides_the_saved_password(tmp_path: P
     assert LocalCluster(tmp_path, layout).access == Access(("new one",))
 
 
-def test_down_without_running_nodes(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["down", "--dir", str(tmp_path)]) == 1
-    assert "there is no cluster" in capsys.readouterr().err
+def test_down_without_running_nodes(tmp_path: Path, starling) -> None:
+    assert "there is no cluster" in starling("down", "--dir", tmp_path, code=1).err
     save_layout(tmp_path)
-    assert main(["down", "--dir", str(tmp_path)]) == 0
-    assert capsys.readouterr().out == "0 nodes stopped\n"
+    assert starling("down", "--dir", tmp_path).out == "0 nodes stopped\n"
 
 
 def test_secret_option_generates_a_new_secret_each_time(
@@ -223,56 +218,37 @@ def test_terminated_start_leaves_no_nodes(tmp_path: Path) -> None:
     assert [node_dir.pid() for node_dir in node_dirs] == [None] * 6
 
 
-def starling(*args: str) -> int:
-    """Runs a subcommand in this process, so that all nodes are forked from one fork server."""
-    return main(list(args))
+def test_cluster_with_the_default_user_disabled_restarts_with_another_user(tmp_path: Path, run) -> None:
+    folder, port = tmp_path / "c", free_port(6)
+    up = ("up", "--detach", "--dir", folder)
+    run(*up, *QUICK, "--port", port, "--option", "requirepass=p")
+    for each in range(port, port + 6):
+        with closing(Client(("127.0.0.1", each), Access(("p",)))) as client:
+            client.call("ACL", "SETUSER", "admin", "on", ">q", "~*", "&*", "+@all")
+            client.call("ACL", "SETUSER", "default", "off")
+            client.call("CONFIG", "REWRITE")
+    run("down", "--dir", folder)
+    run(*up, "--option", "masteruser=admin", "--option", "masterauth=q", "--user", "admin", "--password", "q")
 
 
-def test_cluster_with_the_default_user_disabled_restarts_with_another_user(tmp_path: Path) -> None:
-    layout = Layout(free_port(6), 3, 1, {})
-    args = ["--detach", "--dir", str(tmp_path)]
-    quick = ["--option", "repl-diskless-sync-delay=0", "--option", "shutdown-on-sigterm=default"]
-    assert not starling("up", *args, *quick, "--port", str(layout.port), "--option", "requirepass=p")
-    for port in layout.ports:
-        client = Client(("127.0.0.1", port), Access(("p",)))
-        client.call("ACL", "SETUSER", "admin", "on", ">q", "~*", "&*", "+@all")
-        client.call("ACL", "SETUSER", "default", "off")
-        client.call("CONFIG", "REWRITE")
-        client.close()
-    starling("down", "--dir", str(tmp_path))
-    options = ["--option", "masteruser=admin", "--option", "masterauth=q"]
-    ended_with = starling("up", *args, *options, "--user", "admin", "--password", "q")
-    starling("down", "--dir", str(tmp_path))
-    assert not ended_with
+def test_rewritten_config_persists_until_an_option_overrides_it(tmp_path: Path, run) -> None:
+    folder, port = tmp_path / "c", free_port(3)
 
+    def settings_after_up(*options: object) -> list[str]:
+        run("up", "--detach", "--dir", folder, *options)
+        return [call(port, "CONFIG", "GET", name)[1].decode() for name in ("cluster-node-timeout", "save")]
 
-def test_rewritten_config_persists_until_an_option_overrides_it(tmp_path: Path) -> None:
-    port = free_port(3)
-    client = Client(("127.0.0.1", port))
-    args = ["--detach", "--dir", str(tmp_path)]
-
-    def settings_after_up(*options: str) -> list[str]:
-        client.close()
-        assert not starling("up", *args, *options)
-        return [client.call("CONFIG", "GET", name)[1].decode() for name in ("cluster-node-timeout", "save")]
-
-    try:
-        assert settings_after_up("--port", str(port), "--replicas", "0", "--option", "save=60 1") == [
-            "5000",
-            "60 1",
-        ]
-        # 15000 is Redis's default, so CONFIG REWRITE writes no line for it.
-        client.call("CONFIG", "SET", "cluster-node-timeout", 15000, "save", "70 2")
-        client.call("CONFIG", "REWRITE")
-        starling("down", "--dir", str(tmp_path))
-        assert settings_after_up() == ["15000", "70 2"]
-        starling("down", "--dir", str(tmp_path))
-        assert settings_after_up("--option", "cluster-node-timeout=7000") == ["7000", "70 2"]
-        starling("down", "--dir", str(tmp_path))
-        assert settings_after_up() == ["7000", "70 2"]
-    finally:
-        client.close()
-        starling("down", "--dir", str(tmp_path))
+    assert settings_after_up("--port", port, "--replicas", 0, "--option", "save=60 1") == ["5000", "60 1"]
+    # 15000 is Redis's default, so CONFIG REWRITE writes no line for it.
+    call(port, "CONFIG", "SET", "cluster-node-timeout", 15000, "save", "70 2")
+    call(port, "CONFIG", "REWRITE")
+    for options, timeout in (
+        ([], "15000"),
+        (["--option", "cluster-node-timeout=7000"], "7000"),
+        ([], "7000"),
+    ):
+        run("down", "--dir", folder)
+        assert settings_after_up(*options) == [timeout, "70 2"]
 
 
 def test_a_new_cluster_gets_the_password_that_is_given(tmp_path: Path, layouts: list[Layout]) -> None:
@@ -280,22 +256,15 @@ def test_a_new_cluster_gets_the_password_that_is_given(tmp_path: Path, layouts: 
     assert layouts[0].options == NEW_OPTIONS | {"requirepass": "p", "masterauth": "p"}
 
 
-def test_replaced_certificates_and_passwords_survive_a_restart(
-    tmp_path: Path, certificates: Certificates
-) -> None:
-    port = free_port(3)
-    args = ["--detach", "--dir", str(tmp_path)]
-    old = Access(("old",), tls_files(tmp_path).context())
+def test_replaced_certificates_and_passwords_survive_a_restart(tmp_path: Path, certificates, run) -> None:
+    folder, port = tmp_path / "c", free_port(3)
+    run("up", "--detach", "--dir", folder, "--port", port, "--replicas", 0, "--tls", "-a", "old")
+    old = Access(("old",), tls_files(folder).context())
     files = TlsFiles(certificates.ca_file, certificates.node.certificate, certificates.node.key)
-    try:
-        assert not starling("up", *args, "--port", str(port), "--replicas", "0", "--tls", "-a", "old")
-        for each in range(port, port + 3):
-            with closing(Client(("127.0.0.1", each), old)) as client:
-                client.call("CONFIG", "SET", "requirepass", "new", *chain(*certificates.options().items()))
-                client.call("CONFIG", "REWRITE")
-        starling("down", "--dir", str(tmp_path))
-        assert not starling("up", *args)
-        with closing(Client(("127.0.0.1", port), Access(("new",), files.context()))) as client:
-            assert client.text("PING") == "PONG"
-    finally:
-        starling("down", "--dir", str(tmp_path))
+    for each in range(port, port + 3):
+        with closing(Client(("127.0.0.1", each), old)) as client:
+            client.call("CONFIG", "SET", "requirepass", "new", *chain(*certificates.options().items()))
+            client.call("CONFIG", "REWRITE")
+    run("down", "--dir", folder)
+    run("up", "--detach", "--dir", folder)
+    assert call(port, "PING", access=Access(("new",), files.context())) == b"PONG"

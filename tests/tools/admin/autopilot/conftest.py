@@ -23,15 +23,19 @@ class Result(NamedTuple):
 @pytest.fixture
 def starling(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[..., Result]:
     """Runs a command line against a simulated cluster, in virtual time. `meanwhile` is called once it has
-    started.
+    started. `code` is the exit code that it must have.
     """
     monkeypatch.setattr(overview, "ThreadPoolExecutor", lambda _: nullcontext(SimpleNamespace(map=map)))
 
-    def run(cluster: SimCluster, line: str, meanwhile: Callable[[], None] = lambda: None) -> Result:
+    def run(
+        cluster: SimCluster, line: str, meanwhile: Callable[[], None] = lambda: None, code: int | None = None
+    ) -> Result:
         codes: list[int] = []
         SimProcess(cluster, "10.0.9.1", lambda _: codes.append(subcommands.run(shlex.split(line))))
         meanwhile()
         cluster.until(lambda: bool(codes), 300_000)
-        return Result(codes[0], *capsys.readouterr())
+        result = Result(codes[0], *capsys.readouterr())
+        assert code in (None, result.code), result
+        return result
 
     return run

@@ -12,8 +12,7 @@ FIRST = f"10.0.0.1:{PORT}"
 
 def test_spares_are_no_cause_for_a_warning(starling) -> None:
     cluster = stable_cluster(4)
-    checked = starling(cluster, f"check {FIRST}")
-    assert checked.code == 0
+    checked = starling(cluster, f"check {FIRST}", code=0)
     assert f"spare   {id_of(spare_of(cluster))}" in checked.out
     assert "[OK] Autopilot: stable." in checked.out
     assert "in 3 primaries; 1 spare" in starling(cluster, f"info {FIRST}").out
@@ -31,19 +30,16 @@ def test_changes_that_the_autopilot_would_undo_need_a_pause(starling) -> None:
         f"del-node {FIRST} {id_of(spare_of(cluster))}": "starling drain",
     }
     for line, text in advice.items():
-        refused = starling(cluster, line)
-        assert refused.code == 1
+        refused = starling(cluster, line, code=1)
         assert text in refused.err
         assert "starling pause" in refused.err
     starling(cluster, f"pause {FIRST}")
-    moved = starling(cluster, reshard)
-    assert moved.code == 0, moved.err
-    assert "may undo" in moved.out
+    assert "may undo" in starling(cluster, reshard, code=0).out
 
 
 def test_a_cluster_that_does_not_balance_itself_may_be_resharded(starling) -> None:
     cluster = stable_cluster(3, cluster_balance="off")
-    assert starling(cluster, f"reshard {FIRST} --to {FIRST} --slots 2 --yes").code == 0
+    starling(cluster, f"reshard {FIRST} --to {FIRST} --slots 2 --yes", code=0)
 
 
 def test_fix_does_not_turn_a_spare_into_a_shard(starling) -> None:
@@ -53,8 +49,7 @@ def test_fix_does_not_turn_a_spare_into_a_shard(starling) -> None:
     slot = str(core_of(coordinator).slot_ranges(id_of(coordinator))[0][0])
     for host in cluster.hosts:
         host.call("CLUSTER", "DELSLOTS", slot)
-    fixed = starling(cluster, f"fix {FIRST}")
-    assert fixed.code == 0, fixed
+    starling(cluster, f"fix {FIRST}", code=0)
     assert (core_of(coordinator).size(), core_of(coordinator).slots_assigned()) == (3, 16384)
 
 

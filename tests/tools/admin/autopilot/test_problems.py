@@ -178,8 +178,7 @@ def test_a_restarted_primary_whose_replica_has_newer_data_but_may_not_fail_over(
     shard.write()
     shard.restart(shard.primary)
     shard.run(3000)
-    checked = starling(shard, f"check {at(shard.primary)}")
-    assert (checked.code, "cannot serve (waiting-for-replica)" in checked.out) == (1, True)
+    assert "cannot serve (waiting-for-replica)" in starling(shard, f"check {at(shard.primary)}", code=1).out
     assert solve(starling, shard, "waiting-for-replica", "newer data") == takeover(shard.replica)
 
 
@@ -199,7 +198,7 @@ def test_founding_names_the_reason_why_the_replicas_are_refused(starling, monkey
     assert (cause in shown, shown.count("no link")) == (True, 3)
     (problem,) = status_of(starling, cluster)["problems"]
     command = problem["remedies"][0]["command"]
-    assert starling(cluster, command.removeprefix("starling ")).code == 0
+    starling(cluster, command.removeprefix("starling "), code=0)
     wait_stable(cluster)
     assert not status_of(starling, cluster)["problems"]
 
@@ -225,7 +224,7 @@ def test_shards_keep_their_numbers_through_failovers(starling):
         return {row[0]: shards[row[1]] for row in rows if "primary" in row}
 
     before = numbers()
-    assert starling(shard, f"failover {at(shard.replica)}").code == 0
+    starling(shard, f"failover {at(shard.replica)}", code=0)
     shard.settle()
     assert (numbers(), len(before)) == (before, 3)
 

@@ -83,8 +83,7 @@ def test_check_only_warns_of_a_replica_that_waits_for_its_sync(starling):
     shard.primary.call("CONFIG", "SET", "repl-diskless-sync-delay", "5")
     needs_full_sync(shard)
     shard.run(1500)
-    done = starling(shard, f"check {at(shard.primary)}")
-    assert (done.code, "is under way" in done.out) == (0, True)
+    assert "is under way" in starling(shard, f"check {at(shard.primary)}", code=0).out
 
 
 @pytest.mark.parametrize("has_script", [False, True])
@@ -96,7 +95,7 @@ def test_a_takeover_by_a_demoted_primary_keeps_what_status_says(starling, has_sc
         shard.send(shard.primary.host, *ENDLESS)
         await_replacement(shard, shard.primary)
     else:
-        assert starling(shard, f"failover {at(shard.replica)}").code == 0
+        starling(shard, f"failover {at(shard.replica)}", code=0)
     shard.primary.call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
     shard.run(1000)
     shard.replica.crash()
@@ -207,15 +206,14 @@ def test_protected_mode_is_lifted_as_advised(starling, kind):
     local[cluster.hosts.index(cluster.primary)].call("CONFIG", "SET", "protected-mode", "yes")
     cluster.replica.call("CLIENT", "KILL", "TYPE", "master")
     cluster.run(1500)
-    checked = starling(cluster, f"check {at(cluster.replica)}")
-    assert (checked.code, "protected mode" in checked.out) == (1, True)
+    assert "protected mode" in starling(cluster, f"check {at(cluster.replica)}", code=1).out
     (problem,) = status_of(starling, cluster, cluster.replica)["problems"]
     command = problem["remedies"][0]["command"]
     assert command.startswith("redis-cli -p PORT ")
     for client in local:
         assert client.call(*command.split()[3:]) == b"OK"
     cluster.settle()
-    assert starling(cluster, f"check {at(cluster.replica)} --password PASSWORD").code == 0
+    starling(cluster, f"check {at(cluster.replica)} --password PASSWORD", code=0)
 
 
 def test_adding_replicas_ends_the_warnings_about_write_acks(starling):

@@ -42,7 +42,7 @@ def test_without_shared_state_replicas_get_the_new_password_too(starling, rotate
     assert "will not inherit" in starling(cluster, rotate).out
     assert accepted(cluster) == {(OLD, NEW)}
     assert {host.node.options.masterauth for host in cluster.hosts} == {NEW}
-    assert starling(cluster, f"{rotate} --retire").code == 0
+    starling(cluster, f"{rotate} --retire", code=0)
     assert accepted(cluster) == {(NEW,)}
     cluster.replica.crash()
     assert "all nodes must be up" in starling(cluster, rotate.replace(OLD, NEW)).err
@@ -81,7 +81,7 @@ def test_blank_nodes_join_and_get_slots_afterwards_and_the_bus_shows_no_secret(s
         assert starling(cluster, line).code == 0, line
     cluster.hosts += [SimHost(cluster, f"10.0.0.{number}", {"requirepass": NEW}) for number in (7, 8)]
     added = [host.node for host in cluster.hosts[-2:]]
-    assert starling(cluster, f"scale {FIRST} -a {NEW} --shards 4 --wait").code == 0
+    starling(cluster, f"scale {FIRST} -a {NEW} --shards 4 --wait", code=0)
     assert all(node.core.me.owned or node.replication.link_up for node in added)
     assert accepted(cluster) == {(NEW,)}
     digest, member_secrets = sha256(NEW.encode()), added[0].server.users.member.request[2].split(b":")
@@ -93,7 +93,7 @@ def test_blank_nodes_join_and_get_slots_afterwards_and_the_bus_shows_no_secret(s
 @pytest.mark.parametrize("own", ["", NEW])
 def test_add_node_gives_a_blank_node_the_shared_password(starling, own):
     cluster = stable_cluster(3)
-    assert starling(cluster, f"acl setuser {FIRST} default >{NEW}").code == 0
+    starling(cluster, f"acl setuser {FIRST} default >{NEW}", code=0)
     cluster.hosts.append(SimHost(cluster, "10.0.0.4", {"cluster_seeds": "", "requirepass": own}))
-    assert starling(cluster, f"add-node 10.0.0.4:{PORT} {FIRST} -a {NEW}").code == 0
+    starling(cluster, f"add-node 10.0.0.4:{PORT} {FIRST} -a {NEW}", code=0)
     assert accepted(cluster) == {(NEW,)}

@@ -27,15 +27,14 @@ def values(cluster, name):
 def test_drift_is_named_everywhere_without_secrets(starling, manual):
     first, odd, _ = manual.hosts
     odd.call("CONFIG", "SET", "replica-priority", "5", "availability-zone", "b")
-    assert starling(manual, f"config diff {FIRST}").code == 0
+    starling(manual, f"config diff {FIRST}", code=0)
     odd.call("CONFIG", "SET", "maxmemory", "1gb", "masterauth", "hunter2")
     odd.call("FUNCTION", "LOAD", LIBRARY)
     for host, password in ((first, ">hunter2"), (odd, ">hunter3")):
         host.call("ACL", "SETUSER", "app", "on", password)
     text = ""
     for subcommand, code in (("check", 0), ("status --check", 0), ("status --json", 0), ("config diff", 1)):
-        result = starling(manual, f"{subcommand} {FIRST}")
-        assert result.code == code
+        result = starling(manual, f"{subcommand} {FIRST}", code=code)
         assert re.findall(r"(\w+) differs", result.out) == ["masterauth", "maxmemory", "app", "greetings"]
         assert f"1073741824 on {at(odd)}; 0 on" in result.out
         text += result.out
@@ -54,7 +53,7 @@ def test_nodes_that_miss_a_change_are_named(starling, manual):
     assert (result.code, "1 node applied the change, and 2 missed it" in result.err) == (1, True)
     assert all(text in result.out for text in (*map(at, manual.hosts[1:]), "will not inherit"))
     assert starling(manual, f"config get {FIRST} slowlog-log-*").out == "slowlog-log-slower-than -1\n"
-    assert starling(manual, f"config diff {FIRST}").code == 1
+    starling(manual, f"config diff {FIRST}", code=1)
 
 
 def test_a_library_that_some_primaries_missed_can_be_sent_again(starling, manual):
@@ -95,7 +94,7 @@ def test_a_self_managing_cluster_shares_the_changes(starling):
     assert "maxmemory-policy allkeys-lru  # shared" in starling(cluster, f"config get {FIRST}").out
     same = starling(cluster, f"config diff {FIRST}")
     assert (same.code, "maxmemory is shared, which overrides a file or flag" in same.out) == (0, True)
-    assert starling(cluster, f"call {FIRST} ACL SETUSER app off").code == 0
+    starling(cluster, f"call {FIRST} ACL SETUSER app off", code=0)
     assert "user app was changed locally" in starling(cluster, f"status {FIRST}").out
     for line in (
         "config unset {} maxmemory",
@@ -103,7 +102,7 @@ def test_a_self_managing_cluster_shares_the_changes(starling):
         "function delete {} greetings",
         "config diff {}",
     ):
-        assert starling(cluster, line.format(FIRST)).code == 0
+        starling(cluster, line.format(FIRST), code=0)
     assert values(cluster, "maxmemory") == {b"%d" % 2**30}
 
 
@@ -111,7 +110,7 @@ def test_without_a_majority_nothing_goes_node_by_node(starling):
     cluster = stable_cluster(3)
     for host in cluster.hosts[1:]:
         host.crash()
-    assert starling(cluster, f"config set {FIRST} timeout 500").code == 1
+    starling(cluster, f"config set {FIRST} timeout 500", code=1)
     assert values(cluster, "timeout") == {b"0"}
 
 

@@ -22,18 +22,16 @@ def at(host: SimHost) -> str:
 
 def test_status_explains_a_wait_before_founding_and_can_wait_for_it(starling) -> None:
     cluster = blank_nodes(4, replicas=1, availability_zone="eu-1a")
-    timed_out = starling(cluster, f"status {FIRST} --wait --timeout 5")
-    assert timed_out.code == 1
+    timed_out = starling(cluster, f"status {FIRST} --wait --timeout 5", code=1)
     assert "timed out after 5 s" in timed_out.err
     assert "needs 2 more nodes" in timed_out.err
-    early = starling(cluster, f"status {FIRST}")
-    assert early.code == 0
+    early = starling(cluster, f"status {FIRST}", code=0)
     assert all(
         text in early.out for text in ("founding", "needs 2 more nodes", "3 shards with 1 replica", FIRST)
     )
     for _ in range(3):
         cluster.add_host()
-    assert starling(cluster, f"status {FIRST} --wait").code == 0
+    starling(cluster, f"status {FIRST} --wait", code=0)
     cluster.until(lambda: all(len(core_of(host).peers) == 7 for host in cluster.hosts), 20_000)
     done = starling(cluster, f"status {at(spare_of(cluster))} --wait")
     assert "3 shards, 3 replicas, 1 spare (7 nodes)" in done.out
@@ -46,17 +44,14 @@ def test_status_of_an_unmanaged_cluster_lists_its_zones(starling) -> None:
     shown = starling(cluster, f"status {FIRST}")
     assert (shown.code, shown.out.count("eu-1a")) == (0, 3)
     for line in (f"status {FIRST} --wait", f"scale {FIRST} --shards 4 --timeout 1000", f"pause {FIRST}"):
-        refused = starling(cluster, line)
-        assert refused.code == 1
-        assert "set cluster-shards" in refused.err
+        assert "set cluster-shards" in starling(cluster, line, code=1).err
 
 
 def test_without_a_majority_status_works_and_a_change_times_out(starling) -> None:
     cluster = stable_cluster(3)
     for host in cluster.hosts[1:]:
         host.crash()
-    refused = starling(cluster, f"scale {FIRST} --shards 4 --timeout 20")
-    assert refused.code == 1
+    refused = starling(cluster, f"scale {FIRST} --shards 4 --timeout 20", code=1)
     assert "waiting for the change to be agreed" in refused.err
     shown = starling(cluster, f"status {FIRST}")
     assert all(text in shown.out for text in ("no coordinator", "cluster_state:fail", "PFAIL"))
@@ -70,8 +65,7 @@ def test_scale_waits_through_the_death_of_the_coordinator_that_it_talks_to(starl
         cluster.until(lambda: core_of(coordinator).autopilot.state == "working", 20_000)
         coordinator.crash()
 
-    done = starling(cluster, f"scale {at(coordinator)} --shards 4 --wait --json", kill)
-    assert done.code == 0, done.err
+    done = starling(cluster, f"scale {at(coordinator)} --shards 4 --wait --json", kill, code=0)
     status = json.loads(done.out)
     assert (status["state"], status["shards"]) == ("stable", 4)
     assert status["shape"] == {"shards": 4, "replicas": 1, "nodes": 0}
@@ -85,32 +79,31 @@ def test_wait_drained_returns_when_the_high_ordinals_are_empty(starling) -> None
     cluster.until(
         lambda: all(each.ordinal >= 0 for each in core_of(coordinator_of(cluster)).autopilot.members()), 5000
     )
-    assert starling(cluster, f"scale {FIRST} --shards 3 --nodes 3 --wait-drained").code == 0
+    starling(cluster, f"scale {FIRST} --shards 3 --nodes 3 --wait-drained", code=0)
     assert not core_of(cluster.hosts[3]).me.owned
     assert "--nodes 0 lifts it" in starling(cluster, f"scale {FIRST} --shards 4").err
     assert "stays drained" in starling(cluster, f"drain {FIRST} 10.0.0.4 --undo").err
-    assert starling(cluster, f"scale {FIRST} --shards 6 --nodes 6 --wait-drained --timeout 10").code == 0
+    starling(cluster, f"scale {FIRST} --shards 6 --nodes 6 --wait-drained --timeout 10", code=0)
 
 
 def test_drain_waits_until_the_node_is_empty_and_can_be_undone(starling) -> None:
     cluster = stable_cluster(4)
     leaving = coordinator_of(cluster)
     for _ in range(2):
-        done = starling(cluster, f"drain {at(leaving)} {id_of(leaving)[:6]}")
-        assert done.code == 0, done.err
+        starling(cluster, f"drain {at(leaving)} {id_of(leaving)[:6]}", code=0)
         assert not core_of(leaving).me.owned
     assert "1 drained" in starling(cluster, f"status {FIRST} --wait").out
-    assert starling(cluster, f"drain {FIRST} {at(leaving)} --undo").code == 0
+    starling(cluster, f"drain {FIRST} {at(leaving)} --undo", code=0)
     assert "1 spare" in starling(cluster, f"status {FIRST} --wait").out
     assert "matches no node" in starling(cluster, f"drain {FIRST} 10.0.0.9:{PORT}").err
 
 
 def test_a_paused_cluster_accepts_a_shape_but_waits_for_resume(starling) -> None:
     cluster = stable_cluster(4)
-    assert starling(cluster, f"pause {FIRST}").code == 0
+    starling(cluster, f"pause {FIRST}", code=0)
     assert "paused" in starling(cluster, f"scale {FIRST} --shards 4").out
     assert "starling resume" in starling(cluster, f"status {FIRST} --wait --timeout 3").err
-    assert starling(cluster, f"resume {FIRST}").code == 0
+    starling(cluster, f"resume {FIRST}", code=0)
     assert "4 shards, 0 replicas, 0 spares" in starling(cluster, f"status {FIRST} --wait").out
 
 
@@ -118,9 +111,7 @@ def test_a_refusal_ends_the_command_at_once(starling) -> None:
     cluster = stable_cluster(3)
     assert "needs 2 more nodes" in starling(cluster, f"scale {FIRST} --shards 5").out
     for options, reason in (("--shards 2", "no majority"), ("--shards 5 --nodes 4", "5 nodes")):
-        refused = starling(cluster, f"scale {FIRST} {options} --wait --timeout 1000")
-        assert refused.code == 1
-        assert reason in refused.err
+        assert reason in starling(cluster, f"scale {FIRST} {options} --wait --timeout 1000", code=1).err
 
 
 def test_a_wrong_address_fails_at_once_unless_there_is_a_timeout(starling) -> None:
@@ -155,8 +146,9 @@ def test_ctrl_c_says_that_the_cluster_carries_on(monkeypatch, capsys) -> None:
 
 
 def test_a_change_says_why_the_cluster_has_no_shape_yet(starling) -> None:
-    refused = starling(blank_nodes(3, cluster_write_acks="1"), f"scale {FIRST} --replicas 1 --timeout 15")
-    assert refused.code == 1
+    refused = starling(
+        blank_nodes(3, cluster_write_acks="1"), f"scale {FIRST} --replicas 1 --timeout 15", code=1
+    )
     assert "no shape yet" in refused.err
     assert "cluster-write-acks is 1" in refused.err
 

@@ -14,15 +14,13 @@ def test_status_scale_drain_and_check(starling):
     shown = starling(cluster, f"status {FIRST}").out
     assert "unsharded, 1 primary with 2 replicas (3 nodes)" in shown
     assert f"Voters:      {', '.join(map(at, cluster.hosts[:3]))} (3 reachable, 2 needed)" in shown
-    refused = starling(cluster, f"scale {FIRST} --shards 3")
-    assert (refused.code, "exactly one shard" in refused.err) == (1, True)
+    assert "exactly one shard" in starling(cluster, f"scale {FIRST} --shards 3", code=1).err
     for replicas in (4, 2):
-        assert starling(cluster, f"scale {FIRST} --replicas {replicas} --wait").code == 0
+        starling(cluster, f"scale {FIRST} --replicas {replicas} --wait", code=0)
         assert len(status_of(starling, cluster)["voters"]) == replicas + 1
-    assert starling(cluster, f"drain {FIRST} {at(cluster.primary)}").code == 0
+    starling(cluster, f"drain {FIRST} {at(cluster.primary)}", code=0)
     assert cluster.primary not in cluster.voters()
-    checked = starling(cluster, f"check {FIRST}")
-    assert (checked.code, "[OK] Unsharded: 3 of 3 voters are reachable." in checked.out) == (0, True)
+    assert "[OK] Unsharded: 3 of 3 voters are reachable." in starling(cluster, f"check {FIRST}", code=0).out
 
 
 def test_status_needs_an_operator_only_when_most_voters_are_down(starling):

@@ -29,11 +29,10 @@ def peer(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.e2e
-def test_selected_rows_of_each_kind_are_measured(capsys: pytest.CaptureFixture[str]) -> None:
+def test_selected_rows_of_each_kind_are_measured(starling) -> None:
     rows = "getd*l:large,strlen:large,memory:hash-100:ttl,large:sort:cpu,flat:zset:*:read"
     rows += ",growth:zcount,empty:cluster:memory,aged:shrink:set:resident,wait:bgsave:p99"
-    assert main(["bench", "--json", "--quick", "--keys", "10000", "--rows", rows]) == 0
-    found = json.loads(capsys.readouterr().out)
+    found = json.loads(starling("bench", "--json", "--quick", "--keys", "10000", "--rows", rows).out)
     assert found["machine"].endswith("Redis 8.0.0")
     assert {each["failure"] for each in found["sections"].values()} == {""}
     measured = {row["id"]: row for section in found["sections"].values() for row in section["rows"]}
@@ -64,9 +63,8 @@ def test_selected_rows_of_each_kind_are_measured(capsys: pytest.CaptureFixture[s
     ],
 )
 @pytest.mark.slow
-def test_bad_arguments_are_explained(args: str, message: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["bench", *shlex.split(args)]) == 2
-    assert message in " ".join(capsys.readouterr().err.replace("│", " ").split())
+def test_bad_arguments_are_explained(args: str, message: str, starling) -> None:
+    assert message in " ".join(starling("bench", *shlex.split(args), code=2).err.replace("│", " ").split())
 
 
 def one_row(plan: Plan) -> Generator[Row, None, None]:

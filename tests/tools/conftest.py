@@ -1,0 +1,33 @@
+"""Fixtures for the tests of all tools."""
+
+import pytest
+
+from starling.tools.cli import main
+from tests.tools.admin.fake_cluster import three_primaries
+
+
+class Output(str):
+    """All that a subcommand has printed. `out` and `err` have the two streams apart."""
+
+    out: str
+    err: str
+
+
+@pytest.fixture
+def starling(capsys):
+    """Returns a function that runs a subcommand, checks its exit code, and returns its Output."""
+
+    def run(*args, code=0):
+        ended = main([str(arg) for arg in args])
+        streams = capsys.readouterr()
+        output = Output("".join(streams))
+        output.out, output.err = streams
+        assert ended == code, output
+        return output
+
+    return run
+
+
+@pytest.fixture
+def fake():
+    return three_primaries()
