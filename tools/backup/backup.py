@@ -15,7 +15,6 @@ from hashlib import sha256
 from pathlib import Path
 from threading import Event
 
-from rich.console import Console
 from rich.filesize import decimal
 
 from starling.protocol.keyslot import key_slot
@@ -35,6 +34,7 @@ from starling.tools.backup.pause import PAUSE_LEASE_S, PAUSE_LEASE_S_MAX, Pause,
 from starling.tools.backup.progress import Findings, Stage
 from starling.tools.backup.rdb_file import RdbFile, UnreadableFileError
 from starling.tools.backup.shard_copy import ShardCopy
+from starling.tools.output import out, say
 
 _POLL_S = 0.02
 _RETRY_PAUSE_S = 0.5
@@ -52,10 +52,9 @@ class BackupOptions:
 class Backup:
     """One run of `starling backup`."""
 
-    def __init__(self, nodes: Nodes, options: BackupOptions, console: Console) -> None:
+    def __init__(self, nodes: Nodes, options: BackupOptions) -> None:
         self._nodes = nodes
         self._options = options
-        self._console = console
         self._avoided: dict[Address, str] = {}
         self._pause_lease_s = PAUSE_LEASE_S
         self._created = ""
@@ -78,9 +77,6 @@ class Backup:
         self._report(path, manifest, copies)
         return manifest
 
-    def _say(self, line: str) -> None:
-        self._console.print(line, markup=False)
-
     def _copy_with_retries(self, folder: BackupFolder) -> list[ShardCopy]:
         deadline_s, reported = None, ""
         while True:
@@ -99,7 +95,7 @@ class Backup:
                     self._pause_lease_s = min(2 * self._pause_lease_s, PAUSE_LEASE_S_MAX)
                 if str(error) != reported:
                     reported = str(error)
-                    self._say(f"retrying: {error}")
+                    say(f"retrying: {error}")
                 time.sleep(_RETRY_PAUSE_S)
 
     def _stable_layout(self) -> Layout:
@@ -120,7 +116,7 @@ class Backup:
 
     def _copy(self, folder: BackupFolder) -> list[ShardCopy]:
         layout, cancel = self._stable_layout(), Event()
-        self._shared = shared_state.fetch(self._nodes, layout, self._say)
+        self._shared = shared_state.fetch(self._nodes, layout, say)
         copies = [
             ShardCopy(shard, shard_file_name(index), self._nodes.access, self._avoided, cancel)
             for index, shard in enumerate(layout.serving)
@@ -129,7 +125,7 @@ class Backup:
         pause = (
             Pause(len(copies), self._pause_lease_s) if self._options.consistent and len(copies) > 1 else None
         )
-        with Stage(self._console, "downloading") as stage, ThreadPoolExecutor(len(copies)) as pool:
+        with Stage(out, "downloading") as stage, ThreadPoolExecutor(len(copies)) as pool:
             stage.done_bytes = lambda: sum(copy.received_bytes for copy in copies)
             try:
                 running = [pool.submit(copy.run, folder, pause) for copy in copies]
@@ -143,13 +139,13 @@ class Backup:
             finally:
                 cancel.set()
         if layout.uncovered:
-            self._say(f"warning: the backup is partial: {layout.describe_uncovered()}")
+            say(f"warning: the backup is partial: {layout.describe_uncovered()}")
         return copies
 
     def _describe(self, folder: BackupFolder, copies: list[ShardCopy]) -> list[ShardEntry]:
         """Reads the files back, to check them and to count their keys."""
         entries, done_bytes = [], 0
-        with Stage(self._console, "checking", sum(copy.received_bytes for copy in copies)) as stage:
+        with Stage(out, "checking", sum(copy.received_bytes for copy in copies)) as stage:
             for copy in copies:
                 assert copy.position is not None
                 file, shard = RdbFile(folder.partial(copy.file)), copy.shard
@@ -188,12 +184,12 @@ class Backup:
                 stage.keys += 1
         except UnreadableFileError as error:
             # The checksum is right, so the file is still a good backup for the server that wrote it.
-            self._say(f"warning: `starling restore` cannot load {copy.file}: {error.reason}")
+            say(f"warning: `starling restore` cannot load {copy.file}: {error.reason}")
             return None
         if unsupported.count:
-            self._say(f"warning: {copy.file} has keys that `starling restore` cannot load: {unsupported}")
+            say(f"warning: {copy.file} has keys that `starling restore` cannot load: {unsupported}")
         if strays:
-            self._say(
+            say(
                 f"warning: {show(copy.source)} holds {counted(strays, 'key')} in slots that its shard does "
                 "not own; clients cannot see such keys, and a restore skips them"
             )
@@ -201,17 +197,17 @@ class Backup:
 
     def _report(self, path: Path, manifest: Manifest, copies: list[ShardCopy]) -> None:
         for reason in self._avoided.values():
-            self._say(f"warning: a replica was not used: {reason}")
+            say(f"warning: a replica was not used: {reason}")
         for entry in manifest.shards:
             keys = "" if entry.keys is None else f"{counted(entry.keys, 'key')}, "
-            self._say(f"{entry.file}: {keys}{decimal(entry.bytes)}, from {entry.source_role} {entry.source}")
+            say(f"{entry.file}: {keys}{decimal(entry.bytes)}, from {entry.source_role} {entry.source}")
         if self._shared:
-            self._say(f"{SHARED_NAME}: {count_entries(self._shared)}")
+            say(f"{SHARED_NAME}: {count_entries(self._shared)}")
         if paused_s := max(copy.paused_s for copy in copies):
-            self._say(f"Writes were paused for about {paused_s:.2f} s.")
+            say(f"Writes were paused for about {paused_s:.2f} s.")
         counts = [entry.keys for entry in manifest.shards]
         keys = "" if None in counts else f"{counted(sum(filter(None, counts)), 'key')} of "
-        self._say(f"Backed up {keys}{counted(len(copies), 'shard')} to {path}.")
+        say(f"Backed up {keys}{counted(len(copies), 'shard')} to {path}.")
 
 
 def _poll(running: list[Future[None]]) -> bool:

@@ -13,8 +13,6 @@ from functools import partial
 from itertools import islice
 from typing import TypeVar
 
-from rich.console import Console
-
 from starling.protocol.rdb.errors import quote_key
 from starling.tools.admin.client import AdminError, show
 from starling.tools.admin.common.slots import show_ranges
@@ -35,6 +33,7 @@ from starling.tools.backup.progress import Stage
 from starling.tools.backup.router import Router
 from starling.tools.backup.survey import Survey
 from starling.tools.backup.target import Target
+from starling.tools.output import out, say
 
 _T = TypeVar("_T")
 _ATTEMPTS = 4
@@ -54,12 +53,11 @@ class RestoreOptions:
 class Restore:
     """One run of `starling restore`. `has_written` tells whether the target may have been changed."""
 
-    def __init__(self, nodes: Nodes, inputs: Inputs, options: RestoreOptions, console: Console) -> None:
+    def __init__(self, nodes: Nodes, inputs: Inputs, options: RestoreOptions) -> None:
         self.has_written = False
         self._nodes = nodes
         self._inputs = inputs
         self._options = options
-        self._console = console
         self._target = self._patiently(partial(Target, nodes))
         self._survey = Survey(inputs, self._target)
 
@@ -71,17 +69,17 @@ class Restore:
                 self._survey.run(stage)
             self._check_files()
             self._patiently(self._check_target)
-            with closing(self._patiently(partial(Router, self._nodes, self._say))) as router:
+            with closing(self._patiently(partial(Router, self._nodes, say))) as router:
                 passes = Passes(self._inputs, self._survey, self._target, router)
                 router.require_writable(self._survey.slot_keys)
                 confirm(self._question(passes))
                 self.has_written = True
                 keys = self._write_and_verify(passes)
-        self._say(f"Restored and verified {self._describe(keys)}.")
+        say(f"Restored and verified {self._describe(keys)}.")
         if shared:  # It comes last, because it may change the password of the connections above.
             primary, access = self._patiently(self._target.primaries)[0].address, self._nodes.access
-            with closing(Changes(primary, access, self._say)) as changes:
-                copy_entries(changes, shared, access, self._say)
+            with closing(Changes(primary, access, say)) as changes:
+                copy_entries(changes, shared, access, say)
 
     def _shared_state(self) -> Entries:
         """Returns the users and settings to restore, and announces them."""
@@ -89,21 +87,18 @@ class Restore:
         files = [(folder, each.shared_sha256) for folder, each in manifests if each.shared_sha256]
         if not self._options.with_settings:
             if files:
-                self._say("The backup also has users or settings; pass --with-settings to restore them.")
+                say("The backup also has users or settings; pass --with-settings to restore them.")
             return {}
         entries = {key: value for each in files for key, value in shared_state.load(*each).items()}
         names = [title(*key) + (" (deleted)" if value is None else "") for key, value in entries.items()]
         if names:
-            self._say(f"After the keys, these will be restored: {first_few(names, _NAMES_SHOWN)}.")
+            say(f"After the keys, these will be restored: {first_few(names, _NAMES_SHOWN)}.")
         else:
-            self._say("warning: the files have no users or settings")
+            say("warning: the files have no users or settings")
         return entries
 
-    def _say(self, line: str) -> None:
-        self._console.print(line, markup=False)
-
     def _stage(self, name: str) -> Stage:
-        stage = Stage(self._console, name, self._inputs.total_bytes)
+        stage = Stage(out, name, self._inputs.total_bytes)
         stage.done_bytes = lambda: self._inputs.done_bytes
         return stage
 
@@ -125,7 +120,7 @@ class Restore:
                 return str(error)
             return ""
 
-        wait_until("the target", attempt, retry.RETRY_S, self._say)
+        wait_until("the target", attempt, retry.RETRY_S, say)
         return results[0]
 
     def _check_files(self) -> None:
@@ -134,7 +129,7 @@ class Restore:
             what = f"{counted(survey.unsupported.count, 'key')} of unsupported types: {survey.unsupported}"
             if not options.skip_unsupported:
                 raise AdminError(f"the files have {what}. Pass --skip-unsupported to restore the rest")
-            self._say(f"warning: skipping {what}")
+            say(f"warning: skipping {what}")
         if survey.unfit.count:
             raise AdminError(f"the target cannot hold {counted(survey.unfit.count, 'key')}: {survey.unfit}")
         if survey.superseded and not options.replace:
@@ -149,14 +144,14 @@ class Restore:
                 "Pass --replace to let the last file win"
             )
         if modules := sorted({name for file in self._inputs.files for name in file.rdb.skipped_modules}):
-            self._say(f"warning: skipping module data that belongs to no key: {', '.join(modules)}")
+            say(f"warning: skipping module data that belongs to no key: {', '.join(modules)}")
         for file in self._inputs.files:
             if file.lacks_aof_increments:
-                self._say(f"warning: {file.rdb.path} lacks the later writes of its AOF. {AOF_ADVICE}")
+                say(f"warning: {file.rdb.path} lacks the later writes of its AOF. {AOF_ADVICE}")
         for folder, manifest in self._inputs.manifests.items():
             files = (file for file in self._inputs.files if file.entry in manifest.shards)
             if absent := ALL_SLOTS.difference(*(file.slots for file in files)):
-                self._say(f"warning: {folder} is a partial backup without the slots {show_ranges(absent)}")
+                say(f"warning: {folder} is a partial backup without the slots {show_ranges(absent)}")
 
     def _first_duplicate(self) -> str:
         _, key = next(islice(self._inputs.all_keys(), next(self._survey.skipped()) - 1, None))
@@ -194,7 +189,7 @@ class Restore:
         """Looks for keys that would be overwritten, and returns the question to ask before writing."""
         survey, held = self._survey, self._patiently(self._target.count_keys)
         if survey.expired:
-            self._say(f"Skipping {counted(survey.expired, 'expired key')}.")
+            say(f"Skipping {counted(survey.expired, 'expired key')}.")
         if held and not self._options.replace:
             with self._stage("checking the target") as stage:
                 found = passes.compare(stage)
@@ -205,7 +200,7 @@ class Restore:
                     f"{different}. Pass --replace to overwrite existing keys"
                 )
             if equal:
-                self._say(f"The target already has {counted(equal, 'key')} of the files.")
+                say(f"The target already has {counted(equal, 'key')} of the files.")
         what = self._describe(sum(survey.keys.values()) - survey.superseded)
         effect = ", overwriting keys of the same name" if held and self._options.replace else ""
         return f"Restore {what} into {show(self._nodes.entry)}, which has {counted(held, 'key')}{effect}?"
@@ -214,11 +209,11 @@ class Restore:
         """Has a cluster save now. Its next save point may come after the user has deleted the files."""
         for primary in self._target.primaries() if self._nodes.is_cluster else ():
             try:
-                await_save(primary, self._say, all_writes=True)
+                await_save(primary, say, all_writes=True)
             except AdminError as error:
                 if retry.is_transient(error):
                     raise
-                self._say(f"warning: the keys may not be on the target's disks yet: {error}")
+                say(f"warning: the keys may not be on the target's disks yet: {error}")
 
     def _write_and_verify(self, passes: Passes) -> int:
         """Returns the number of verified keys. A failover can lose writes that were not replicated yet, even
@@ -247,5 +242,5 @@ class Restore:
                 has_evicted = self._patiently(target.count_evictions) > evictions
                 cause = "The target is evicting keys; raise its maxmemory" if has_evicted else _OTHER_WRITERS
                 raise AdminError(f"verification found {' and '.join(wrong)}. {cause}")
-            self._say("A primary failed over or restarted and may have lost writes. Restoring again.")
+            say("A primary failed over or restarted and may have lost writes. Restoring again.")
         raise AdminError("the target's primaries keep changing")

@@ -8,20 +8,20 @@ from __future__ import annotations
 import gc
 import signal
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager
 from functools import partial
 from pathlib import Path
-from threading import current_thread, main_thread
 from typing import Annotated
 
 import typer
 
 from starling.tools.admin.access import other_server, with_access
 from starling.tools.admin.client import Access, AdminError, ServerError, parse_address
+from starling.tools.admin.common.interrupts import handled
 from starling.tools.admin.nodes.preflight import DeniedError, with_directive
 from starling.tools.admin.subcommands import Yes, confirm
 from starling.tools.backup.layout import Nodes
-from starling.tools.output import out, print_error, say
+from starling.tools.output import print_error, say
 
 app = typer.Typer()
 
@@ -66,7 +66,7 @@ def backup(
 
     try:
         with _sigterm_as_interrupt(), closing(Nodes(parse_address(where), access, say)) as nodes:
-            Backup(nodes, BackupOptions(consistent, allow_partial, timeout), out).run(folder)
+            Backup(nodes, BackupOptions(consistent, allow_partial, timeout)).run(folder)
     except ServerError as error:
         advice = f". Without PSYNC, {EXPORT_ADVICE}" if "'psync'" in error.reply.lower() else ""
         raise AdminError(_explain(error, BACKUP_RULES) + advice) from error
@@ -110,7 +110,7 @@ def restore(
     address, inputs, run = parse_address(where), Inputs(paths, database), None
     try:
         with _sigterm_as_interrupt(), _rare_collections(), closing(Nodes(address, access, say)) as nodes:
-            run = Restore(nodes, inputs, RestoreOptions(replace, skip_unsupported, with_settings), out)
+            run = Restore(nodes, inputs, RestoreOptions(replace, skip_unsupported, with_settings))
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)
@@ -173,7 +173,7 @@ def import_(
             closing(source),
             closing(Nodes(parse_address(where), access, say)) as nodes,
         ):
-            run = Import(source, nodes, upstream, out, with_settings=with_settings)
+            run = Import(source, nodes, upstream, with_settings=with_settings)
             run.run(partial(confirm, yes=yes))
     except (AdminError, OSError, KeyboardInterrupt) as error:
         is_interrupt = isinstance(error, KeyboardInterrupt)
@@ -194,17 +194,9 @@ def _explain(error: BaseException, acl_rules: str) -> str:
     return str(error).rstrip(".") + (f". {advice}" if advice else "")
 
 
-@contextmanager
-def _sigterm_as_interrupt() -> Iterator[None]:
+def _sigterm_as_interrupt() -> AbstractContextManager[None]:
     """Makes SIGTERM clean up and report like Ctrl-C."""
-    if current_thread() is not main_thread():
-        yield
-        return
-    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGTERM, previous)
+    return handled([signal.SIGTERM], lambda number: signal.default_int_handler(number, None), force=True)
 
 
 @contextmanager

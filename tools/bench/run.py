@@ -5,12 +5,9 @@ from __future__ import annotations
 import os
 import platform
 import re
-import signal
 import subprocess
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager
-from types import FrameType
-from typing import NoReturn
+from collections.abc import Callable, Sequence
+from contextlib import closing
 
 from starling.cluster.node.os.system import processor_name
 from starling.hot_path import FORM, IS_COMPILED
@@ -19,7 +16,6 @@ from starling.tools.bench.sections import Section
 from starling.tools.bench.servers import Program
 
 BUILD = f"Starling's {'compiled' if IS_COMPILED else 'pure-Python'} build"
-_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def run(section: Section, plan: Plan, report: Callable[[Row], None]) -> str:
@@ -43,26 +39,6 @@ def run(section: Section, plan: Plan, report: Callable[[Row], None]) -> str:
 def _is_interrupt(error: BaseException | None) -> bool:
     """Whether the exception is a KeyboardInterrupt, or was raised while cleaning up after one."""
     return error is not None and (isinstance(error, KeyboardInterrupt) or _is_interrupt(error.__context__))
-
-
-@contextmanager
-def single_interrupt() -> Iterator[None]:
-    """Turns the first SIGINT, SIGTERM or SIGHUP into KeyboardInterrupt and ignores later ones.
-
-    A second signal would interrupt the cleanup that stops the servers.
-    """
-
-    def end(number: int, frame: FrameType | None) -> NoReturn:  # noqa: ARG001 - a signal handler
-        for each in _SIGNALS:
-            signal.signal(each, signal.SIG_IGN)
-        raise KeyboardInterrupt
-
-    before = [signal.signal(each, end) for each in _SIGNALS]
-    try:
-        yield
-    finally:
-        for each, handler in zip(_SIGNALS, before, strict=True):
-            signal.signal(each, handler)
 
 
 def machine(peers: Sequence[Program], *, for_json: bool = False) -> str:

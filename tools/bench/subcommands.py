@@ -18,7 +18,7 @@ from starling.tools.bench import page, table
 from starling.tools.bench.json_output import row_json
 from starling.tools.bench.records import BENCHMARK, Record, record
 from starling.tools.bench.results import Plan, Row
-from starling.tools.bench.run import machine, run, single_interrupt
+from starling.tools.bench.run import machine, run
 from starling.tools.bench.sections import SECTIONS, Section
 from starling.tools.bench.servers import PURE_PYTHON, STARLING, Program, redis_server
 from starling.tools.bench.workloads.peers import newest_peers
@@ -26,6 +26,7 @@ from starling.tools.bench.workloads.run import default_plan, run_workloads, sect
 from starling.tools.bench.workloads.sections import OPTIONAL, WORKLOADS
 from starling.tools.drawing import require_matplotlib
 from starling.tools.output import say
+from starling.tools.up.signals import interrupted_once
 
 app = typer.Typer()
 
@@ -203,7 +204,7 @@ def _run_sections(
     peers = [each.name for each in plan.peers]
     report(table.line(table.columns(peers, has_pure_python=PURE_PYTHON in plan.programs)))
     readings = {}
-    with single_interrupt():
+    with interrupted_once(force=True):
         for name in names:
             deadline_s = time.monotonic() + SECTIONS[name].limit_s * share
             readings[name], records = _measure(SECTIONS[name], replace(plan, deadline_s=deadline_s), report)

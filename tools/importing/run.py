@@ -19,8 +19,6 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 
-from rich.console import Console
-
 from starling.tools.admin.client import Address, AdminError, config, info, key_count, numeric, show
 from starling.tools.admin.common.refusals import hidden_cluster, sentinel_port
 from starling.tools.admin.common.units import counted
@@ -42,6 +40,7 @@ from starling.tools.importing.sentinels import QUORUM_RAISE
 from starling.tools.importing.settings import SettingsCopy
 from starling.tools.importing.source import Source
 from starling.tools.importing.writer import FrozenTarget, Writer
+from starling.tools.output import out, say
 
 PAUSE_MS = 3000
 """The longest pause of the source's writes, which they wait out if the tool is killed."""
@@ -59,15 +58,13 @@ class Import:
         source: Source,
         nodes: Nodes,
         upstream: Address | None,
-        console: Console,
         *,
         with_settings: bool = False,
     ) -> None:
         self._source = source
         self._nodes = nodes
         self._upstream = upstream
-        self._console = console
-        self._settings = SettingsCopy(source, nodes.access, self._say, is_wanted=with_settings)
+        self._settings = SettingsCopy(source, nodes.access, say, is_wanted=with_settings)
         self._has_begun = self._has_ended = self._is_undone = False
 
     def outcome(self) -> str:
@@ -97,27 +94,24 @@ class Import:
                 except AdminError as error:
                     if not attempts_left or not retry.is_transient(error):
                         raise
-                    self._say(f"Trying again, because the target has failed: {error}")
+                    say(f"Trying again, because the target has failed: {error}")
         finally:
             with suppress(AdminError):  # Another run may have switched meanwhile.
                 self._source.is_fenced = self._replicates_target(self._source.info("replication"))
             if not self._source.is_fenced:
-                self._source.sentinels.rearm(self._say)
+                self._source.sentinels.rearm(say)
         self._has_ended = True
         primary = self._nodes.client(self._shard().primary)
         if self._settings.pending:
             self._settings.finish(primary.address)
-        self._say("The target accepts writes, and the source refuses them. Point the clients at the target.")
+        say("The target accepts writes, and the source refuses them. Point the clients at the target.")
         if count := len(self._source.sentinels.found):
-            self._say(f"The quorum of {counted(count, 'Sentinel')} stays raised by {QUORUM_RAISE}.")
+            say(f"The quorum of {counted(count, 'Sentinel')} stays raised by {QUORUM_RAISE}.")
         try:
-            await_save(primary, self._say)
+            await_save(primary, say)
         except AdminError as error:
-            self._say(f"warning: the keys may not be on the target's disks yet: {error}")
+            say(f"warning: the keys may not be on the target's disks yet: {error}")
         self._await_way_back()
-
-    def _say(self, line: str) -> None:
-        self._console.print(line, markup=False)
 
     def _shard(self) -> Shard:
         """Waits until the target has a primary."""
@@ -133,7 +127,7 @@ class Import:
             found[:] = layout.serving
             return "" if len(found) == 1 else layout.describe_uncovered()
 
-        wait_until("the target", missing, retry.RETRY_S, self._say)
+        wait_until("the target", missing, retry.RETRY_S, say)
         return found[0]
 
     def _check(self, confirm: Callable[[str], None]) -> None:
@@ -169,9 +163,9 @@ class Import:
         with source.blamed():
             source.sentinels.discover(source.client)
         if not old.get("config_file"):
-            self._say("warning: the source has no config file, so it will accept writes again if it restarts")
+            say("warning: the source has no config file, so it will accept writes again if it restarts")
         if source.pause_denial is not None:
-            self._say(f"warning: writes will fail during the switch, as the source {source.pause_denial}")
+            say(f"warning: writes will fail during the switch, as the source {source.pause_denial}")
         self._settings.compare(primary)
         unfinished = f", discarding the {counted(key_count(new), 'key')} of an unfinished import,"
         confirm(
@@ -192,12 +186,12 @@ class Import:
         if source.is_fenced:
             with self._writer() as writer:
                 if info(writer.client, "cluster").get("import_stage") != "copying":
-                    source.save_role(self._say)
+                    source.save_role(say)
                     self._end(writer)
                     return
                 self._start(writer)
         with closing(Feed(SnapshotConnection(source.client.address, source.access))) as feed:
-            with Stage(self._console, "receiving the snapshot") as stage, source.blamed():
+            with Stage(out, "receiving the snapshot") as stage, source.blamed():
                 inputs = Inputs([feed.receive_snapshot(stage)], None)
             self._shard()
             target = FrozenTarget(self._nodes)
@@ -228,7 +222,7 @@ class Import:
         is_first = "import_stage" not in info(writer.client, "cluster")
         self._start(writer)
         try:
-            await_save(writer.client, self._say)
+            await_save(writer.client, say)
             yield
         except BaseException as error:
             if is_first and not (isinstance(error, AdminError) and retry.is_transient(error)):
@@ -243,10 +237,10 @@ class Import:
         writer.step("START")
         self._has_begun = True
         if self._source.is_fenced:
-            self._source.unfence(self._say)
+            self._source.unfence(say)
 
     def _pass(self, name: str, inputs: Inputs) -> Stage:
-        stage = Stage(self._console, name, inputs.total_bytes)
+        stage = Stage(out, name, inputs.total_bytes)
         stage.done_bytes = lambda: inputs.done_bytes
         return stage
 
@@ -281,7 +275,7 @@ class Import:
     def _catch_up(self, feed: Feed, writer: Writer) -> None:
         """Applies the stream until the target and its replicas are only a moment behind the source."""
         best_s, rounds, first = float("inf"), 0, feed.offset
-        with Stage(self._console, "catching up") as stage:
+        with Stage(out, "catching up") as stage:
             stage.done_bytes = lambda: feed.offset - first
             while (took_s := self._drain(feed, writer)) > _CAUGHT_UP_S:
                 best_s, rounds = (took_s, 0) if took_s < best_s else (best_s, rounds + 1)
@@ -309,7 +303,7 @@ class Import:
                 libraries = functions.installed(source.client)
             source.fence(self._upstream or writer.client.address, self._nodes.access)
             with source.blamed():
-                source.save_role(self._say)
+                source.save_role(say)
             self._drain(feed, writer)
             keys = self._verify_totals(writer, evictions)
             if libraries != functions.installed(writer.client):
@@ -323,7 +317,7 @@ class Import:
             raise
         self._end(writer)
         paused_ms = 1000 * (time.monotonic() - began_s)
-        self._say(f"Imported and verified {counted(keys, 'key')}. Writes were paused for {paused_ms:.0f} ms.")
+        say(f"Imported and verified {counted(keys, 'key')}. Writes were paused for {paused_ms:.0f} ms.")
 
     def _verify_totals(self, writer: Writer, evictions: str) -> int:
         """Compares what can be compared in constant time. Returns the number of keys."""
@@ -349,9 +343,9 @@ class Import:
         try:
             wait_until("the source to replicate", partial(_link_problem, self._source), _WAY_BACK_S)
         except AdminError as error:
-            self._say(f"warning: there is no way back yet: {error}. See the source's log")
+            say(f"warning: there is no way back yet: {error}. See the source's log")
         else:
-            self._say("The source replicates from the target.")
+            say("The source replicates from the target.")
 
 
 def _require_no_evictions(fields: dict[str, str], before: str) -> None:

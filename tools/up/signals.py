@@ -1,11 +1,12 @@
-"""Handles the signals that end `starling up`, so that none of them leaves nodes behind."""
+"""Handles the signals that end `starling up` or `bench`, so that none of them leaves nodes behind."""
 
 from __future__ import annotations
 
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
-from threading import current_thread, main_thread
+
+from starling.tools.admin.common.interrupts import handled
 
 _ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -19,7 +20,7 @@ def signals_deferred() -> Iterator[None]:
     """
     received: list[int] = []
     try:
-        with _handled(received.append):
+        with handled(_ENDING, received.append):
             yield
     finally:
         for number in received:
@@ -27,9 +28,9 @@ def signals_deferred() -> Iterator[None]:
 
 
 @contextmanager
-def interrupted_once() -> Iterator[None]:
+def interrupted_once(*, force: bool = False) -> Iterator[None]:
     """Turns the first SIGINT, SIGTERM or SIGHUP into KeyboardInterrupt. Later ones are ignored, so that they
-    cannot interrupt the cleanup.
+    cannot interrupt the cleanup. `force` is as for handled().
     """
     received: list[int] = []
 
@@ -38,24 +39,5 @@ def interrupted_once() -> Iterator[None]:
         if len(received) == 1:
             raise KeyboardInterrupt
 
-    with _handled(interrupt):
+    with handled(_ENDING, interrupt, force=force):
         yield
-
-
-@contextmanager
-def _handled(handler: Callable[[int], None]) -> Iterator[None]:
-    """Installs a handler during the block. A signal that is ignored, as SIGHUP is under nohup, stays ignored.
-
-    Outside the main thread it does nothing, since only the main thread runs signal handlers.
-    """
-    numbers = _ENDING if current_thread() is main_thread() else ()
-    before = {
-        number: signal.signal(number, lambda number, _: handler(number))
-        for number in numbers
-        if signal.getsignal(number) not in (signal.SIG_IGN, None)
-    }
-    try:
-        yield
-    finally:
-        for number, old in before.items():
-            signal.signal(number, old)

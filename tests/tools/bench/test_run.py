@@ -8,8 +8,9 @@ import pytest
 
 from starling.tools.admin.client import AdminError
 from starling.tools.bench.results import Plan, Row
-from starling.tools.bench.run import machine, run, single_interrupt
+from starling.tools.bench.run import machine, run
 from starling.tools.bench.sections import Section
+from starling.tools.up.signals import interrupted_once
 from tests.tools.bench.conftest import REDIS_STAND_IN
 
 PLAN = Plan((REDIS_STAND_IN,), 1, 0.1, 1)
@@ -60,7 +61,7 @@ def test_cleanup_failure_does_not_hide_an_interrupt() -> None:
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_second_interrupt_is_ignored_during_cleanup(number: signal.Signals) -> None:
     before = signal.getsignal(number)
-    with pytest.raises(KeyboardInterrupt), single_interrupt():
+    with pytest.raises(KeyboardInterrupt), interrupted_once(force=True):
         try:
             os.kill(os.getpid(), number)
         finally:

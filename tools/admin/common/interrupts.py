@@ -1,9 +1,9 @@
-"""Lets a slot migration end cleanly on Ctrl-C."""
+"""Handles signals during a block, so that a subcommand can end cleanly on Ctrl-C."""
 
 from __future__ import annotations
 
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from threading import current_thread, main_thread
 
@@ -16,19 +16,27 @@ def stop_requests() -> Iterator[Callable[[], bool]]:
     """
     received: list[int] = []
 
-    def handle(number: int, _frame: object) -> None:
+    def handle(number: int) -> None:
         received.append(number)
         if len(received) > 1:
             raise KeyboardInterrupt
 
-    numbers = (signal.SIGINT, signal.SIGTERM) if current_thread() is main_thread() else ()
+    with handled((signal.SIGINT, signal.SIGTERM), handle):
+        yield lambda: bool(received)
+
+
+@contextmanager
+def handled(numbers: Iterable[int], handler: Callable[[int], None], *, force: bool = False) -> Iterator[None]:
+    """Installs a handler during the block. Without `force`, a signal that is ignored, as SIGHUP is under
+    nohup, stays ignored. Outside the main thread it does nothing, since only that runs signal handlers.
+    """
     before = {
-        number: signal.signal(number, handle)
-        for number in numbers
-        if signal.getsignal(number) not in (signal.SIG_IGN, None)
+        number: signal.signal(number, lambda number, _: handler(number))
+        for number in (numbers if current_thread() is main_thread() else ())
+        if force or signal.getsignal(number) not in (signal.SIG_IGN, None)
     }
     try:
-        yield lambda: bool(received)
+        yield
     finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
+        for number, old in before.items():
+            signal.signal(number, old)

@@ -15,12 +15,13 @@ from starling.tools.admin.client import AdminError
 from starling.tools.bench import page, records, table
 from starling.tools.bench.json_output import row_json
 from starling.tools.bench.results import Plan, Row, matches, row_of
-from starling.tools.bench.run import BUILD, run, single_interrupt, system
+from starling.tools.bench.run import BUILD, run, system
 from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING, Program
 from starling.tools.bench.workloads import report
 from starling.tools.bench.workloads.peers import PEERS, newest_peers
 from starling.tools.bench.workloads.sections import WORKLOADS, row_ids
 from starling.tools.drawing import require_matplotlib
+from starling.tools.up.signals import interrupted_once
 
 _FIELDS = {name: name.lower() for name in (STARLING.name, *PEERS)} | {PURE_PYTHON.name: "pure_python"}
 """The CSV file's column for each server."""
@@ -73,7 +74,7 @@ def run_workloads(
         rows.append(row)
         say(table.line(report.cells(row, servers)))
 
-    with single_interrupt():
+    with interrupted_once(force=True):
         for name in names:
             say("\n" + table.line((WORKLOADS[name].title, *report.columns(servers)[1:])))
             failures[name] = run(WORKLOADS[name], plan, partial(add, results.setdefault(name, [])))
