@@ -39,7 +39,7 @@ def assert_same_databases(port, other_port):
 
 @pytest.mark.slow
 def test_all_databases_go_in_and_out_and_survive_a_failover(nodes, server, starling, tmp_path):
-    source = server()
+    source = server("--protected-mode", "no")  # The nodes connect from other loopback addresses.
     source.call("FUNCTION", "LOAD", LIBRARY)
     for database in DATABASES:
         source.call("SELECT", database)
