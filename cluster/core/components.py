@@ -71,7 +71,7 @@ class Components(Queries):
             acked=self._acked,
             alive=self._alive,
             confirmed=self._confirmed,
-            doubted=self._doubted,
+            went_silent=self._went_silent,
             still_silent=self._still_silent,
             probed_suspect=self._probed_suspect,
         )
@@ -310,7 +310,7 @@ class Components(Queries):
     def _acked(self, peer: Peer, message: bus.Ack) -> None:
         self._agreement.counts(peer, message.voters_version)
         self._health.answered(peer.node_id, message.number, message.stale)
-        self._candidate.note_doubts(peer, message.doubted)
+        self._candidate.note_voted_out(peer, message.voted_out)
         self._capabilities.heard_from(peer)
         if message.accused:
             self._suspicion.answer_accuser(peer, message.accused)
@@ -320,11 +320,11 @@ class Components(Queries):
         self._suspicion.is_alive(peer)
 
     def _confirmed(self, peer: Peer, sent_ms: int, message: bus.Ack) -> None:
-        self._reelection.note_doubts(message.doubted)
+        self._reelection.note_voted_out(message.voted_out)
         self._read_lease.probe_confirmed(peer, sent_ms, message)
 
-    def _doubted(self, peer: Peer) -> None:
-        self._suspicion.doubt(peer)
+    def _went_silent(self, peer: Peer) -> None:
+        self._suspicion.gossip_silence(peer)
 
     def _still_silent(self, peer: Peer) -> None:
         self._addresses.try_other_addresses(peer)

@@ -182,8 +182,8 @@ class Dispatch(Components):
         promise_ms = 0 if stale else self.promises.promise(peer, message)
         if message.accused:
             self._suspicion.answer_accuser(peer, message.accused)
-        doubted = self._records.doubts_primary_of(peer) if peer.is_replica else self._records.doubted()
-        self._prober.receive_probe(peer, message, stale=stale, doubted=doubted, promise_ms=promise_ms)
+        voted_out = self._records.voted_out_primary_of(peer) if peer.is_replica else self._records.voted_out()
+        self._prober.receive_probe(peer, message, stale=stale, voted_out=voted_out, promise_ms=promise_ms)
         self._capabilities.probed_by(peer, message)
         self._compare(peer, message.view)
 

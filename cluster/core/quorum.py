@@ -13,7 +13,7 @@ from starling.protocol.gossip.messages import Message
 REPEAT_MS: Final = 100
 """How often an unanswered request is repeated while clients may be waiting for its outcome."""
 
-Doubts = tuple[str, ...]
+VotedOut = tuple[str, ...]
 """The primaries that a voter has voted to replace. Their own answers no longer count."""
 
 _Answer = TypeVar("_Answer")

@@ -215,7 +215,7 @@ class State:
 
     @property
     def acts_as_primary(self) -> bool:
-        """Whether this node is a primary, and has no doubt after a restart that its data is the newest."""
+        """Whether this node is a primary, and is not comparing its data with its replicas after a restart."""
         return not (self.me.is_replica or self.is_comparing_data)
 
     @property

@@ -73,7 +73,7 @@ class VoterSet(ABC):
         """The voters that are PFAIL or FAIL."""
 
     @abstractmethod
-    def replaced(self, doubted: Iterable[str]) -> set[str]:
+    def replaced(self, voted_out: Iterable[str]) -> set[str]:
         """Returns which voters no longer count, given the primaries that others have voted to replace."""
 
     def __contains__(self, node_id: str) -> bool:
@@ -95,8 +95,8 @@ class VoterSet(ABC):
         """Returns whether a majority has answered. `answers` has the primaries that each voted to replace."""
         if self._state.voter_list.accepted is not None or self._state.awaits_voter_list:
             return False
-        counted = {each: doubted for each, doubted in answers.items() if each in self}
-        replaced = self.replaced(node_id for doubted in counted.values() for node_id in doubted)
+        counted = {each: voted_out for each, voted_out in answers.items() if each in self}
+        replaced = self.replaced(node_id for voted_out in counted.values() for node_id in voted_out)
         return len(counted.keys() - replaced) >= self.quorum
 
     def settled(self, answers: Mapping[str, Iterable[str]]) -> frozenset[str]:
@@ -104,7 +104,7 @@ class VoterSet(ABC):
 
         If one of them has voted to replace another, all are asked again, since that vote may be withdrawn.
         """
-        replaced = self.replaced(node_id for doubted in answers.values() for node_id in doubted)
+        replaced = self.replaced(node_id for voted_out in answers.values() for node_id in voted_out)
         return frozenset(answers if replaced.isdisjoint(answers) else ())
 
 
@@ -123,8 +123,8 @@ class SlotOwners(VoterSet):
     def failing_ids(self) -> Set[str]:
         return self._state.failing_primaries
 
-    def replaced(self, doubted: Iterable[str]) -> set[str]:
-        return set(doubted)
+    def replaced(self, voted_out: Iterable[str]) -> set[str]:
+        return set(voted_out)
 
 
 class ListedNodes(VoterSet):
@@ -153,7 +153,7 @@ class ListedNodes(VoterSet):
             self._known_for, self._unknown = state.member_ids, {*self._ids}.difference(state.member_ids)
         return self._unknown.union(each for each in state.failing if each in self)
 
-    def replaced(self, doubted: Iterable[str]) -> set[str]:  # noqa: ARG002
+    def replaced(self, voted_out: Iterable[str]) -> set[str]:  # noqa: ARG002
         return set()
 
 

@@ -88,7 +88,7 @@ class WriteAcks:
         self._core = server.core
         self.is_on = False
         self.acknowledged = self.confirmed = -1
-        self._written = self._term_offset = 0
+        self._written = self._start_offset = 0
         self._client_offset = 0
         """The offset of the latest write that has a reply. `_written` also covers other changes."""
         self._getack_offset = 0
@@ -97,7 +97,7 @@ class WriteAcks:
         """The keys that late replicas may lack, or None while no replica is late."""
         self._held_read = 0, 0
         """The offset that the latest held read waits for, and its deadline."""
-        self._term_since_ms = 0
+        self._started_ms = 0
         self._had_aof_ms = 0
         """The last time at which this node was not waiting for its AOF."""
         self._timeouts_from_ms = 0
@@ -160,7 +160,7 @@ class WriteAcks:
     def _has_unacknowledged_writes(self) -> bool:
         """The data that this node had when it became primary counts as acknowledged."""
         written = max(self._client_offset, self._server.slot_state.write_offset)
-        return written > max(self._term_offset, self.acknowledged)
+        return written > max(self._start_offset, self.acknowledged)
 
     def _await_all_changes(self) -> int:
         """Returns the offset of the latest change to the data, and requests acks if no reply has done so.
@@ -237,7 +237,7 @@ class WriteAcks:
         was_on = self.is_on
         self.is_on = core is not None and options.cluster_write_acks > 0
         if self.is_on != was_on:
-            self._begin_term(now_ms)
+            self._start_over(now_ms)
         if core is None:
             return
         self._update_slot_ownership(now_ms)
@@ -249,7 +249,7 @@ class WriteAcks:
             core.execute(now_ms, ProposeInSync(()))
         lacks = self.is_on and self._replication.primary is None and not self._enough()
         # A new primary's first replica needs a moment to sync, so writes wait instead of failing.
-        since_ms = max(self._term_since_ms, self._timeouts_from_ms)
+        since_ms = max(self._started_ms, self._timeouts_from_ms)
         if self._replication.awaits_aof:
             since_ms = max(since_ms, self._had_aof_ms)  # So does the first rewrite of a small AOF.
         else:
@@ -270,17 +270,17 @@ class WriteAcks:
     def role_changed(self, now_ms: int) -> None:
         """Resets the state after a promotion or demotion. Replies that still wait become errors."""
         self.release(abort=True)
-        self._begin_term(now_ms)
+        self._start_over(now_ms)
         self._timeouts_from_ms = self._core.predecessor_lease_ends_ms() if self._core is not None else 0
         self._must_report_writable = self.is_on and self._core is not None and bool(self._core.me.owned)
         self.tick(now_ms)
 
-    def _begin_term(self, now_ms: int) -> None:
+    def _start_over(self, now_ms: int) -> None:
         self._progress, self._unconfirmed = ReplicaProgress(), None
-        self._written = self._client_offset = self._term_offset = self._replication.offset
+        self._written = self._client_offset = self._start_offset = self._replication.offset
         self._getack_offset = 0
         self.acknowledged = self.confirmed = -1
-        self._term_since_ms = now_ms
+        self._started_ms = now_ms
 
     def update(self, now_ms: int) -> None:
         """Sends the delayed replies that the in-sync replicas have now acknowledged.
@@ -321,7 +321,7 @@ class WriteAcks:
         server.cluster_events.add(server.clock.refresh(), core.current_epoch, event)
 
     def _list_unconfirmed_keys(self, members: set[str]) -> None:
-        if self._progress.late.isdisjoint(members) or self.confirmed < self._term_offset:
+        if self._progress.late.isdisjoint(members) or self.confirmed < self._start_offset:
             self._unconfirmed = None
             return
         if self._unconfirmed is None or self._unconfirmed.confirmed != self.confirmed:
@@ -331,7 +331,7 @@ class WriteAcks:
     def _update_slot_ownership(self, now_ms: int) -> None:
         if self._core is not None and self._core.can_be_failed_over():
             if self._was_without_slots():
-                self._term_since_ms = now_ms
+                self._started_ms = now_ms
             self._owned_ms = now_ms
         else:
             # A script can outlast the slots that it uses. Its reply must not pass as that of an empty node.
@@ -387,7 +387,7 @@ class WriteAcks:
         elif not self._should_stop_waiting(now_ms):
             return
         elif predecessor := self._absent_predecessor():
-            self._progress.assume(predecessor, self._term_offset)
+            self._progress.assume(predecessor, self._start_offset)
             members.add(predecessor)
         chosen = tuple(sorted(members)) or (core.me.node_id,)
         if chosen != agreed:
@@ -396,7 +396,7 @@ class WriteAcks:
     def _absent_predecessor(self) -> str:
         """Returns the primary that this node has replaced, if it has all our data and has not connected."""
         predecessor = self._core.electable_predecessor if self._core is not None else ""
-        is_unchanged = max(self._client_offset, self._server.slot_state.write_offset) == self._term_offset
+        is_unchanged = max(self._client_offset, self._server.slot_state.write_offset) == self._start_offset
         return predecessor if is_unchanged and not self._progress.has_acked(predecessor) else ""
 
     def _online(self) -> set[str]:
@@ -412,7 +412,7 @@ class WriteAcks:
         core = self._core
         assert core is not None
         # The replicas learn of our promotion only after its fsync.
-        if now_ms - self._term_since_ms > core.settings.node_timeout_ms + core.disk_allowance_ms:
+        if now_ms - self._started_ms > core.settings.node_timeout_ms + core.disk_allowance_ms:
             return True
         # Some may not have heard of our promotion yet. If we failed, a set without them would elect nobody.
         shard_id = core.shard_id(core.me)

@@ -54,11 +54,12 @@ class Witness:
     """What a primary adds to an answer that counts toward a majority.
 
     The answer counts only for a node with the same `voters`, the hash of the ids of the primaries with slots.
-    `doubted` lists the primaries that the sender has voted to replace, whose answers must not count with it.
+    `voted_out` lists the primaries that the sender has voted to replace, whose answers must not count with
+    it.
     """
 
     voters: int = 0
-    doubted: tuple[str, ...] = ()
+    voted_out: tuple[str, ...] = ()
 
 
 @value
@@ -216,7 +217,7 @@ class ChangeReply(AutopilotMessage):
 
 
 _NODE_IDS = many(NODE_ID, 1 << 16)
-WITNESS: Final = record(Witness, {"voters": U64, "doubted": _NODE_IDS})
+WITNESS: Final = record(Witness, {"voters": U64, "voted_out": _NODE_IDS})
 _SHARED_STATUS = record(SharedStatus, {"agreed": STAMP, "staged": STAMP, "is_applied": FLAG, "error": TEXT})
 _CONDITION = record(
     Condition,

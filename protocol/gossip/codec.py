@@ -201,7 +201,7 @@ _FAILURE_REPORT_GROUP = record(
 _OPEN_VOTE = record(OpenVote, {"primary_id": NODE_ID, "candidate_id": NODE_ID, "epoch": VERSION})
 _SYNC_FIELDS = {
     "primary_id": NODE_ID,
-    "term": VERSION,
+    "config_epoch": VERSION,
     "version": VERSION,
     "vote_fence": VERSION,
     "members": many(NODE_ID, _ITEMS_MAX),
@@ -209,7 +209,7 @@ _SYNC_FIELDS = {
 _SYNC_RECORD = record(SyncRecord, _SYNC_FIELDS)
 _SHARD_RECORD = record(SyncRecord, {**_SYNC_FIELDS, "shard_id": OPTIONAL_ID})
 _NODE_IDS = many(NODE_ID, _ITEMS_MAX)
-_VOTER_LIST = record(VoterList, {"term": VERSION, "version": VERSION, "ids": _NODE_IDS})
+_VOTER_LIST = record(VoterList, {"ballot": VERSION, "version": VERSION, "ids": _NODE_IDS})
 _BY_VOTER = {"voters_version": VERSION}
 _LEASE = record(Lease, {"primary_id": OPTIONAL_ID, "remaining_ms": VERSION})
 _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
@@ -233,7 +233,7 @@ _LAYOUTS: dict[int, Layout] = {
     3: Layout(Probe, _PROBE, added=_HEALTH),
     4: Layout(
         Ack,
-        {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS},
+        {**_PROBE, "stale": FLAG, "voted_out": _NODE_IDS},
         added={"promise_ms": U64, **_BY_VOTER, **_HEALTH},
     ),
     5: Layout(ProbeRequest, {"target_id": NODE_ID}),
@@ -265,7 +265,7 @@ _LAYOUTS: dict[int, Layout] = {
     ),
     10: Layout(
         Vote,
-        {"election_epoch": VERSION, "records": many(_SYNC_RECORD, _ITEMS_MAX), "doubted": _NODE_IDS},
+        {"election_epoch": VERSION, "records": many(_SYNC_RECORD, _ITEMS_MAX), "voted_out": _NODE_IDS},
         added={
             "coordinator_term": VERSION,
             "coordinator_record": optional(RECORD),
@@ -286,7 +286,7 @@ _LAYOUTS: dict[int, Layout] = {
     33: Layout(SlotsHandedOver, {"slots": SLOTS}),
     40: Layout(StillMigrating, {"slots": SLOTS}),
     41: Layout(EpochRequest, {"config_epoch": VERSION, "claim": _CLAIM}),
-    42: Layout(EpochGrant, {"config_epoch": VERSION, "doubted": _NODE_IDS}, added=_BY_VOTER),
+    42: Layout(EpochGrant, {"config_epoch": VERSION, "voted_out": _NODE_IDS}, added=_BY_VOTER),
     46: Layout(
         MigrationStatus,
         {"migration_id": NODE_ID, "slots": SLOTS, "report": U8, "epoch_floor": VERSION, "claim": _CLAIM},
@@ -294,7 +294,7 @@ _LAYOUTS: dict[int, Layout] = {
     47: Layout(OwnerCheck, {"migration_id": NODE_ID, "slots": SLOTS, "claim": _CLAIM}),
     48: Layout(
         OwnerConfirmed,
-        {"migration_id": NODE_ID, "claim_version": VERSION, "doubted": _NODE_IDS},
+        {"migration_id": NODE_ID, "claim_version": VERSION, "voted_out": _NODE_IDS},
         added=_BY_VOTER,
     ),
     23: Layout(VoteRefused, {"election_epoch": VERSION}, added={"rival_id": OPTIONAL_ID}),
@@ -318,7 +318,7 @@ _LAYOUTS: dict[int, Layout] = {
             "claims": many(_CLAIM, _ITEMS_MAX),
             "leases": many(_LEASE, _ITEMS_MAX),
             "records": many(_SHARD_RECORD, _ITEMS_MAX),
-            "doubted": _NODE_IDS,
+            "voted_out": _NODE_IDS,
             "open_votes": many(_OPEN_VOTE, _ITEMS_MAX),
             "coordinator_term": VERSION,
             "coordinator_record": optional(RECORD),
@@ -336,11 +336,11 @@ _LAYOUTS: dict[int, Layout] = {
     25: Layout(
         InSyncAck,
         {
-            "term": VERSION,
+            "config_epoch": VERSION,
             "version": VERSION,
             "stored": FLAG,
             "vote_fence": VERSION,
-            "doubted": _NODE_IDS,
+            "voted_out": _NODE_IDS,
         },
         added=_BY_VOTER,
     ),

@@ -244,16 +244,16 @@ class SyncRecord:
     for a listed replica.
 
     - `members` has the node ids, including the primary's own. An empty list promises nothing.
-    - `term` is the primary's config epoch when it issued the record, and `version` counts its records. The
-      record with the greater (`term`, `version`) wins.
+    - `config_epoch` is the primary's when it issued the record, and `version` counts its records. The
+      record with the greater (`config_epoch`, `version`) wins.
     - `vote_fence` is set by the node that stores the record, to the epoch in which it last voted to replace
-      the primary. That node rejects records with a lower term, so the primary cannot change the list after
+      the primary. That node rejects records with a lower epoch, so the primary cannot change the list after
       the vote.
     - `shard_id` is set by that node too. Only VoterState carries it, and it is "" where it is not known.
     """
 
     primary_id: str
-    term: int
+    config_epoch: int
     version: int
     vote_fence: int
     members: tuple[str, ...]
@@ -267,17 +267,18 @@ class SyncRecord:
 
 @value
 class VoterList:
-    """The sorted ids of the voters. `version` counts the lists. In an unsharded cluster, `term` is the config
-    epoch of the primary that issued the list. In a sharded one, it is the ballot of the list's proposal.
+    """The sorted ids of the voters. `version` counts the lists. In an unsharded cluster, `ballot` is the
+    config epoch of the primary that issued the list. In a sharded one, it is the ballot of the list's
+    proposal.
     """
 
-    term: int
+    ballot: int
     version: int
     ids: tuple[str, ...]
 
     @property
     def recency(self) -> tuple[int, int]:
-        return self.term, self.version
+        return self.ballot, self.version
 
 
 @value
@@ -406,7 +407,7 @@ class Ack(Message):
     The other fields that a Probe has too describe the replying node. `stale` is True if the pinging
     node claims slots that belong, or may soon belong, to another node.
 
-    With cluster-write-acks, `doubted` lists the primaries that the replying node has voted to replace. They
+    With cluster-write-acks, `voted_out` lists the primaries that the replying node has voted to replace. They
     may no longer be primaries, so a majority that counts this reply must not count theirs. `promise_ms` is
     for how long the reply supports the pinging primary's read lease.
     """
@@ -417,7 +418,7 @@ class Ack(Message):
     offset: int
     accused: int
     stale: bool
-    doubted: tuple[str, ...] = ()
+    voted_out: tuple[str, ...] = ()
     promise_ms: int = 0
     voters_version: int = 0
     health: int = 0
@@ -515,8 +516,8 @@ class Vote(Message):
 
     - `records` has the lists of in-sync replicas that the voter has stored for each shard. The winner thus
       learns every list that a majority has stored.
-    - `doubted` lists the primaries that the voter has voted to replace. They may no longer be primaries, so a
-      majority that counts this vote must not count theirs.
+    - `voted_out` lists the primaries that the voter has voted to replace. They may no longer be primaries, so
+      a majority that counts this vote must not count theirs.
     - `open_votes` names the candidates behind the vote fences in `records`, as far as the voter knows them.
     - `shard_record` is the one of `records` by which the voter has judged the candidate.
 
@@ -530,7 +531,7 @@ class Vote(Message):
     kind: ClassVar[str] = "auth-ack"
     election_epoch: int
     records: tuple[SyncRecord, ...] = ()
-    doubted: tuple[str, ...] = ()
+    voted_out: tuple[str, ...] = ()
     coordinator_term: int = 0
     coordinator_record: Record | None = None
     open_votes: tuple[OpenVote, ...] = ()
@@ -561,20 +562,20 @@ class InSync(Message):
 class InSyncAck(Message):
     """The reply to InSync, a primary's request to store its list of in-sync replicas (cluster-write-acks).
 
-    - `term` and `version` identify the list. The term is the requester's config epoch.
+    - `config_epoch` and `version` identify the list.
     - `stored` is True if the replying node has the list on disk.
     - `vote_fence` is the epoch in which the replying node last voted to replace the requester. Since that
-      vote, it rejects lists with a lower term.
-    - `doubted` names the primaries that the replying node has voted to replace. They may no longer be
+      vote, it rejects lists with a lower epoch.
+    - `voted_out` names the primaries that the replying node has voted to replace. They may no longer be
       primaries, so a majority that counts this reply must not count theirs.
     """
 
     kind: ClassVar[str] = "insync-ack"
-    term: int
+    config_epoch: int
     version: int
     stored: bool
     vote_fence: int
-    doubted: tuple[str, ...]
+    voted_out: tuple[str, ...]
     voters_version: int = 0
 
 
@@ -730,13 +731,13 @@ class EpochGrant(Message):
 
     The sender promises that any later vote to replace the receiver will be in an epoch above `config_epoch`.
 
-    `doubted` lists the primaries that the sender has voted to replace. They may no longer be primaries, so a
-    majority that counts this approval must not count theirs.
+    `voted_out` lists the primaries that the sender has voted to replace. They may no longer be primaries, so
+    a majority that counts this approval must not count theirs.
     """
 
     kind: ClassVar[str] = "epoch-ack"
     config_epoch: int
-    doubted: tuple[str, ...]
+    voted_out: tuple[str, ...]
     voters_version: int = 0
 
 
@@ -786,13 +787,13 @@ class OwnerCheck(Message):
 @value
 class OwnerConfirmed(Message):
     """Answers an OwnerCheck: the sender has the receiver's claim of version `claim_version` on disk, and has
-    allowed no other node an epoch that would win the slots. `doubted` is as in EpochGrant.
+    allowed no other node an epoch that would win the slots. `voted_out` is as in EpochGrant.
     """
 
     kind: ClassVar[str] = "owner-ack"
     migration_id: str
     claim_version: int
-    doubted: tuple[str, ...]
+    voted_out: tuple[str, ...]
     voters_version: int = 0
 
 

@@ -61,7 +61,7 @@ class VoterState(Message):
     claims: tuple[ClaimFact, ...]
     leases: tuple[Lease, ...]
     records: tuple[SyncRecord, ...]
-    doubted: tuple[str, ...]
+    voted_out: tuple[str, ...]
     open_votes: tuple[OpenVote, ...]
     coordinator_term: int
     coordinator_record: Record | None

@@ -62,8 +62,10 @@ class Observer:
         """
         if self._state.voter_list.agreed.ids not in ((), self._state.primary_ids):
             return True
-        doubted = {node_id for report in self._polling.voter_reports() for node_id in report.witness.doubted}
-        return not doubted.isdisjoint(self._state.primary_ids)
+        voted_out = {
+            node_id for report in self._polling.voter_reports() for node_id in report.witness.voted_out
+        }
+        return not voted_out.isdisjoint(self._state.primary_ids)
 
     def members(self) -> tuple[Member, ...]:
         peers = list(map(self._state.peers.peek, self._state.member_ids))

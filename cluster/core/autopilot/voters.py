@@ -39,17 +39,17 @@ class Voters:
             return Witness()
         if state.voters.ids is not self._hashed_ids:
             self._hashed_ids, self._hash = state.voters.ids, digest("".join(state.voters.ids))
-        return Witness(self._hash ^ state.voter_list.stated_version, self._records.doubted())
+        return Witness(self._hash ^ state.voter_list.stated_version, self._records.voted_out())
 
     def is_majority(self, answers: Mapping[str, Witness], *, implies_self: bool = True) -> bool:
         """Returns whether these members, by id, are a majority, by default together with this node."""
         state, own = self._state, self.witness()
         if implies_self:
             answers = {**answers, state.me.node_id: own}
-        doubts = {
-            node_id: witness.doubted for node_id, witness in answers.items() if witness.voters == own.voters
+        voted_out = {
+            node_id: witness.voted_out for node_id, witness in answers.items() if witness.voters == own.voters
         }
-        return bool(state.me.owned) and state.voters.is_majority(doubts)
+        return bool(state.me.owned) and state.voters.is_majority(voted_out)
 
 
 class Outbox:

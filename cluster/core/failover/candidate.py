@@ -165,16 +165,16 @@ class Candidate:
         has_just_won = bool(state.me.owned) and state.now_ms - stall_ms < self._request.due_ms + ANNOUNCE_MS
         return (self._epoch is not None or has_just_won) and stall_ms > state.settings.candidate_silence_ms
 
-    def note_doubts(self, voter: Peer, doubted: tuple[str, ...]) -> None:
+    def note_voted_out(self, voter: Peer, voted_out: tuple[str, ...]) -> None:
         """Asks a primary to withdraw its vote for this replica, if the primary still holds the vote after our
         election has ended.
 
         That happens if our first request (ElectionEnded) was lost, or if this node restarted during the
-        election. `doubted` comes from the voter's probe ack, and lists the primaries that the voter has voted
-        to replace.
+        election. `voted_out` comes from the voter's probe ack, and lists the primaries that the voter has
+        voted to replace.
         """
         state = self._state
-        if state.me.is_replica and state.me.primary_id in doubted and self._epoch is None:
+        if state.me.is_replica and state.me.primary_id in voted_out and self._epoch is None:
             self._release(voter, state.me.primary_id, state.current_epoch)
 
     def _lose(self) -> None:
@@ -373,7 +373,7 @@ class Candidate:
             self._manual.can_start,
             state.voters.listed,
         )
-        for voter in self._request.next_round(skip=state.voters.settled(self._doubts())):
+        for voter in self._request.next_round(skip=state.voters.settled(self._voted_out())):
             # Voters marked FAIL are usually dead, so they are asked only from the second round on.
             if not (first and voter.failed) and (voter is not primary or self._asks_primary()):
                 if not first and voter is not state.me:
@@ -410,7 +410,7 @@ class Candidate:
         have discarded writes which we had acknowledged to the author.
         """
         source = self._state.data_source if self._state.me.node_id in record.members else None
-        return source is not None and source[0] != record.primary_id and source[1] < record.term
+        return source is not None and source[0] != record.primary_id and source[1] < record.config_epoch
 
     def receive_record(self, source: Peer, message: InSync) -> None:
         """Handles an in-sync record. A voter stores it, and a candidate learns why a voter has refused."""
@@ -462,14 +462,14 @@ class Candidate:
             and (state.me.primary_id or "") in state.voters
         )
 
-    def _doubts(self) -> dict[str, tuple[str, ...]]:
+    def _voted_out(self) -> dict[str, tuple[str, ...]]:
         """Returns, for each voter that has voted for us, the primaries that it has voted to replace.
 
         When every vote is needed, our primary votes too, and reports that it has voted to replace itself.
         Such reports are ignored: they guard against a second majority, which cannot exist here.
         """
         is_unanimous = self._is_unanimous()
-        return {voter: () if is_unanimous else vote.doubted for voter, vote in self._votes.items()}
+        return {voter: () if is_unanimous else vote.voted_out for voter, vote in self._votes.items()}
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         state = self._state
@@ -489,7 +489,7 @@ class Candidate:
         primary = self._eligible_to_replace()
         # Count only current voters. A voter that was replaced after voting shares one vote with its
         # successor.
-        votes = {voter: ids for voter, ids in self._doubts().items() if voter in state.voters}
+        votes = {voter: ids for voter, ids in self._voted_out().items() if voter in state.voters}
         if primary is None or not self._is_in_progress():
             return
         if not state.synced and (record := self._newest_record(primary)) is not None and record.members:
@@ -536,14 +536,14 @@ class Candidate:
         primary. If two live primaries are being replaced at once, each election may need the other primary's
         vote, and neither can finish. The election to replace the primary with the smaller node id goes first.
         """
-        blocked = {node_id for doubted in votes.values() for node_id in doubted} & votes.keys()
+        blocked = {node_id for voted_out in votes.values() for node_id in voted_out} & votes.keys()
         is_live = primary.node_id not in self._unreachable()
         return is_live and any(node_id < primary.node_id for node_id in blocked)
 
     def receive_refusal(self, source: Peer, message: VoteRefused) -> None:
         state = self._state
         if message.rival_id == state.me.node_id:
-            self.note_doubts(source, (state.me.primary_id or "",))
+            self.note_voted_out(source, (state.me.primary_id or "",))
         if message.election_epoch != self._epoch or source.node_id not in state.voters or self._has_majority:
             return
         if not (self._refusals or self._rivals):

@@ -18,7 +18,7 @@ from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.quorum import Doubts, QuorumRequest
+from starling.cluster.core.quorum import QuorumRequest, VotedOut
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import EpochGrant, EpochRequest, Update
@@ -39,7 +39,7 @@ class EpochGrants:
         self._epochs = epochs
         self._reelection = reelection
         self._epoch = 0
-        self._request: QuorumRequest[Doubts] = QuorumRequest(state)
+        self._request: QuorumRequest[VotedOut] = QuorumRequest(state)
         self._expires_ms = 0
         self._sent_version = 0
 
@@ -118,7 +118,7 @@ class EpochGrants:
 
     def receive_grant(self, source: Peer, message: EpochGrant) -> None:
         if message.config_epoch == self._epoch:
-            self._request.answers[source.node_id] = message.doubted
+            self._request.answers[source.node_id] = message.voted_out
 
     def receive_request(self, source: Peer, message: EpochRequest) -> None:
         """Approves another primary's request for a new config epoch, unless that primary has been replaced or
@@ -145,7 +145,7 @@ class EpochGrants:
                 state.me.node_id,
                 state.current_epoch,
                 epoch,
-                self._records.doubted(),
+                self._records.voted_out(),
                 state.voter_list.stated_version,
             ),
         )

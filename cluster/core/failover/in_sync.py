@@ -3,8 +3,8 @@
 With cluster-write-acks, a write is acknowledged only once the *in-sync* replicas have it, and only they may
 be elected. The server proposes that list (ProposeInSync). This module gets a majority of the voters, the
 primaries that own slots, to store it as a record (sync_records.py). Until they have, a voter may go by either
-the old list or the new one, so writes wait for the replicas of both. A *term* is the primary's config epoch.
-A newly promoted primary starts with no agreed list, and a new term repeats the proposal.
+the old list or the new one, so writes wait for the replicas of both.
+A newly promoted primary starts with no agreed list, and a new epoch repeats the proposal.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.quorum import REPEAT_MS, Doubts, QuorumRequest
+from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
@@ -46,7 +46,7 @@ class InSyncSets:
         self.agreed: tuple[str, ...] | None = None
         self.proposed: tuple[str, ...] | None = None
         self._record: SyncRecord | None = None
-        self._request: QuorumRequest[tuple[int, Doubts]] = QuorumRequest(state)
+        self._request: QuorumRequest[tuple[int, VotedOut]] = QuorumRequest(state)
         """Has the voters that have stored `_record`, each with the time of its ack."""
         self._agreed_replica_lease = self._is_sole = False
         self._old_leases_ended = False
@@ -92,7 +92,7 @@ class InSyncSets:
                 return
             self._old_leases_ended = state.promises.succeeds_replica_lease
             state.promises.succeeds_replica_lease = False
-        elif self._reelection.won_epoch > self._record.term:
+        elif self._reelection.won_epoch > self._record.config_epoch:
             # Voters may go by the record of a winner that we have overtaken, until they have our next one.
             self.agreed = None
         if self.agreed is None:
@@ -146,10 +146,10 @@ class InSyncSets:
         If it refused because it has voted to replace us, the epoch of that vote is remembered.
         """
         record = self._record
-        if record is None or (message.term, message.version) != (record.term, record.version):
+        if record is None or (message.config_epoch, message.version) != (record.config_epoch, record.version):
             return
         if message.stored:
-            self._request.answers[source.node_id] = self._state.now_ms, message.doubted
+            self._request.answers[source.node_id] = self._state.now_ms, message.voted_out
             self._count()
         else:
             self._reelection.fenced_at = max(self._reelection.fenced_at, message.vote_fence)
@@ -158,9 +158,11 @@ class InSyncSets:
         state = self._state
         since_ms = state.now_ms - state.settings.election_ms
         stored_by = {
-            node_id: doubts for node_id, (at_ms, doubts) in self._request.answers.items() if at_ms > since_ms
+            node_id: voted_out
+            for node_id, (at_ms, voted_out) in self._request.answers.items()
+            if at_ms > since_ms
         }
-        replaced = state.voters.replaced({*self._records.doubted()}.union(*stored_by.values()))
+        replaced = state.voters.replaced({*self._records.voted_out()}.union(*stored_by.values()))
         is_on_disk = state.is_durable or bool(stored_by)  # The request has waited for our fsync.
         if is_on_disk and self._records.counts_own_vote(
             may_skip_lease=self._old_leases_ended or self._is_sole
@@ -198,8 +200,8 @@ class InSyncSets:
         return max(state.now_ms, self._request.due_ms) if is_current else state.now_ms
 
     def _is_outdated(self, record: SyncRecord) -> bool:
-        """Returns whether to propose the same replicas again, for a new term or for the other read lease."""
-        if record.term != self._state.me.config_epoch:
+        """Returns whether to propose the same replicas again, for a new epoch or for the other read lease."""
+        if record.config_epoch != self._state.me.config_epoch:
             return True
         return (
             not self.is_proposing() and self._wants_replica_lease(record.members) != record.has_replica_lease
@@ -223,7 +225,7 @@ class InSyncSets:
             self._send()
             self._count()
             if self.is_proposing() and (
-                self._reelection.fenced_at > record.term or self._has_inherited_fence()
+                self._reelection.fenced_at > record.config_epoch or self._has_inherited_fence()
             ):
                 self._reelection.start_soon()
 

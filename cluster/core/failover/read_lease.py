@@ -37,7 +37,7 @@ RETRY_MS = 100
 class _Promise(NamedTuple):
     sent_ms: int = 0
     duration_ms: int = 0
-    doubted: tuple[str, ...] = ()
+    voted_out: tuple[str, ...] = ()
 
     def after(self, eighths: int) -> int:
         """Returns the time at which this share of the promise has passed."""
@@ -131,8 +131,8 @@ class ReadLease:
             self._next_replicas_ms = min(self._next_replicas_ms, promise.after(2))
         renew_ms = state.now_ms + RETRY_MS
         # A voter that has inherited a vote against us, or has restarted since, may not know the winner.
-        if state.voter_list.counts(ack.voters_version) and state.me.node_id not in ack.doubted:
-            promise = self._by_voters[node_id] = _Promise(sent_ms, duration_ms, ack.doubted)
+        if state.voter_list.counts(ack.voters_version) and state.me.node_id not in ack.voted_out:
+            promise = self._by_voters[node_id] = _Promise(sent_ms, duration_ms, ack.voted_out)
             renew_ms = promise.after(2)
             # We count ourselves too, so we may be the only one to report this lease to the next voters.
             state.promises.give(state.me.node_id, promise.after(8))
@@ -169,11 +169,11 @@ class ReadLease:
         state = self._state
         others = state.voters.quorum - state.voters.include_me
         promises = {each: self._by_voters[each] for each in state.voters.ids if each in self._by_voters}
-        doubted = {*self._records.doubted()}
+        voted_out = {*self._records.voted_out()}
         for promise in promises.values():
             # A voter whose promise has ended does not count, and cannot disqualify other voters.
             if promise.after(8) > state.now_ms:
-                doubted.update(promise.doubted)
-        counted = promises.keys() - state.voters.replaced(doubted)
+                voted_out.update(promise.voted_out)
+        counted = promises.keys() - state.voters.replaced(voted_out)
         ends = sorted((promises[each].after(7) for each in counted), reverse=True)
         return ends[others - 1] if 0 < others <= len(ends) else 0

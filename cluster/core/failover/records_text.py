@@ -15,7 +15,7 @@ _HEX = frozenset("0123456789abcdef")
 def to_text(records: Iterable[SyncRecord]) -> str:
     """Formats the primaries' lists of in-sync replicas as the value of the inSync variable in nodes.conf."""
     return ";".join(
-        f"{record.primary_id}:{record.term}:{record.version}:{record.vote_fence}:{','.join(record.members)}"
+        f"{record.primary_id}:{record.config_epoch}:{record.version}:{record.vote_fence}:{','.join(record.members)}"
         for record in records
     )
 
@@ -32,10 +32,10 @@ def from_text(text: str, shards_text: str = "") -> dict[str, SyncRecord]:
     """
     records = {}
     for part in text.split(";") if text else ():
-        primary_id, term, version, fence, members = part.split(":")
+        primary_id, epoch, version, fence, members = part.split(":")
         ids_from_text(primary_id)
         ids = ids_from_text(members)
-        records[primary_id] = SyncRecord(primary_id, _number(term), _number(version), _number(fence), ids)
+        records[primary_id] = SyncRecord(primary_id, _number(epoch), _number(version), _number(fence), ids)
     for primary_id, shard_id in map(ids_from_text, shards_text.split(";") if shards_text else ()):
         if primary_id in records:
             records[primary_id] = replace(records[primary_id], shard_id=shard_id)
@@ -57,13 +57,13 @@ def votes_from_text(text: str) -> list[OpenVote]:
 
 
 def voters_to_text(voters: VoterList) -> str:
-    return f"{voters.term}:{voters.version}:{','.join(voters.ids)}"
+    return f"{voters.ballot}:{voters.version}:{','.join(voters.ids)}"
 
 
 def voters_from_text(text: str) -> VoterList:
     """Parses the voters variable of nodes.conf. Raises ValueError."""
-    term, version, ids = text.split(":")
-    return VoterList(_number(term), _number(version), tuple(sorted({*ids_from_text(ids)})))
+    ballot, version, ids = text.split(":")
+    return VoterList(_number(ballot), _number(version), tuple(sorted({*ids_from_text(ids)})))
 
 
 def voter_list_to_text(saved: SavedVoterList) -> str:

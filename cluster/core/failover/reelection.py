@@ -1,11 +1,11 @@
 """Re-election: a primary runs for its own slots, to get a new config epoch.
 
-A voter that has voted to replace this primary rejects its records for the rest of the term. If that election
+A voter that has voted to replace this primary rejects its records at its present epoch. If that election
 failed, the primary has itself *re-elected*: it requests votes as a replica would, and the epoch that it wins
-is its new term. A re-election also resolves an epoch collision if the voters are too old to support
+becomes its own. A re-election also resolves an epoch collision if the voters are too old to support
 epoch_grants.py. A replica that did win the earlier election unnoticed now loses the slots, but it cannot have
 acknowledged any write. It would have needed a majority to store its record, that majority shares a voter with
-ours, and this voter rejects records of a term below ours.
+ours, and this voter rejects records of an epoch below ours.
 
 The primary learns of a vote against it from the replies to its proposals, and also from probe acks. It may
 have nothing to propose, and if votes against most primaries stayed in force, no record could be agreed again.
@@ -16,7 +16,7 @@ from __future__ import annotations
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.quorum import REPEAT_MS, Doubts, QuorumRequest
+from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import Vote, VoteRefused, VoteRequest
 
@@ -30,7 +30,7 @@ class Reelection:
         self.fenced_at = self.won_epoch = 0
         self._is_wanted = False
         self._wanted_since_ms = self._epoch = self._ends_ms = 0
-        self._request: QuorumRequest[Doubts] = QuorumRequest(state)
+        self._request: QuorumRequest[VotedOut] = QuorumRequest(state)
 
     def abandon(self) -> None:
         self._epoch, self._is_wanted = 0, False
@@ -47,14 +47,14 @@ class Reelection:
         if self.deadline_ms() == self._state.now_ms:
             self._request_votes()
 
-    def note_doubts(self, doubted: tuple[str, ...]) -> None:
+    def note_voted_out(self, voted_out: tuple[str, ...]) -> None:
         """Starts a re-election if a probe ack says that its sender has voted to replace this primary.
 
         An ack during a re-election may predate it and is ignored. If the vote against us still stands, a
         later ack reports it again.
         """
         state = self._state
-        if state.me.node_id in doubted and state.can_be_failed_over() and state.now_ms >= self._ends_ms:
+        if state.me.node_id in voted_out and state.can_be_failed_over() and state.now_ms >= self._ends_ms:
             self.start_soon()
 
     def start_soon(self) -> None:

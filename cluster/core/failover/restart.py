@@ -252,8 +252,8 @@ class Restart:
         read here.
         """
         our_ids, their_ids = dict(ours.lineage).keys(), dict(theirs.lineage).keys()
-        is_older_term = self._state.served_id in our_ids - their_ids and not our_ids.isdisjoint(their_ids)
-        return is_older_term and relation(theirs, ours) is not Relation.INCLUDES
+        has_branched_off = self._state.served_id in our_ids - their_ids and not our_ids.isdisjoint(their_ids)
+        return has_branched_off and relation(theirs, ours) is not Relation.INCLUDES
 
     def _includes_in_sync_data(self, data: DataReport, loaded: DataReport) -> bool:
         """Returns whether `data` has every write that we and our in-sync replicas have.

@@ -3,16 +3,16 @@
 A primary acknowledges a write only when every replica that could be elected has it. It names those replicas
 in an *in-sync record*, and relies on a record only once a majority of the voters (the primaries that own
 slots) have it on disk (in_sync.py). A voter refuses any candidate that its newest record leaves out. A
-record's *term* is its primary's config epoch. No acknowledged write is lost, for these reasons:
+record has its primary's config epoch. No acknowledged write is lost, for these reasons:
 
 - The majority that elects a candidate shares a voter with the majority that stored the record. If that voter
   stored the record first, it refuses candidates that the record leaves out. If it voted first, it has stored
-  no record of that primary since: a vote sets a *vote fence*, which blocks records of a lower term. Both
+  no record of that primary since: a vote sets a *vote fence*, which blocks records of a lower epoch. Both
   rules apply to the owner of the requested slots, whichever primary the candidate was last seen to replicate.
 - Majorities overlap because votes move only by agreement (voter_agreement.py). Beside an older release, a
   voter may instead be replaced without knowing it. Votes carry the records, so its successor knows
   everything that the electing majority knew. The old voter's record acks, votes and probe acks must then stop
-  counting. Each of those messages lists the primaries that its sender has voted to replace (the *doubted*
+  counting. Each of those messages lists the primaries that its sender has voted to replace (the *voted-out*
   ones), and every majority includes such a sender. A sender keeps listing a primary after it learns of the
   successor, because others may not have. It stops when the old primary has stepped down and its last messages
   are too old to count.
@@ -118,7 +118,7 @@ class SyncRecords:
         """
         author = self._state.peers.get(record.primary_id)
         has_left = author is None or not shards.same_shard(self._state, author, primary)
-        return has_left and not primary.claims and record.term > primary.config_epoch
+        return has_left and not primary.claims and record.config_epoch > primary.config_epoch
 
     def _is_ahead(self, record: SyncRecord) -> bool:
         """Returns whether a list of in-sync replicas has a greater config epoch than the last one that we
@@ -127,7 +127,7 @@ class SyncRecords:
         This happens when the author has been promoted and we have not learned of that yet.
         """
         author = self._state.peers.get(record.primary_id)
-        return author is not None and record.version > 0 and record.term > author.config_epoch
+        return author is not None and record.version > 0 and record.config_epoch > author.config_epoch
 
     def _owns_slots(self, node_id: str) -> bool:
         peer = self._state.peers.get(node_id)
@@ -143,12 +143,12 @@ class SyncRecords:
         newer = self._forwarded
         if (
             newer is not None
-            and (newer.primary_id, newer.term) == (primary.node_id, primary.config_epoch)
+            and (newer.primary_id, newer.config_epoch) == (primary.node_id, primary.config_epoch)
             and _recency(newer) > _recency(record)
             and candidate.node_id in newer.members
         ):
             return False
-        has_won = candidate is primary and candidate.config_epoch > record.term
+        has_won = candidate is primary and candidate.config_epoch > record.config_epoch
         return not has_won and candidate.node_id not in (record.primary_id, *record.members)
 
     def fence(self, primary: Peer, candidate: Peer, epoch: int, slots: int) -> None:
@@ -185,7 +185,7 @@ class SyncRecords:
             state.sync_records[primary.node_id] = replace(record, vote_fence=primary.voted_epoch)
             state.save()
 
-    def doubted(self) -> tuple[str, ...]:
+    def voted_out(self) -> tuple[str, ...]:
         """Returns the ids of the primaries that we have voted to replace, so that other nodes stop counting
         their votes and acks toward a majority.
 
@@ -196,9 +196,9 @@ class SyncRecords:
         if not state.uses_sync_records:
             return ()
         suspects = (state.peers.get(node_id) for node_id in sorted({*state.primary_ids, *state.sync_records}))
-        return tuple(peer.node_id for peer in suspects if peer is not None and self._is_doubted(peer))
+        return tuple(peer.node_id for peer in suspects if peer is not None and self._is_voted_out(peer))
 
-    def doubts_primary_of(self, replica: Peer) -> tuple[str, ...]:
+    def voted_out_primary_of(self, replica: Peer) -> tuple[str, ...]:
         """Returns a tuple with the id of the replica's primary if we have voted to replace it, otherwise ().
 
         This goes into our probe ack, so that a replica whose election is over can ask us to withdraw the
@@ -206,7 +206,7 @@ class SyncRecords:
         """
         state = self._state
         primary = state.peers.get(replica.primary_id or "")
-        if primary is None or not state.sync_records or not self._is_doubted(primary):
+        if primary is None or not state.sync_records or not self._is_voted_out(primary):
             return ()
         return (primary.node_id,)
 
@@ -218,7 +218,7 @@ class SyncRecords:
         """
         return self._state.granted_votes.is_against(self._state.me)
 
-    def _is_doubted(self, peer: Peer) -> bool:
+    def _is_voted_out(self, peer: Peer) -> bool:
         return self._state.granted_votes.is_against(peer) and self._may_count(peer)
 
     def _may_count(self, peer: Peer) -> bool:
@@ -244,7 +244,7 @@ class SyncRecords:
             claimants += [each for each in self._state.members if shards.supersedes(self._state, owner, each)]
         fences = [self._fence(each) for each in (owner, *claimants)]
         # Their claims may be gone, after a restart or once they have stepped down.
-        fences += [max(each.vote_fence, each.term) for each in self._of_other_primaries(owner)]
+        fences += [max(each.vote_fence, each.config_epoch) for each in self._of_other_primaries(owner)]
         return max(self._state.granted_votes.last_epoch_for_slots(owner.owned), *fences)
 
     def has_voted_against(self, primary: Peer) -> bool:
@@ -267,7 +267,7 @@ class SyncRecords:
         for record in vote.records:
             if is_obsolete(state, record):
                 continue
-            is_against = record.primary_id not in state.peers or record.primary_id in vote.doubted
+            is_against = record.primary_id not in state.peers or record.primary_id in vote.voted_out
             state.granted_votes.inherit(record, vote.open_votes, is_against=is_against)
             known = state.sync_records.get(record.primary_id, record)
             newest = max(known, record, key=lambda each: (_recency(each), each.shard_id))
@@ -301,7 +301,7 @@ class SyncRecords:
             own = state.sync_records.get(node_id, SyncRecord(node_id, 0, 0, 0, ()))
             # Older releases could leave two working shards with one id.
             is_same_shard = not {node_id, *state.replica_index.of(node_id)}.isdisjoint(old.members)
-            if is_same_shard and _recency(own) < _recency(old) and old.term < successor.config_epoch:
+            if is_same_shard and _recency(own) < _recency(old) and old.config_epoch < successor.config_epoch:
                 fence = max(own.vote_fence, old.vote_fence)
                 state.sync_records[node_id] = replace(old, primary_id=node_id, vote_fence=fence)
 
@@ -313,9 +313,11 @@ class SyncRecords:
         by_shard = {each.shard_id: each for each in sorted(newer, key=_recency) if each.shard_id}
         for old in list(known.values()):
             successors = filter(None, (by_shard.get(old.shard_id), *map(by_author.get, old.members)))
-            if any(_recency(old) < _recency(each) and old.vote_fence <= each.term for each in successors):
+            if any(
+                _recency(old) < _recency(each) and old.vote_fence <= each.config_epoch for each in successors
+            ):
                 author = self._state.peers.get(old.primary_id)
-                if author is None or not (author.owned or self._is_doubted(author)):
+                if author is None or not (author.owned or self._is_voted_out(author)):
                     del known[old.primary_id]
 
     def receive(self, source: Peer, message: InSync) -> None:
@@ -333,7 +335,7 @@ class SyncRecords:
         is_known = known is not None and _recency(known) == _recency(record)
         # Only the checks below make a record count. One that came with a list of voters has not passed them.
         is_stored = (is_known and not state.voter_list.agreed.ids) or (
-            fence <= record.term
+            fence <= record.config_epoch
             and self._may_store(author, record, known)
             and (
                 message.old_leases_ended
@@ -349,13 +351,13 @@ class SyncRecords:
         state.answer(
             source,
             InSyncAck(
-                state.me.node_id, state.current_epoch, record.term, record.version, is_stored, fence,
-                self.doubted(), state.voter_list.stated_version,
+                state.me.node_id, state.current_epoch, record.config_epoch, record.version, is_stored, fence,
+                self.voted_out(), state.voter_list.stated_version,
             ),
         )  # fmt: skip
 
     def _may_store(self, source: Peer, record: SyncRecord, known: SyncRecord | None) -> bool:
-        if source.is_replica or record.term > source.config_epoch:
+        if source.is_replica or record.config_epoch > source.config_epoch:
             return False
         # A primary that imports its first slots owns none, and claims none.
         if not source.owned and (source.claims or shards.slotless_successor(self._state, source) is not None):
@@ -417,4 +419,4 @@ def _fenced(state: State) -> Iterator[Peer]:
 
 
 def _recency(record: SyncRecord) -> tuple[int, int]:
-    return record.term, record.version
+    return record.config_epoch, record.version

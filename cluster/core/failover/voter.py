@@ -147,16 +147,16 @@ class Voter:
         """Returns whether this node, or the primary that it replaced, may have voted in `epoch`.
 
         The replaced primary may have voted in any epoch up to this node's config epoch. In an unsharded
-        cluster, former voters may have voted up to the term of the list.
+        cluster, former voters may have voted up to the ballot of the list.
         """
         listed = self._state.voters.listed
-        used = max(self._voted_up_to or 0, self._state.me.config_epoch, listed.term if listed else 0)
+        used = max(self._voted_up_to or 0, self._state.me.config_epoch, listed.ballot if listed else 0)
         return epoch in self._voted or epoch <= max(used, self._state.inherited_epoch)
 
     def _send_vote(self, source: Peer, epoch: int) -> None:
         state, saved = self._state, self._state.autopilot_saved
         vote = Vote(
-            state.me.node_id, state.current_epoch, epoch, self._records.all(), self._records.doubted()
+            state.me.node_id, state.current_epoch, epoch, self._records.all(), self._records.voted_out()
         )
         if saved.term and not source.lacks(Capability.AUTOPILOT):
             vote = replace(vote, coordinator_term=saved.term, coordinator_record=saved.record)

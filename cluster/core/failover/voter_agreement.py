@@ -297,14 +297,14 @@ class VoterAgreement:
         elif round_.proposed is None:
             round_.promised[source.node_id] = message.accepted
             if self._is_quorum(round_.promised) and (chosen := self._choose(round_)) is not None:
-                round_.proposed, round_.repeat_ms = replace(chosen, term=round_.ballot), REPEAT_MS
+                round_.proposed, round_.repeat_ms = replace(chosen, ballot=round_.ballot), REPEAT_MS
                 round_.ends_ms = state.now_ms + state.settings.election_ms + state.disk_allowance_ms
                 self._send(round_)
 
     def _choose(self, round_: _Round) -> VoterList | None:
         """Returns the list to propose, or None while too few of its members have answered for a majority."""
         if accepted := [each for each in round_.promised.values() if each is not None]:
-            return max(accepted, key=lambda each: each.term)  # It may have been chosen already.
+            return max(accepted, key=lambda each: each.ballot)  # It may have been chosen already.
         wanted, agreed = self._wanted(), self._state.voter_list.agreed
         if 2 * len(round_.promised.keys() & wanted) <= len(wanted):
             return None

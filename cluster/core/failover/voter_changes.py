@@ -1,11 +1,11 @@
 """Keeps the list of an unsharded cluster's voters in sync with the members of its shard.
 
-Only the primary changes the list, and stamps it with its config epoch as the *term*. Every node stores the
+Only the primary changes the list, and stamps it with its config epoch as the *ballot*. Every node stores the
 newest list that it sees, passes it on, and counts majorities by it, whether or not it is agreed yet. Any two
 majorities overlap, for these reasons:
 
 - A change adds or removes one voter, so majorities of the old and the new list share a voter.
-- The next change waits until the list is *agreed*: a majority of it has stored it in the primary's term, and
+- The next change waits until the list is *agreed*: a majority of it has stored it in the primary's epoch, and
   has not voted to replace the primary. A new primary therefore first issues the same list again. Otherwise
   its change and one that its predecessor had begun could differ by two voters.
 - A voter refuses a candidate whose list is older than its own (voter.py), so nobody wins by a list from two
@@ -73,7 +73,7 @@ class VoterChanges:
         if voters is None or known is None or not voters.ids or voters.recency <= known.recency:
             return
         state.voters = ListedMembers(
-            state, VoterList(voters.term, voters.version, tuple(sorted({*voters.ids})))
+            state, VoterList(voters.ballot, voters.version, tuple(sorted({*voters.ids})))
         )
         state.save(durable=True)
         self._stored_by, self._next_ms = set(), 0
@@ -95,7 +95,7 @@ class VoterChanges:
         assert known is not None
         ids = {state.me.node_id, *filter(self._is_up, known.ids)}
         state.trace("warning", "Giving up the voters that are not reachable (user request).")
-        self.adopt(VoterList(max(state.me.config_epoch, known.term), known.version + 1, tuple(sorted(ids))))
+        self.adopt(VoterList(max(state.me.config_epoch, known.ballot), known.version + 1, tuple(sorted(ids))))
 
     def receive(self, source: Peer, message: VoterListUpdate) -> None:
         state = self._state
@@ -142,7 +142,7 @@ class VoterChanges:
         if state.voters.listed is None or state.now_ms < self._next_ms:
             return
         self._next_ms = state.now_ms + SPREAD_MS
-        if state.me.owned and state.voters.listed.term > state.me.config_epoch:
+        if state.me.owned and state.voters.listed.ballot > state.me.config_epoch:
             # The list's author has won a later election, and may have died before anyone heard its claim.
             self._reelection.start_soon()
         reminds = state.now_ms >= self._next_reminder_ms
@@ -157,10 +157,10 @@ class VoterChanges:
         state, me, known = self._state, self._state.me, self._state.voters.listed
         if known is None or not known.ids or not me.owned or state.is_founding:
             return None
-        if known.term != me.config_epoch:
+        if known.ballot != me.config_epoch:
             return (
                 VoterList(me.config_epoch, known.version + 1, known.ids)
-                if known.term < me.config_epoch
+                if known.ballot < me.config_epoch
                 else None
             )
         wanted = self._wanted(frozenset(known.ids))
@@ -176,7 +176,7 @@ class VoterChanges:
 
     def _is_agreed(self) -> bool:
         state, known = self._state, self._state.voters.listed
-        if known is None or known.term != state.me.config_epoch:
+        if known is None or known.ballot != state.me.config_epoch:
             return False
         if state.is_comparing_data or self._is_fenced(state.me):
             return False

@@ -41,7 +41,7 @@ class VoterStates:
                 if ends_ms > state.now_ms
             ),
             self._records.all(),
-            self._records.doubted(),
+            self._records.voted_out(),
             open_votes(state),
             autopilot.term,
             autopilot.record if autopilot.term else None,

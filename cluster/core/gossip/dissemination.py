@@ -75,7 +75,7 @@ BUSY_CLAIMS = 8
 GATHER_MS = 20
 SENDS_BEFORE_TAKE_OVER = 3
 SENDS_MAX = 5
-SENDS_TO_DOUBTFUL = 2
+SENDS_TO_SUSPECT = 2
 BITMAP_MEMBERS = 64
 ALL = (1 << 64) - 1
 
@@ -448,19 +448,19 @@ class Gossip:
 
     def _can_forward(self, node_id: str) -> bool:
         state = self._state
-        return node_id != state.me.node_id and node_id in state.peers and not self._is_doubtful(node_id)
+        return node_id != state.me.node_id and node_id in state.peers and not self._is_suspect(node_id)
 
     def _is_leaf(self, node_id: str) -> bool:
         """Returns whether a member is suspected but not FAIL, and so gets gossip but forwards none."""
         peer = self._state.failing.get(node_id)
-        return self._is_doubtful(node_id) and (peer is None or not peer.fail_holds())
+        return self._is_suspect(node_id) and (peer is None or not peer.fail_holds())
 
-    def _is_doubtful(self, node_id: str) -> bool:
+    def _is_suspect(self, node_id: str) -> bool:
         peer = self._state.failing.get(node_id)
         if peer is not None and peer.seems_down():
             return True
-        doubt = self._current((FACT_KINDS[SuspectFact], node_id))
-        return doubt is not None and doubt.fact.version >= self._state.peers.peek(node_id).incarnation
+        rumor = self._current((FACT_KINDS[SuspectFact], node_id))
+        return rumor is not None and rumor.fact.version >= self._state.peers.peek(node_id).incarnation
 
     def _repeat(self, number: int, sent: _Batch) -> None:
         items = [item for item in sent.items if self._is_current(item[0])]
@@ -473,9 +473,9 @@ class Gossip:
             # rumor.
             self._open += items
             return
-        if sent.sends <= SENDS_BEFORE_TAKE_OVER and self._is_doubtful(sent.forwarder):
+        if sent.sends <= SENDS_BEFORE_TAKE_OVER and self._is_suspect(sent.forwarder):
             self._open += items
-            if sent.sends >= SENDS_TO_DOUBTFUL:
+            if sent.sends >= SENDS_TO_SUSPECT:
                 return
             items = [(spreading, _empty_duty(part, sent.forwarder)) for spreading, part in items]
         elif sent.sends == SENDS_BEFORE_TAKE_OVER:

@@ -9,9 +9,9 @@ idle traffic. In each period every member is probed by some node, not by all.
 
 An unanswered probe is repeated after a few round trips, and other members are asked to probe too (SWIM's
 ping-req), so that a lost datagram or one broken path does not look like a failure. After several attempts the
-member is *doubted*, which is gossiped as a SuspectFact. The number of attempts grows with the cluster,
-because false doubts become more frequent and each one is sent to every member. A node that probes on request,
-or because of a doubt, does not ask others in turn. A member that has not answered for the node timeout
+member is *silent*, which is gossiped as a SuspectFact. The number of attempts grows with the cluster,
+because false alarms become more frequent and each one is sent to every member. A node that probes on request,
+or because of such gossip, does not ask others in turn. A member that has not answered for the node timeout
 becomes PFAIL.
 
 FAIL members are probed too, which is how the two sides of a healed partition find each other. A node that
@@ -75,7 +75,7 @@ class _PendingProbe:
 
     `sent_ms` maps each probe's number to its send time, latest last. The time is None for a probe sent over
     TCP, whose latency is not comparable. `indirect` is set if this node probes on its own initiative, and so
-    uses indirect probes and then gossips a suspicion. `doubted` is set once it has gossiped that.
+    uses indirect probes and then gossips a suspicion. `is_gossiped` is set once it has gossiped that.
     """
 
     due_ms: int = 0
@@ -83,7 +83,7 @@ class _PendingProbe:
     tries: int = 0
     indirect: bool = False
     probed_by_link: bool = False
-    doubted: bool = False
+    is_gossiped: bool = False
 
 
 @value
@@ -99,7 +99,7 @@ class ProbeListener:
 
     The arguments are the member, the probe's send time, and the ack.
     """
-    doubted: Callable[[Peer], None]
+    went_silent: Callable[[Peer], None]
     """Called once when a member has missed enough probes for this node to gossip a suspicion about it."""
     still_silent: Callable[[Peer], None]
     """Called for each further probe that a member misses, once it has missed enough to be gossiped as
@@ -329,16 +329,16 @@ class Prober:
             del self._waiting[node_id]
             self._missed.discard(node_id)
             return
-        is_doubtful = wait.tries >= self._tries_max()
+        is_silent = wait.tries >= self._tries_max()
         self.probe(peer)
         if wait.indirect:
             self._miss(peer)
-        if wait.indirect and not is_doubtful:
+        if wait.indirect and not is_silent:
             self._request_indirect_probes(peer)
         elif wait.indirect:
-            if not wait.doubted:
-                wait.doubted = True
-                self._listener.doubted(peer)
+            if not wait.is_gossiped:
+                wait.is_gossiped = True
+                self._listener.went_silent(peer)
             self._listener.still_silent(peer)
 
     def _miss(self, peer: Peer) -> None:
@@ -380,7 +380,7 @@ class Prober:
                 state.send(helper, ProbeRequest(state.me.node_id, state.current_epoch, peer.node_id))
 
     def receive_probe(
-        self, source: Peer, message: Probe, *, stale: bool, doubted: tuple[str, ...], promise_ms: int
+        self, source: Peer, message: Probe, *, stale: bool, voted_out: tuple[str, ...], promise_ms: int
     ) -> None:
         _note_status(source, message)
         state = self._state
@@ -392,7 +392,7 @@ class Prober:
             state.offset,
             accusation(source),
             stale,
-            doubted,
+            voted_out,
             promise_ms,
             state.voter_list.stated_version if message.number >= FIRST_PROBE_NUMBER else 0,
             *(self._own_health() if message.number >= FIRST_PROBE_NUMBER else _NO_HEALTH),
@@ -435,7 +435,7 @@ class Prober:
         wait = self._waiting.get(peer.node_id)
         if wait is not None:
             wait.tries = 0
-            wait.probed_by_link = wait.doubted = False
+            wait.probed_by_link = wait.is_gossiped = False
 
     def _is_alive(self, peer: Peer) -> None:
         peer.ping_sent_ms = 0

@@ -1,7 +1,7 @@
 """Marks silent members as PFAIL and then FAIL, and lets a live member refute both, as in SWIM.
 
 PFAIL is one node's opinion that a member has not answered for the node timeout. Earlier, after a few
-unanswered probes, a node gossips a *doubt*. The primaries that own slots (the voters) then probe the member
+unanswered probes, a node gossips that the member is silent. The voters then probe the member
 themselves, so that their timeouts run in parallel. A voter that reaches PFAIL files a failure report
 (failure_reports.py). In each period it sends all the reports it knows to k other voters, and it backs off
 while there is nothing new. A node that considers the member PFAIL and has reports from a majority of the
@@ -135,7 +135,7 @@ class Suspicion:
             for peer in [each for each in self._state.failing.values() if each.suspected]:
                 self._report(peer)
 
-    def doubt(self, peer: Peer) -> None:
+    def gossip_silence(self, peer: Peer) -> None:
         """Gossips that a member has missed several probes, so that the slot-owning primaries probe it too."""
         if not peer.failed:
             self._gossip.spread(SuspectFact(peer.node_id, peer.incarnation))

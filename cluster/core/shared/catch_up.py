@@ -156,7 +156,7 @@ class CatchUp:
         for reply in self._replies.values():
             views[reply.witness.voters, reply.quorum].append(reply)
         for (_, quorum), replies in views.items():
-            replaced = voters.replaced(node_id for each in replies for node_id in each.witness.doubted)
+            replaced = voters.replaced(node_id for each in replies for node_id in each.witness.voted_out)
             if 0 < quorum <= len(older.union(each.sender for each in replies) - replaced):
                 return True
         return len(older) >= voters.quorum

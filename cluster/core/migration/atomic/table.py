@@ -22,7 +22,7 @@ from starling.cluster.core.migration.atomic.records import (
     slots_text,
 )
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.quorum import REPEAT_MS, Doubts, QuorumRequest
+from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.slots.transitions import IllegalTransition
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
@@ -41,7 +41,7 @@ class Task:
     """A migration's record, and what this primary knows about it only in memory."""
 
     record: SlotMigration
-    confirmation: QuorumRequest[Doubts]
+    confirmation: QuorumRequest[VotedOut]
     """On the target, asks the voters to store its claim of the slots."""
     version: int = 0
     """The value of `State.migrations_version` from which on the record is in its current state."""

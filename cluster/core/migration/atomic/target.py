@@ -128,7 +128,7 @@ class Target:
         is_live = source is not None and not source.failed
         if source and is_live and (task.report not in _RELEASES or source.claims & task.record.slots):
             return
-        voters = {state.me.node_id: self._records.doubted(), **task.confirmation.answers}
+        voters = {state.me.node_id: self._records.voted_out(), **task.confirmation.answers}
         may_lose = self._may_lose(state.me, task.record.slots)
         if not may_lose and state.voters.is_majority(voters):
             self._table.remove(task)
@@ -157,7 +157,7 @@ class Target:
     def receive_confirmation(self, voter: Peer, message: OwnerConfirmed) -> None:
         task = self._table.tasks.get(message.migration_id)
         if task is not None and message.claim_version >= task.claimed_version:
-            task.confirmation.answers[voter.node_id] = message.doubted
+            task.confirmation.answers[voter.node_id] = message.voted_out
 
     def receive_check(self, source: Peer, message: OwnerCheck) -> None:
         """Confirms that `source` owns the slots, unless we have allowed another node an epoch that would win
@@ -169,7 +169,7 @@ class Target:
         if self._may_lose(source, message.slots):
             return
         state.save(durable=True)
-        me, doubted = state.me.node_id, self._records.doubted()
+        me, voted_out = state.me.node_id, self._records.voted_out()
         state.answer(
             source,
             OwnerConfirmed(
@@ -177,7 +177,7 @@ class Target:
                 state.current_epoch,
                 message.migration_id,
                 source.claim_version,
-                doubted,
+                voted_out,
                 state.voter_list.stated_version,
             ),
         )

@@ -43,7 +43,7 @@ class OpenSlots:
         self._write_acks = write_acks
         self._replicas = ReplicaDurability(world, server, core, write_acks)
         self._batches: list[SetslotBatch] = []
-        self._is_new_term = True
+        self._has_new_role = True
         self._offset = 0
         """The replication offset after the last change of a MIGRATING or IMPORTING state."""
         self._reported = 0
@@ -51,7 +51,7 @@ class OpenSlots:
         core.waits_for_replicas = True
 
     def role_changed(self) -> None:
-        self._is_new_term = True
+        self._has_new_role = True
         self._state.in_doubt.failed_here.clear()
         self._offset = self._reported = 0
         self.update()
@@ -80,8 +80,8 @@ class OpenSlots:
             if core.marks.accepted:
                 state.written()
                 self._server.replication.ask_for_acks()
-        if self._is_new_term:
-            self._is_new_term = False
+        if self._has_new_role:
+            self._has_new_role = False
             # A MIGRATE of any of these keys may have been in flight at the failover or crash.
             database = self._server.databases[0]
             for slot in core.migrating:

@@ -147,7 +147,7 @@ def test_a_promise_counts_only_from_a_node_with_the_same_voters(flaw):
     witness = {
         "none": witness,
         "other voters": Witness(witness.voters ^ 1),
-        "we may be replaced": replace(witness, doubted=(core.me.node_id,)),
+        "we may be replaced": replace(witness, voted_out=(core.me.node_id,)),
     }[flaw]
     inherited = Record(0, 4, CONFIG, Step(StepKind.REMOVE, node_id(9), number=4))
     deliver(core, 1, TermReply(node_id(1), 0, term, inherited, witness))

@@ -47,12 +47,12 @@ def propose(core: Core, *members: str) -> SyncRecord:
 
 
 def answer(
-    core: Core, number: int, record: SyncRecord, *, stored: bool = True, fence: int = 0, doubts: str = ""
+    core: Core, number: int, record: SyncRecord, *, stored: bool = True, fence: int = 0, against: str = ""
 ) -> list[Effect]:
-    doubted = (doubts,) if doubts else ()
+    voted_out = (against,) if against else ()
     return deliver(
         core, number,
-        bus.InSyncAck(node_id(number), 0, record.term, record.version, stored, fence, doubted),
+        bus.InSyncAck(node_id(number), 0, record.config_epoch, record.version, stored, fence, voted_out),
     )  # fmt: skip
 
 
@@ -114,7 +114,7 @@ def test_an_ack_does_not_count_if_another_voter_has_voted_to_replace_its_sender(
     core.execute(core.now_ms, ProposeInSync((R2,)))
     record = core.sync_records[core.me.node_id]
     answer(core, 4, record)
-    answer(core, 5, record, doubts=node_id(4))
+    answer(core, 5, record, against=node_id(4))
     assert core.agreed_in_sync is None
     answer(core, 6, record)
     assert core.agreed_in_sync == (R2,)
@@ -146,7 +146,7 @@ def test_a_new_config_epoch_repeats_the_proposal() -> None:
     core.tick(core.now_ms + 1)
     (requests, *_) = sent(core.take_effects(), bus.InSync)
     assert isinstance(requests.message, bus.InSync)
-    assert requests.message.record.term == 17
+    assert requests.message.record.config_epoch == 17
     assert core.agreed_in_sync == (R2,)
 
 
@@ -166,7 +166,7 @@ def test_a_fenced_primary_has_itself_re_elected() -> None:
 def test_an_idle_primary_learns_from_a_probe_ack_that_it_is_fenced() -> None:
     core = primary()
     answer(core, 4, propose(core, R2))
-    ack_probe(core, 4, doubts=core.me.node_id)
+    ack_probe(core, 4, against=core.me.node_id)
     core.tick(core.now_ms + 1)
     (request, *_) = sent(core.take_effects(), bus.VoteRequest)
     assert isinstance(request.message, bus.VoteRequest)
@@ -175,7 +175,7 @@ def test_an_idle_primary_learns_from_a_probe_ack_that_it_is_fenced() -> None:
         deliver(core, number, bus.Vote(node_id(number), epoch, epoch))
     assert core.me.config_epoch == epoch
     # An ack that was already in flight starts no second election, now or after the election timeout.
-    ack_probe(core, 4, doubts=core.me.node_id)
+    ack_probe(core, 4, against=core.me.node_id)
     for after_ms in (100, 2000):
         core.tick(core.now_ms + after_ms)
         assert not sent(core.take_effects(), bus.VoteRequest)
@@ -192,7 +192,7 @@ def test_a_voter_re_elects_a_primary_unless_it_was_replaced() -> None:
     assert not sent(deliver(core, 1, request), bus.Vote)
 
 
-def ack_probe(core: Core, number: int, *, doubts: str = "", stale: bool = False) -> int:
+def ack_probe(core: Core, number: int, *, against: str = "", stale: bool = False) -> int:
     """Makes member `number` ack the next probe from the node under test, and returns when that probe was
     sent.
     """
@@ -200,8 +200,8 @@ def ack_probe(core: Core, number: int, *, doubts: str = "", stale: bool = False)
     at_ms = core.now_ms
     probe = [each for each in sent(core.take_effects(), bus.Probe) if _goes_to(each, number)][-1]
     assert isinstance(probe.message, bus.Probe)
-    doubted = (doubts,) if doubts else ()
-    deliver(core, number, bus.Ack(node_id(number), 0, probe.message.number, 0, 0, 0, stale, doubted))
+    voted_out = (against,) if against else ()
+    deliver(core, number, bus.Ack(node_id(number), 0, probe.message.number, 0, 0, 0, stale, voted_out))
     return at_ms
 
 
@@ -224,7 +224,7 @@ def test_a_voter_that_another_has_voted_to_replace_does_not_extend_the_lease() -
     add_member(core, 6, slots=range(300, 400), epoch=6)
     add_member(core, 7, slots=range(400, 500), epoch=7)
     ack_probe(core, 4)
-    ack_probe(core, 5, doubts=node_id(4))
+    ack_probe(core, 5, against=node_id(4))
     assert core.read_lease_ends_ms() < core.now_ms
     at_ms = ack_probe(core, 6)
     assert core.read_lease_ends_ms() == at_ms - 250 + 1000 - 125

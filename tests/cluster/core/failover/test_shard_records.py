@@ -61,7 +61,7 @@ def test_an_old_primary_is_not_re_elected_when_a_successor_with_a_record_steps_d
     core.peers[node_id(1)].failed = False
     announce(core, 2, 9)
     if has_record:
-        assert is_stored(send_record(core, 2, record(2, 3, term=9)))
+        assert is_stored(send_record(core, 2, record(2, 3, epoch=9)))
     announce(core, 2, 9, of=3)
     assert core.peers[node_id(1)].owned
     assert bool(sent(ask(core, 1, 12, force=True), bus.Vote)) != has_record
@@ -78,9 +78,9 @@ def test_a_fence_binds_an_earlier_winner_after_the_old_primary_has_stepped_down(
     announce(core, 2, 9)
     announce(core, 1, 2, of=2)
     run(core, 2 * core.settings.node_timeout_ms)
-    assert not is_stored(send_record(core, 2, record(2, 1, term=9)))
+    assert not is_stored(send_record(core, 2, record(2, 1, epoch=9)))
     announce(core, 3, 10)
-    assert is_stored(send_record(core, 3, record(3, 1, term=10)))
+    assert is_stored(send_record(core, 3, record(3, 1, epoch=10)))
 
 
 @pytest.mark.parametrize("fence", [0, 9])
@@ -100,7 +100,7 @@ def test_a_vote_is_not_repeated_under_the_next_list() -> None:
 
 def ack_record(core: Core) -> None:
     own = core.sync_records[core.me.node_id]
-    deliver(core, 4, bus.InSyncAck(node_id(4), 0, own.term, own.version, True, 0, (), VERSION))
+    deliver(core, 4, bus.InSyncAck(node_id(4), 0, own.config_epoch, own.version, True, 0, (), VERSION))
 
 
 def test_a_re_elected_primary_has_no_in_sync_set_until_that_of_its_new_term_is_agreed() -> None:
@@ -123,7 +123,7 @@ def test_a_re_elected_primary_has_no_in_sync_set_until_that_of_its_new_term_is_a
 @pytest.mark.parametrize("fence", [0, 9])
 def test_a_primary_counts_its_own_epoch_grant_only_without_a_fence_on_its_shard(fence: int) -> None:
     core = primary()
-    adopt(core, replace(record(2, 3, term=0, fence=fence), shard_id=core.shard_id(core.me)))
+    adopt(core, replace(record(2, 3, epoch=0, fence=fence), shard_id=core.shard_id(core.me)))
     core._epochs.collided_epoch = core.me.config_epoch
     core.tick(core.now_ms)
     epoch = core.current_epoch
@@ -164,8 +164,8 @@ def test_a_shard_keeps_its_record_when_the_author_leads_another_shard(source: st
         announce(core, number, 0, of=2)
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 99, 10, "", slotset.from_slots([9000]), node_id(8))))
     if source == "author":
-        assert is_stored(send_record(core, 1, record(1, 5, term=10)))
+        assert is_stored(send_record(core, 1, record(1, 5, epoch=10)))
     else:
-        adopt(core, replace(record(1, 5, term=10), shard_id=node_id(8)), version=VERSION + 1)
+        adopt(core, replace(record(1, 5, epoch=10), shard_id=node_id(8)), version=VERSION + 1)
     assert not sent(ask(core, 3, 11, config_epoch=9, force=True), bus.Vote)
     assert sent(ask(core, 4, 12, config_epoch=9, force=True), bus.Vote)

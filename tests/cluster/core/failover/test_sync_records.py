@@ -19,8 +19,8 @@ from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, los
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 
-def record(number: int, *members: int, term: int = 2, version: int = 1, fence: int = 0) -> SyncRecord:
-    return SyncRecord(node_id(number), term, version, fence, tuple(node_id(each) for each in members))
+def record(number: int, *members: int, epoch: int = 2, version: int = 1, fence: int = 0) -> SyncRecord:
+    return SyncRecord(node_id(number), epoch, version, fence, tuple(node_id(each) for each in members))
 
 
 def send_record(core: Core, number: int, sync_record: SyncRecord) -> list[Effect]:
@@ -87,16 +87,16 @@ def test_votes_and_probe_acks_list_the_primaries_that_were_voted_against() -> No
     probe = bus.Probe(node_id(5), 0, 1, 0, 0, 0)
     (pong,) = sent(deliver(core, 5, probe), bus.Ack)
     assert isinstance(vote.message, bus.Vote) and isinstance(pong.message, bus.Ack)
-    assert vote.message.doubted == pong.message.doubted == (node_id(1),)
+    assert vote.message.voted_out == pong.message.voted_out == (node_id(1),)
 
 
-def doubted_by(core: Core) -> tuple[str, ...]:
+def voted_out_by(core: Core) -> tuple[str, ...]:
     (pong,) = sent(deliver(core, 5, bus.Probe(node_id(5), 0, 1, 0, 0, 0)), bus.Ack)
     assert isinstance(pong.message, bus.Ack)
-    return pong.message.doubted
+    return pong.message.voted_out
 
 
-def test_a_replaced_primary_stays_doubted_until_its_messages_are_too_old_to_count() -> None:
+def test_a_replaced_primary_stays_voted_out_until_its_messages_are_too_old_to_count() -> None:
     """A node that voted to replace a primary keeps warning others not to count that primary's votes and acks,
     even after it learns of the new primary, because they may not have learned of it yet.
     """
@@ -107,15 +107,15 @@ def test_a_replaced_primary_stays_doubted_until_its_messages_are_too_old_to_coun
     assert sent(ask(core, 2, 9), bus.Vote)
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
     run(core, core.settings.node_timeout_ms + 1)
-    assert is_stored(send_record(core, 2, record(2, 3, term=9)))
-    assert doubted_by(core) == (node_id(1),)
+    assert is_stored(send_record(core, 2, record(2, 3, epoch=9)))
+    assert voted_out_by(core) == (node_id(1),)
     again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
-    assert doubted_by(again) == (node_id(1),)
+    assert voted_out_by(again) == (node_id(1),)
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 9, 2, node_id(2), 0)))
     run(core, core.settings.election_ms)
-    assert doubted_by(core) == (node_id(1),)
+    assert voted_out_by(core) == (node_id(1),)
     run(core, core.settings.election_ms)
-    assert doubted_by(core) == ()
+    assert voted_out_by(core) == ()
 
 
 @pytest.mark.slow
@@ -151,7 +151,7 @@ def test_a_re_election_vote_fences_the_winner_of_an_earlier_election() -> None:
     assert sent(ask(core, 1, 9, force=True), bus.Vote)
     # Member 2 has won an earlier election with the votes of other primaries.
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 8, "", slotset.from_slots(SLOTS))))
-    (answer,) = sent(send_record(core, 2, record(2, 3, term=8)), bus.InSyncAck)
+    (answer,) = sent(send_record(core, 2, record(2, 3, epoch=8)), bus.InSyncAck)
     assert isinstance(answer.message, bus.InSyncAck)
     assert (answer.message.stored, answer.message.vote_fence) == (False, 9)
 
@@ -171,7 +171,7 @@ def cluster_in_a_re_election() -> Cluster:
     return cluster
 
 
-def test_a_new_primary_inherits_a_re_election_vote_without_doubting_the_re_elected() -> None:
+def test_a_new_primary_inherits_a_re_election_vote_without_voting_out_the_re_elected() -> None:
     cluster = cluster_in_a_re_election()
     cluster.run_until(lambda: not cluster.core("n4").me.is_replica, 10_000)
     cluster.kill("n2")
@@ -179,7 +179,7 @@ def test_a_new_primary_inherits_a_re_election_vote_without_doubting_the_re_elect
     cluster.run_until(lambda: not cluster.core("n5").me.is_replica, 10_000)
 
 
-def test_a_restarted_voter_does_not_doubt_a_primary_that_it_voted_to_re_elect() -> None:
+def test_a_restarted_voter_does_not_vote_out_a_primary_that_it_voted_to_re_elect() -> None:
     cluster = cluster_in_a_re_election()
     cluster.restart("n2").core.settings.write_acks = 1
     cluster.run_until(lambda: not cluster.core("n4").me.is_replica, 10_000)
@@ -187,7 +187,9 @@ def test_a_restarted_voter_does_not_doubt_a_primary_that_it_voted_to_re_elect() 
 
 @pytest.mark.parametrize("candidates", [(1,), (1, 1), (2,), (1, 2), (2, 1)])
 @pytest.mark.parametrize("restarts", [False, True])
-def test_a_vote_for_a_replica_stays_a_doubt_among_re_election_votes(candidates, restarts) -> None:
+def test_a_vote_for_a_replica_still_votes_out_its_primary_among_re_election_votes(
+    candidates, restarts
+) -> None:
     core = voter()
     core.settings.write_acks = 1
     add_member(core, 5, slots=range(300, 400), epoch=5)
@@ -197,11 +199,11 @@ def test_a_vote_for_a_replica_stays_a_doubt_among_re_election_votes(candidates, 
         if restarts:
             core = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
     assert core.sync_records[node_id(1)].vote_fence == epoch
-    assert doubted_by(core) == ((node_id(1),) if 2 in candidates else ())
+    assert voted_out_by(core) == ((node_id(1),) if 2 in candidates else ())
 
 
-@pytest.mark.parametrize("doubters", [(), (2,), (3,)])
-def test_a_new_primary_inherits_the_doubt_of_any_of_its_voters(doubters) -> None:
+@pytest.mark.parametrize("against", [(), (2,), (3,)])
+def test_a_new_primary_inherits_the_votes_of_any_of_its_voters(against) -> None:
     core = candidate(write_acks=1)
     add_member(core, 9, slots=range(900, 910), epoch=1)
     add_member(core, 8, slots=range(800, 810), epoch=1)
@@ -209,13 +211,13 @@ def test_a_new_primary_inherits_the_doubt_of_any_of_its_voters(doubters) -> None
     run(core, 600)
     epoch = core.current_epoch
     for number in (2, 3, 8):
-        doubted = (node_id(9),) if number in doubters else ()
-        deliver(core, number, bus.Vote(node_id(number), epoch, epoch, (record(9, fence=2),), doubted))
+        voted_out = (node_id(9),) if number in against else ()
+        deliver(core, number, bus.Vote(node_id(number), epoch, epoch, (record(9, fence=2),), voted_out))
     assert not core.me.is_replica
     assert core.sync_records[node_id(9)].vote_fence == 2
     again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
     for each in (core, again):
-        assert (node_id(9) in each._records.doubted()) == bool(doubters)
+        assert (node_id(9) in each._records.voted_out()) == bool(against)
 
 
 def test_a_restarted_voter_stores_no_record_for_one_node_timeout() -> None:
@@ -250,13 +252,13 @@ def _saved(core: Core) -> list[str]:
 def test_a_vote_carries_the_voters_records_and_an_ack_the_primaries_it_voted_against() -> None:
     core = voter()
     add_member(core, 5, slots=range(300, 400), epoch=4)
-    send_record(core, 5, record(5, 6, term=4))
+    send_record(core, 5, record(5, 6, epoch=4))
     (vote,) = sent(ask(core, 2, 9), bus.Vote)
     assert isinstance(vote.message, bus.Vote)
-    assert record(5, 6, term=4) in vote.message.records
-    (answer,) = sent(send_record(core, 5, record(5, 7, term=4, version=2)), bus.InSyncAck)
+    assert record(5, 6, epoch=4) in vote.message.records
+    (answer,) = sent(send_record(core, 5, record(5, 7, epoch=4, version=2)), bus.InSyncAck)
     assert isinstance(answer.message, bus.InSyncAck)
-    assert answer.message.doubted == (node_id(1),)
+    assert answer.message.voted_out == (node_id(1),)
 
 
 def test_a_successors_replicas_are_judged_by_the_record_that_names_it() -> None:
@@ -283,7 +285,7 @@ def test_a_candidate_is_judged_by_the_slot_owners_record_not_its_last_known_prim
     core = voter()
     send_record(core, 1, record(1, 2, 3))
     taken_over(core)
-    assert is_stored(send_record(core, 2, record(2, 1, term=9)))
+    assert is_stored(send_record(core, 2, record(2, 1, epoch=9)))
     assert core.peers[node_id(3)].primary_id == node_id(1)
     assert not sent(ask(core, 3, 10, config_epoch=9, force=True), bus.Vote)
 
@@ -295,7 +297,7 @@ def test_a_vote_fences_any_later_known_owner_of_its_slots() -> None:
     assert sent(ask(core, 3, 10), bus.Vote)
     taken_over(core)
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 9, 2, node_id(2), 0)))
-    assert not is_stored(send_record(core, 2, record(2, 1, term=9)))
+    assert not is_stored(send_record(core, 2, record(2, 1, epoch=9)))
 
 
 def test_a_successors_record_applies_before_its_claim_arrives() -> None:
@@ -304,7 +306,7 @@ def test_a_successors_record_applies_before_its_claim_arrives() -> None:
     """
     core = voter()
     send_record(core, 1, record(1, 2, 3))
-    core._records.learn(bus.Vote(node_id(5), 9, 9, (record(2, 4, term=9),)))
+    core._records.learn(bus.Vote(node_id(5), 9, 9, (record(2, 4, epoch=9),)))
     assert not sent(ask(core, 3, 10), bus.Vote)
     assert sent(ask(core, 2, 10), bus.Vote)
 
@@ -313,9 +315,9 @@ def test_a_successors_record_is_rejected_while_the_old_primarys_lease_may_hold()
     core = voter()
     deliver(core, 1, bus.Probe(node_id(1), 0, 1, 0, 0, 0))
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
-    assert not is_stored(send_record(core, 2, record(2, 3, term=9)))
+    assert not is_stored(send_record(core, 2, record(2, 3, epoch=9)))
     core.now_ms += core.settings.node_timeout_ms
-    assert is_stored(send_record(core, 2, record(2, 3, term=9)))
+    assert is_stored(send_record(core, 2, record(2, 3, epoch=9)))
 
 
 def test_a_record_is_taken_only_from_its_primary_or_forwarded_by_its_replica() -> None:
@@ -328,7 +330,7 @@ def test_a_record_is_taken_only_from_its_primary_or_forwarded_by_its_replica() -
 
 
 def test_records_round_trip_through_text() -> None:
-    records = [record(1, 2, 3, term=7, version=9, fence=8), record(4)]
+    records = [record(1, 2, 3, epoch=7, version=9, fence=8), record(4)]
     assert list(from_text(to_text(records)).values()) == records
     assert from_text("") == {}
     for bad in ("x", "zz:1:2:3:", f"{node_id(1)}:1:2:x:", f"{node_id(1)}:1:2:3:ab"):
@@ -360,7 +362,7 @@ def test_a_predecessors_record_applies_from_the_takeover_until_the_successor_has
     claim = bus.ClaimFact(node_id(2), 2, 9, "", slotset.from_slots(SLOTS))
     core._merge(claim, successor)
     assert core._records.about(successor) == core.sync_records[node_id(1)]
-    core.sync_records[node_id(2)] = record(2, 3, term=9)
+    core.sync_records[node_id(2)] = record(2, 3, epoch=9)
     assert core._records.about(successor) == core.sync_records[node_id(2)]
 
 

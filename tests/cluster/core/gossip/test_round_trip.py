@@ -76,7 +76,7 @@ def core_with_five_members(node_timeout_ms: int = 5000) -> tuple[Core, Peer]:
     core = make_core(node_timeout_ms=node_timeout_ms)
     for number in range(1, 6):
         add_member(core, number)
-    doubted(core, None, 10_000)
+    voted_out(core, None, 10_000)
     return core, core.members[0]
 
 
@@ -92,7 +92,7 @@ def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
             )
 
 
-def doubted(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
+def voted_out(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
     """Returns the milliseconds until the node under test gossips that it suspects a member, or None if it
     does not within `duration_ms`. All members except `silent` ack its probes.
     """
@@ -108,9 +108,9 @@ def doubted(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
     return None
 
 
-def doubt_after_ms(core: Core, silent: Peer) -> int:
+def suspect_after_ms(core: Core, silent: Peer) -> int:
     core._prober.probe(silent, indirect=True)
-    took_ms = doubted(core, silent, 5000)
+    took_ms = voted_out(core, silent, 5000)
     assert took_ms is not None
     return took_ms
 
@@ -120,13 +120,13 @@ def stall(core: Core) -> None:
     answer(core, core.take_effects(), None)
 
 
-def test_a_recently_stalled_node_is_slower_to_doubt_others() -> None:
-    healthy_ms = doubt_after_ms(*core_with_five_members())
+def test_a_recently_stalled_node_is_slower_to_suspect_others() -> None:
+    healthy_ms = suspect_after_ms(*core_with_five_members())
     for quiet_ms, is_slow in ((1, True), (20_000, False)):
         core, silent = core_with_five_members()
         stall(core)
-        doubted(core, None, quiet_ms)
-        assert (doubt_after_ms(core, silent) > 3 * healthy_ms) is is_slow
+        voted_out(core, None, quiet_ms)
+        assert (suspect_after_ms(core, silent) > 3 * healthy_ms) is is_slow
 
 
 def test_a_stall_does_not_extend_the_node_timeout() -> None:

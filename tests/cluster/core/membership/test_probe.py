@@ -127,12 +127,12 @@ def test_an_ack_updates_the_offset_and_the_pong_time() -> None:
     assert (peer.replication_offset, peer.pong_received_ms, peer.ping_sent_ms) == (4711, core.now_ms, 0)
 
 
-def test_unanswered_probes_lead_to_indirect_probes_and_a_gossiped_doubt() -> None:
+def test_unanswered_probes_lead_to_indirect_probes_and_a_gossiped_suspicion() -> None:
     core = make_core()
     for number in range(1, 5):
         add_member(core, number)
     core._prober.probe(core.members[0], indirect=True)
-    doubted = core.members[0]
+    voted_out = core.members[0]
     requested = notified = 0
     until_ms = core.now_ms + 900
     while (deadline_ms := core.deadline_ms() or 0) < until_ms:
@@ -140,7 +140,7 @@ def test_unanswered_probes_lead_to_indirect_probes_and_a_gossiped_doubt() -> Non
         effects = core.take_effects()
         for send in sent(effects, bus.Probe):
             number = send.to.port - 17100
-            if node_id(number) != doubted.node_id and isinstance(send.message, bus.Probe):
+            if node_id(number) != voted_out.node_id and isinstance(send.message, bus.Probe):
                 answer = bus.Ack(node_id(number), 0, send.message.number, core.view_hash, 0, 0, False)
                 deliver(core, number, answer)
         requested += len(sent(effects, bus.ProbeRequest))
@@ -150,7 +150,7 @@ def test_unanswered_probes_lead_to_indirect_probes_and_a_gossiped_doubt() -> Non
             )
     assert requested >= 3
     assert notified >= 3
-    assert not doubted.suspected
+    assert not voted_out.suspected
 
 
 def test_an_indirect_probe_does_not_trigger_further_indirect_probes() -> None:

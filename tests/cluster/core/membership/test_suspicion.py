@@ -231,7 +231,7 @@ def test_rechecks_are_limited_when_many_members_refute_at_once() -> None:
     assert all(core.peers[node_id(number)].reachable for number in numbers)
 
 
-def test_a_doubt_or_failure_report_makes_only_voters_probe_the_suspect() -> None:
+def test_a_suspicion_or_failure_report_makes_only_voters_probe_the_suspect() -> None:
     for slots, probed in (((1,), [17102]), ((), [])):
         for make in (lambda core: reports(core, 2, 1), lambda core: rumor(1, bus.SuspectFact(node_id(2), 1))):
             core = make_core()
@@ -243,7 +243,7 @@ def test_a_doubt_or_failure_report_makes_only_voters_probe_the_suspect() -> None
             assert [send.to.port for send in sent(effects, bus.Probe)] == probed
 
 
-def test_a_doubt_about_an_old_incarnation_is_not_forwarded() -> None:
+def test_a_suspicion_about_an_old_incarnation_is_not_forwarded() -> None:
     core = make_core()
     add_member(core, 1)
     add_member(core, 2)

@@ -276,7 +276,7 @@ def test_a_vote_in_a_lost_election_is_withdrawn_after_its_voter_has_changed(monk
         changed = shard.hosts[7]
         assert changed.call("CLUSTER", "FAILOVER") == b"OK"
         shard.until(lambda: is_promoted(changed), 1000)
-    assert voted_against in changed.node.core._records.doubted()
+    assert voted_against in changed.node.core._records.voted_out()
     for host in (shard.primary, shard.hosts[4]):
         host.crash()
     shard.restart(candidate)

@@ -384,6 +384,9 @@ def test_a_voter_whose_old_vote_kept_the_record_out_still_elects_a_replica_in_it
     shard.primary.crash()
     record = voter.sync_records[primary.node_id]
     voter.sync_records[primary.node_id] = replace(
-        record, term=record.term - 1, vote_fence=record.term + 1, members=(voter.me.node_id,)
+        record,
+        config_epoch=record.config_epoch - 1,
+        vote_fence=record.config_epoch + 1,
+        members=(voter.me.node_id,),
     )
     assert_serves(shard, 3 * TIMEOUT_MS)

@@ -165,7 +165,7 @@ def test_a_voter_refuses_a_candidate_with_an_older_list_and_sends_its_own():
     candidate, voter = (host.node.core for host in cluster.replicas)
     known = voter.voters.listed
     # In this list, the candidate and the voter are no majority.
-    newer = VoterList(known.term, known.version + 1, tuple(sorted((*known.ids, "f" * 40))))
+    newer = VoterList(known.ballot, known.version + 1, tuple(sorted((*known.ids, "f" * 40))))
     voter.set_voters(newer)
     assert cluster.replica.call("CLUSTER", "FAILOVER", "FORCE") == b"OK"
     cluster.run(1000)
