@@ -6,10 +6,10 @@ from __future__ import annotations
 
 from typing import TypeAlias
 
-from starling.cluster.core.autopilot.io import AutopilotCommand
-from starling.cluster.core.migration.atomic.commands import MigrationCommand
+from starling.cluster.core.data.autopilot_io import AutopilotCommand
+from starling.cluster.core.data.migration_commands import MigrationCommand
+from starling.cluster.core.data.shared_io import SharedCommand
 from starling.cluster.core.server_reports import ServerReport
-from starling.cluster.core.shared.io import SharedCommand
 from starling.protocol.values import value
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint, Settings
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.cluster.spec.client_origin import ClientOrigin
 
 

@@ -10,12 +10,12 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.autopilot.autopilot import Autopilot
 from starling.cluster.core.autopilot.participant import Participant
+from starling.cluster.core.data.slot_transitions import TemporaryStates
 from starling.cluster.core.discovery.discovery import Discovery
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.candidate import Candidate, ManualFailoverStatus
 from starling.cluster.core.failover.crashes import Crashes
 from starling.cluster.core.failover.epoch_grants import EpochGrants
-from starling.cluster.core.failover.epochs import Epochs
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.manual import ManualFailover
 from starling.cluster.core.failover.read_lease import ReadLease
@@ -23,7 +23,6 @@ from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.replica_migration import SpareReplicas
 from starling.cluster.core.failover.restart import Restart
 from starling.cluster.core.failover.restored import RestoredReplica
-from starling.cluster.core.failover.roles import Roles
 from starling.cluster.core.failover.step_down import StepDown
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.failover.voter import Voter
@@ -35,7 +34,6 @@ from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.health import Health
 from starling.cluster.core.membership.addresses import Addresses
-from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.membership.capabilities import CapabilityExchange
 from starling.cluster.core.membership.members import Membership, MembershipListener
 from starling.cluster.core.membership.probe import ProbeListener, Prober
@@ -44,11 +42,13 @@ from starling.cluster.core.migration.atomic.protocol import AtomicMigrations
 from starling.cluster.core.migration.keys.claims import SlotClaims
 from starling.cluster.core.migration.keys.failover import SlotFailover
 from starling.cluster.core.migration.keys.setslot import SetslotCommands
+from starling.cluster.core.myself.announce import Announcer
+from starling.cluster.core.myself.config_epoch import ConfigEpoch
+from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.publishing import Publishing
 from starling.cluster.core.queries import Queries
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.slots.transitions import TemporaryStates
 from starling.protocol.gossip import messages as bus
 
 
@@ -81,8 +81,8 @@ class Components(Queries):
         self._capabilities = CapabilityExchange(self)
 
         self._roles = Roles(self, self._announcer, self._abandon_failover)
-        self._epochs = Epochs(self, self._announcer)
-        self._slots = Slots(self, slot_states, self._announcer, self._epochs, self._roles)
+        self._config_epoch = ConfigEpoch(self, self._announcer)
+        self._slots = Slots(self, slot_states, self._announcer, self._config_epoch, self._roles)
         self._membership = Membership(
             self,
             self._gossip,
@@ -138,19 +138,19 @@ class Components(Queries):
             self._agreement,
         )
         self._manual = ManualFailover(
-            self, self._manual_status, self._candidate, self._epochs, self._in_sync, self._prober
+            self, self._manual_status, self._candidate, self._config_epoch, self._in_sync, self._prober
         )
         self._step_down = StepDown(self, self._prober, self._candidate, self._manual, self._manual_status)
         self._restored = RestoredReplica(self, self._prober)
         self._restart = Restart(self, self._records, self._in_sync, self._manual)
-        self._grants = EpochGrants(self, self._records, self._announcer, self._epochs, self._reelection)
+        self._grants = EpochGrants(self, self._records, self._announcer, self._config_epoch, self._reelection)
         self._spare = SpareReplicas(self, self._roles)
 
     def _build_slot_migration(self) -> None:
-        self._setslot = SetslotCommands(self, self._slots, self._epochs)
-        self._slot_claims = SlotClaims(self, self._slots, self._epochs, self._grants)
+        self._setslot = SetslotCommands(self, self._slots, self._config_epoch)
+        self._slot_claims = SlotClaims(self, self._slots, self._config_epoch, self._grants)
         self._slot_failover = SlotFailover(self, self._slots, self._roles)
-        grants = EpochGrants(self, self._records, self._announcer, self._epochs, self._reelection)
+        grants = EpochGrants(self, self._records, self._announcer, self._config_epoch, self._reelection)
         self._atomic = AtomicMigrations(
             self, self._slots, self._roles, self._records, grants, self._manual_status
         )

@@ -18,15 +18,14 @@ from starling.cluster.core import nodes_format, unsharded
 from starling.cluster.core.admin_commands import (
     AdminCommand,
 )
+from starling.cluster.core.data.slot_marks import SlotMark
 from starling.cluster.core.dispatch import Dispatch
 from starling.cluster.core.effects import Address, ClusterEvent, Effect, Persist
 from starling.cluster.core.failover.obstacles import Obstacle
-from starling.cluster.core.member_list import SharedView
-from starling.cluster.core.membership.members import make_node_id
 from starling.cluster.core.migration.atomic import admission
-from starling.cluster.core.peers import Peer
+from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.settings import Settings
-from starling.cluster.core.slots.marks import SlotMark
+from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 from starling.protocol.position import DataReport

@@ -26,11 +26,12 @@ from starling.cluster.core.admin_commands import (
     SetSlotNode,
     SetSlotStable,
 )
-from starling.cluster.core.autopilot.io import AutopilotCommand
 from starling.cluster.core.components import Components
-from starling.cluster.core.failover import missed_writes, shards
-from starling.cluster.core.failover.saved_data import SavedData
-from starling.cluster.core.migration.atomic.commands import MigrationCommand
+from starling.cluster.core.data.autopilot_io import AutopilotCommand
+from starling.cluster.core.data.migration_commands import MigrationCommand
+from starling.cluster.core.data.saved_data import SavedData
+from starling.cluster.core.data.shared_io import SharedCommand
+from starling.cluster.core.failover import missed_writes
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import (
     ConfigSaved,
@@ -49,7 +50,7 @@ from starling.cluster.core.server_reports import (
     SeedResolved,
     WritesSaved,
 )
-from starling.cluster.core.shared.io import SharedCommand
+from starling.cluster.core.state import shards
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage
@@ -231,9 +232,9 @@ class Dispatch(Components):
                 self._manual.plan()
             case BumpEpoch():
                 self._agreement.note_override()
-                return self._epochs.bump()
+                return self._config_epoch.bump()
             case SetConfigEpoch():
-                self._epochs.assign(command.epoch)
+                self._config_epoch.assign(command.epoch)
                 self.save(durable=True)
             case SaveConfig():
                 self.save(durable=True)
@@ -280,7 +281,7 @@ class Dispatch(Components):
         me = self.me
         revives = self.settings.unsharded and bool(self.voters.ids) and not self.voters.can_reach_majority()
         if revives and me.owned:
-            self._epochs.take_next()
+            self._config_epoch.take_next()
             self._announcer.claim()
         if self.is_comparing_data and not me.is_replica:
             self._restart.keep_loaded_data()

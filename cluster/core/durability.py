@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import field, replace
 
+from starling.cluster.core.data.saved_data import SavedData
 from starling.cluster.core.failover.ranking import strict_rank
-from starling.cluster.core.failover.saved_data import SavedData
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import shared_messages as shared
 from starling.protocol.values import value

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Literal, NamedTuple, TypeAlias
 
-from starling.cluster.core.autopilot.io import AutopilotEffect
-from starling.cluster.core.shared.io import SaveShared, SharedEffect
+from starling.cluster.core.data.autopilot_io import AutopilotEffect
+from starling.cluster.core.data.shared_io import SaveShared, SharedEffect
 from starling.protocol.gossip.messages import Message
 from starling.protocol.values import value
 

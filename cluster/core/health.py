@@ -13,7 +13,7 @@ primary remembers its own vote.
 from __future__ import annotations
 
 from starling.cluster.core.effects import ClusterEvent, ServingChanged
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import slotset
 
 REJOIN_DELAY_MIN_MS = 500

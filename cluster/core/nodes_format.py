@@ -10,7 +10,7 @@ The fields after the hostname are `tls-port`, `shard-id` and Valkey's four `clie
 
 The vars line is written last, so a truncated file is recognized by its absence. The parser accepts blank
 lines and any line order, because Redis overwrites the file in place and people edit it. `incarnation` (an
-upper bound on the incarnations used), the in-sync variables (failover/records_text.py), and `migrations` and
+upper bound on the incarnations used), the in-sync variables (records_text.py), and `migrations` and
 `departed` (the slots that this node is handing over or has moved away, migrations/) are Starling's own. Redis
 ignores variables that it does not know. The variables from `clusterId` on belong to discovery/ and
 autopilot/.
@@ -27,16 +27,16 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from operator import attrgetter
 
-from starling.cluster.core.autopilot import saved as saved_autopilot
-from starling.cluster.core.autopilot.saved import SavedAutopilot
-from starling.cluster.core.failover import records_text, saved_data, sync_records
-from starling.cluster.core.failover.granted_votes import GrantedVotes
-from starling.cluster.core.migration.atomic import records as migration_records
-from starling.cluster.core.migration.atomic.records import HANDED_OVER, SlotMigration
+from starling.cluster.core import records_text
+from starling.cluster.core.data import migration_records, saved_autopilot, saved_data
+from starling.cluster.core.data.migration_records import HANDED_OVER, SlotMigration
+from starling.cluster.core.data.saved_autopilot import SavedAutopilot
+from starling.cluster.core.failover import sync_records
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint
-from starling.cluster.core.state import State
-from starling.cluster.core.voters import SavedVoterList
+from starling.cluster.core.state.granted_votes import GrantedVotes
+from starling.cluster.core.state.state import State
+from starling.cluster.core.state.voters import SavedVoterList
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, VoterList
 

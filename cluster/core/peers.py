@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import dataclass, field, fields
 from operator import attrgetter
 
-from starling.cluster.core.gossip.view_hash import digest
+from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.settings import (
     NO_CLIENT_ENDPOINT,
     NO_STANDALONE_PORTS,
@@ -198,3 +199,7 @@ class Peer:
 
 
 _values = attrgetter(*(one.name for one in fields(Peer)))
+
+
+def make_node_id(rng: random.Random) -> str:
+    return f"{rng.getrandbits(160):040x}"

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.core import client_addresses, nodes_format
+from starling.cluster.core.data.migration_records import ENDED, UNDECIDED, SlotMigration, slots_of
 from starling.cluster.core.migration.atomic import admission
-from starling.cluster.core.migration.atomic.records import ENDED, UNDECIDED, SlotMigration, slots_of
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots import routing
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN, ClientOrigin
 from starling.protocol.gossip import slotset
 

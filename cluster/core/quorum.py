@@ -6,7 +6,7 @@ from collections.abc import Container
 from typing import Final, Generic, TypeVar
 
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Message
 

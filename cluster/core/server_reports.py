@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import TypeAlias
 
-from starling.cluster.core.failover.saved_data import SavedData
+from starling.cluster.core.data.saved_data import SavedData
 from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.position import DataReport

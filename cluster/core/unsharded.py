@@ -16,7 +16,7 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.nodes_format import SavedView
 from starling.cluster.core.settings import Settings
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_state import VOTERS_MIN
 
 

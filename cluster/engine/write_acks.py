@@ -38,8 +38,8 @@ from __future__ import annotations
 from typing import Protocol
 
 from starling.cluster.core.admin_commands import ProposeInSync
+from starling.cluster.core.data.migration_records import HANDED_OVER
 from starling.cluster.core.effects import ClusterEvent
-from starling.cluster.core.migration.atomic.records import HANDED_OVER
 from starling.cluster.engine.held_replies import AckRequirement
 from starling.cluster.engine.replica_progress import ReplicaProgress
 from starling.cluster.engine.unconfirmed_keys import UnconfirmedKeys, reads_data

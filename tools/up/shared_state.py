@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from starling.cluster.core.shared.content import Kind
+from starling.cluster.core.data.shared_content import Kind
 from starling.cluster.core.shared.store import decode_file
 from starling.protocol.gossip.fields import MalformedFrame
 

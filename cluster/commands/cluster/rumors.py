@@ -9,7 +9,7 @@ from typing import Final
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.cluster.members import core_of
 from starling.cluster.commands.cluster.nodes import NONDETERMINISTIC
-from starling.cluster.core.gossip.rumor_trace import TracedRumor
+from starling.cluster.core.data.rumor_trace import TracedRumor
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.protocol.gossip.messages import ClaimFact, Fact, FailFact, MemberFact, SuspectFact

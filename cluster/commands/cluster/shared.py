@@ -12,8 +12,8 @@ from starling.cluster.commands.server.acl import plan_deluser, plan_setuser
 from starling.cluster.commands.server.config import plan_set, plan_unset
 from starling.cluster.commands.sharing import NESTED, share
 from starling.cluster.core.core import Core
-from starling.cluster.core.shared.content import Kind
-from starling.cluster.core.shared.io import NOT_SHARED
+from starling.cluster.core.data.shared_content import Kind
+from starling.cluster.core.data.shared_io import NOT_SHARED
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.entries import KIND_NAMES, shared_entries

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from starling.cluster.commands.sharing import share_afterwards, shares_changes
-from starling.cluster.core.shared.content import Key, Kind
+from starling.cluster.core.data.shared_content import Key, Kind
 from starling.cluster.scripting.libraries import Libraries, Library, LibraryError
 from starling.cluster.scripting.values import c_text
 from starling.cluster.server.context import Context

@@ -5,23 +5,22 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
 from starling.cluster.core.autopilot.changes import ChangeForwarder
 from starling.cluster.core.autopilot.coordinator import Coordinator
 from starling.cluster.core.autopilot.counters import CounterLimit
 from starling.cluster.core.autopilot.election import CoordinatorElection
-from starling.cluster.core.autopilot.io import AutopilotCommand, ChangeConfig, MoveEnded, NodeStatus
 from starling.cluster.core.autopilot.log import CoordinatorLog
 from starling.cluster.core.autopilot.participant import Participant
 from starling.cluster.core.autopilot.reporter import Reporter
-from starling.cluster.core.autopilot.saved import SavedAutopilot
 from starling.cluster.core.autopilot.snapshot import Member
-from starling.cluster.core.autopilot.voters import Outbox, Voters
-from starling.cluster.core.discovery.discovery import Discovery
+from starling.cluster.core.coordination.voters import Messenger, Witnesses
+from starling.cluster.core.data.autopilot_io import AutopilotCommand, ChangeConfig, MoveEnded, NodeStatus
+from starling.cluster.core.data.saved_autopilot import SavedAutopilot
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.shared.member import SharedMember
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import autopilot_messages as bus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record, StepKind
 from starling.protocol.gossip.capabilities import Capability
@@ -30,6 +29,16 @@ from starling.protocol.gossip.shared_messages import EditRequest, StampRequest
 from starling.protocol.gossip.voter_messages import VoterState
 
 _FromVoter = TypeVar("_FromVoter", Vote, VoterState)
+
+
+class DiscoveryStatus(Protocol):
+    """What keeps this node from being in a cluster (discovery/)."""
+
+    @property
+    def reason(self) -> str: ...
+
+    @property
+    def warnings(self) -> tuple[str, ...]: ...
 
 
 class Autopilot:
@@ -44,17 +53,19 @@ class Autopilot:
         records: SyncRecords,
         participant: Participant,
         drop_removed: Callable[[], None],
-        discovery: Discovery,
+        discovery: DiscoveryStatus,
     ) -> None:
         self._state = state
         self._participant = participant
         self._discovery = discovery
-        self._outbox = Outbox(state)
-        self._voters = Voters(state, records)
-        self.shared = SharedMember(state, self._outbox, self._voters)
-        self._reporter = Reporter(state, self._outbox, self._voters, participant, self.shared, drop_removed)
-        self._election = CoordinatorElection(state, self._outbox, self._voters, self._reporter)
-        self._changes = ChangeForwarder(state, self._outbox, self._reporter)
+        self._messenger = Messenger(state)
+        self._witnesses = Witnesses(state, records)
+        self.shared = SharedMember(state, self._messenger, self._witnesses)
+        self._reporter = Reporter(
+            state, self._messenger, self._witnesses, participant, self.shared, drop_removed
+        )
+        self._election = CoordinatorElection(state, self._messenger, self._witnesses, self._reporter)
+        self._changes = ChangeForwarder(state, self._messenger, self._reporter)
         self._log = CoordinatorLog(state)
         self._limit = CounterLimit(state)
         self._coordinator: Coordinator | None = None
@@ -74,7 +85,7 @@ class Autopilot:
         self._participant.reset()
         self._election.stop()
         self._coordinator = self._reporter.poll = None
-        self._outbox.local.clear()
+        self._messenger.local.clear()
         self.restore(SavedAutopilot())
         self.shared.reset()
 
@@ -125,7 +136,7 @@ class Autopilot:
 
     def update(self) -> None:
         """Does whatever is due. Called after every message, command and timer."""
-        state, local, edits = self._state, self._outbox.local, self.shared.forwarder
+        state, local, edits = self._state, self._messenger.local, self.shared.forwarder
         if not (state.autopilot_saved.term or state.is_managed or self._changes.pending or edits.pending):
             return
         while True:
@@ -177,7 +188,7 @@ class Autopilot:
             if record is None:
                 return
             coordinator = Coordinator(
-                state, self._outbox, self._voters, self._reporter, self._log, self.shared, record
+                state, self._messenger, self._witnesses, self._reporter, self._log, self.shared, record
             )
             self._coordinator = coordinator
         if not state.me.owned or coordinator.polling.term != state.autopilot_saved.term:
@@ -192,7 +203,7 @@ class Autopilot:
     def _resign(self, reason: str) -> None:
         self._state.trace("notice", f"This node is no longer the coordinator: {reason}")
         self._coordinator = None
-        self._outbox.local.clear()
+        self._messenger.local.clear()
         if self._reporter.poll is not None and self._reporter.poll.sender == self._state.me.node_id:
             self._reporter.poll = None
 

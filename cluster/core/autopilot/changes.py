@@ -6,11 +6,11 @@ from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.autopilot.config_rules import completed, with_change
-from starling.cluster.core.autopilot.io import ChangeAnswered, ChangeConfig
 from starling.cluster.core.autopilot.reporter import Reporter
-from starling.cluster.core.autopilot.timing import REPEAT_MS
-from starling.cluster.core.autopilot.voters import Outbox
-from starling.cluster.core.state import State
+from starling.cluster.core.coordination.timing import REPEAT_MS
+from starling.cluster.core.coordination.voters import Messenger
+from starling.cluster.core.data.autopilot_io import ChangeAnswered, ChangeConfig
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest
 
 TIMEOUT_MS = 5000
@@ -30,9 +30,9 @@ class _Pending:
 
 
 class ChangeForwarder:
-    def __init__(self, state: State, outbox: Outbox, reporter: Reporter) -> None:
+    def __init__(self, state: State, messenger: Messenger, reporter: Reporter) -> None:
         self._state = state
-        self._outbox = outbox
+        self._messenger = messenger
         self._reporter = reporter
         self.pending: dict[int, _Pending] = {}
         """By a random id, which a reply to an earlier run of this node cannot match."""
@@ -65,8 +65,8 @@ class ChangeForwarder:
             elif state.now_ms >= pending.due_ms:
                 pending.due_ms = state.now_ms + REPEAT_MS
                 change, revision = pending.command.change, pending.revision
-                request = ChangeRequest(*self._outbox.header(), request_id, revision, change)
-                self._outbox.send(self._reporter.coordinator_id, request)
+                request = ChangeRequest(*self._messenger.header(), request_id, revision, change)
+                self._messenger.send(self._reporter.coordinator_id, request)
 
     def _may_be_overridden(self, pending: _Pending) -> bool:
         """Returns whether the change may have been applied and undone since, as after a lost reply or the

@@ -14,16 +14,16 @@ from starling.cluster.core.autopilot.changes import PENDING_MAX
 from starling.cluster.core.autopilot.log import CoordinatorLog
 from starling.cluster.core.autopilot.observer import Observer
 from starling.cluster.core.autopilot.planning import planner, refusals
-from starling.cluster.core.autopilot.polling import Polling
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.autopilot.snapshot import Plan, Snapshot
 from starling.cluster.core.autopilot.steps import OpenStep
-from starling.cluster.core.autopilot.timing import POLL_MS, REPEAT_MS
-from starling.cluster.core.autopilot.voters import Outbox, Voters
-from starling.cluster.core.membership.members import make_node_id
+from starling.cluster.core.coordination.polling import Polling
+from starling.cluster.core.coordination.timing import POLL_MS, REPEAT_MS
+from starling.cluster.core.coordination.voters import Messenger, Witnesses
+from starling.cluster.core.peers import make_node_id
 from starling.cluster.core.shared.editor import Editor
 from starling.cluster.core.shared.member import SharedMember
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest, Report
 from starling.protocol.gossip.autopilot_state import (
     WARNINGS_MAX,
@@ -49,20 +49,20 @@ class Coordinator:
     def __init__(
         self,
         state: State,
-        outbox: Outbox,
-        voters: Voters,
+        messenger: Messenger,
+        witnesses: Witnesses,
         reporter: Reporter,
         log: CoordinatorLog,
         shared: SharedMember,
         record: Record,
     ) -> None:
         self._state = state
-        self._outbox = outbox
+        self._messenger = messenger
         self._reporter = reporter
         self._log = log
-        self.polling = Polling(state, outbox, voters, record)
+        self.polling = Polling(state, messenger, witnesses, record)
         self.observer = Observer(state, self.polling)
-        self._editor = Editor(state, outbox, voters, self.polling, shared)
+        self._editor = Editor(state, messenger, witnesses, self.polling, shared)
         self._elected_ms = self.due_ms = self._decide_ms = state.now_ms
         self._open: OpenStep | None = None
         self._closed_with = ""
@@ -124,7 +124,7 @@ class Coordinator:
         is_inherited = record.step is not None and not before.term
         if record.step is not None and self._open is None:
             self._open = OpenStep(
-                state, self._outbox, self.polling, self.observer, record.step, self._elected_ms
+                state, self._messenger, self.polling, self.observer, record.step, self._elected_ms
             )
             self._log.step_started(record.step, is_inherited=is_inherited)
         if is_inherited or record.step != self.polling.progress.step:
@@ -255,8 +255,8 @@ class Coordinator:
             wanted = config_rules.with_change(config, change, shapes)
             error = refusals.why_refused(snapshot, change) if wanted != config else ""
             if wanted == config or error:
-                reply = ChangeReply(*self._outbox.header(), request.request_id, config.revision, error)
-                self._outbox.send(request.sender, reply)
+                reply = ChangeReply(*self._messenger.header(), request.request_id, config.revision, error)
+                self._messenger.send(request.sender, reply)
             elif request.revision == config.revision:
                 return wanted
             del self._requests[key]

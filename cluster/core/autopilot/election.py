@@ -9,9 +9,9 @@ affect who owns a slot.
 from __future__ import annotations
 
 from starling.cluster.core.autopilot.reporter import Reporter
-from starling.cluster.core.autopilot.timing import COORDINATOR_LEASE_MS, POLL_MS, REPEAT_MS
-from starling.cluster.core.autopilot.voters import Outbox, Voters
-from starling.cluster.core.state import State
+from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS, POLL_MS, REPEAT_MS
+from starling.cluster.core.coordination.voters import Messenger, Witnesses
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import TermReply, TermRequest, Witness
 from starling.protocol.gossip.autopilot_state import Record
 
@@ -24,10 +24,10 @@ CAMPAIGN_MS = 1000
 class CoordinatorElection:
     """Both the candidate's and the voter's side."""
 
-    def __init__(self, state: State, outbox: Outbox, voters: Voters, reporter: Reporter) -> None:
+    def __init__(self, state: State, messenger: Messenger, witnesses: Witnesses, reporter: Reporter) -> None:
         self._state = state
-        self._outbox = outbox
-        self._voters = voters
+        self._messenger = messenger
+        self._witnesses = witnesses
         self._reporter = reporter
         self._promised = (0, "")
         """The term that this node last promised, and to whom."""
@@ -68,7 +68,7 @@ class CoordinatorElection:
         request = TermRequest(state.me.node_id, state.current_epoch, self._term)
         for node_id in state.voters.ids:
             if node_id != state.me.node_id:
-                self._outbox.send(node_id, request)
+                self._messenger.send(node_id, request)
         return self._count()
 
     def _delay_ms(self) -> int:
@@ -91,7 +91,7 @@ class CoordinatorElection:
         """
         state, saved, term = self._state, self._state.autopilot_saved, self._term
         answers = {node_id: witness for node_id, (witness, _) in self._replies.items()}
-        if term <= saved.term or state.now_ms >= self._ends_ms or not self._voters.is_majority(answers):
+        if term <= saved.term or state.now_ms >= self._ends_ms or not self._witnesses.is_majority(answers):
             return None
         self.stop()
         self._earliest_ms = 0
@@ -114,4 +114,6 @@ class CoordinatorElection:
             self._earliest_ms = state.now_ms + COORDINATOR_LEASE_MS // 2
         is_promised = self._promised == (saved.term, request.sender) and request.term == saved.term
         record = saved.record if is_promised else None
-        self._outbox.send(request.sender, TermReply(*self._outbox.header(), record, self._voters.witness()))
+        self._messenger.send(
+            request.sender, TermReply(*self._messenger.header(), record, self._witnesses.witness())
+        )

@@ -8,7 +8,7 @@ from collections import Counter
 from starling.cluster.core.autopilot import config_rules
 from starling.cluster.core.autopilot.steps import describe
 from starling.cluster.core.effects import ClusterEvent, EventKind
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_state import Activity, ClusterConfig, Progress, Step, StepKind
 
 WAIT_LOGGED_MS = 2000

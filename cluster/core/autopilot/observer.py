@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
-from starling.cluster.core.autopilot.polling import Polling
 from starling.cluster.core.autopilot.snapshot import Failure, Liveness, Member, Policy, Snapshot
+from starling.cluster.core.coordination.polling import Polling
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_state import Shape, Step
 from starling.protocol.gossip.health import NodeHealth
 

@@ -8,17 +8,16 @@ would.
 from __future__ import annotations
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.autopilot.io import CancelMove, DeleteData, MoveEnded, MoveSlots, NodeStatus
-from starling.cluster.core.autopilot.timing import COORDINATOR_LEASE_MS
-from starling.cluster.core.failover import shards
+from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS
+from starling.cluster.core.data.autopilot_io import CancelMove, DeleteData, MoveEnded, MoveSlots, NodeStatus
 from starling.cluster.core.failover.candidate import ManualFailoverStatus
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.manual import ManualFailover
-from starling.cluster.core.failover.roles import Roles
 from starling.cluster.core.failover.voter_changes import VoterChanges
-from starling.cluster.core.membership.members import make_node_id
-from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.myself.roles import Roles
+from starling.cluster.core.peers import Peer, make_node_id
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import Outcome, Poll, Request, StepCommand, StepResult
 from starling.protocol.gossip.autopilot_state import Step, StepKind
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.core.autopilot.participant import Participant
-from starling.cluster.core.autopilot.timing import COORDINATOR_LEASE_MS
-from starling.cluster.core.autopilot.voters import Outbox, Voters
+from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS
+from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.failover.sync_records import is_obsolete
 from starling.cluster.core.shared.member import SharedMember
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import Condition, Poll, Report
 from starling.protocol.gossip.autopilot_state import ClusterConfig
 
@@ -20,15 +20,15 @@ class Reporter:
     def __init__(
         self,
         state: State,
-        outbox: Outbox,
-        voters: Voters,
+        messenger: Messenger,
+        witnesses: Witnesses,
         participant: Participant,
         shared: SharedMember,
         drop_removed: Callable[[], None],
     ) -> None:
         self._state = state
-        self._outbox = outbox
-        self._voters = voters
+        self._messenger = messenger
+        self._witnesses = witnesses
         self._participant = participant
         self._shared = shared
         self._drop_removed = drop_removed
@@ -93,9 +93,9 @@ class Reporter:
         condition, usage = self._condition(), self._participant.status.usage
         if poll is self.poll:
             self._reported = condition
-        header, witness = self._outbox.header(), self._voters.witness()
+        header, witness = self._messenger.header(), self._witnesses.witness()
         report = Report(*header, poll.sent_ms, poll.number, self._state.now_ms, witness, condition, usage)
-        self._outbox.send(poll.sender, report)
+        self._messenger.send(poll.sender, report)
 
     def _condition(self) -> Condition:
         state, saved, participant = self._state, self._state.autopilot_saved, self._participant

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from starling.cluster.core.autopilot.observer import Observer
 from starling.cluster.core.autopilot.participant import CANCELLED
-from starling.cluster.core.autopilot.polling import Polling
-from starling.cluster.core.autopilot.timing import COORDINATOR_LEASE_MS, REPEAT_MS
-from starling.cluster.core.autopilot.voters import Outbox
-from starling.cluster.core.state import State
+from starling.cluster.core.coordination.polling import Polling
+from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS, REPEAT_MS
+from starling.cluster.core.coordination.voters import Messenger
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import Outcome, Request, StepCommand, StepResult
 from starling.protocol.gossip.autopilot_state import Step, StepKind
 
@@ -43,10 +43,16 @@ class OpenStep:
     """
 
     def __init__(
-        self, state: State, outbox: Outbox, polling: Polling, observer: Observer, step: Step, elected_ms: int
+        self,
+        state: State,
+        messenger: Messenger,
+        polling: Polling,
+        observer: Observer,
+        step: Step,
+        elected_ms: int,
     ) -> None:
         self._state = state
-        self._outbox = outbox
+        self._messenger = messenger
         self._polling = polling
         self._observer = observer
         self.step = step
@@ -165,4 +171,6 @@ class OpenStep:
             self._may_start_until_ms = max(
                 self._may_start_until_ms, now_ms + _COORDINATOR_LEASE_WITH_DRIFT_MS
             )
-        self._outbox.send(node_id, StepCommand(*self._outbox.header(), self.step, request, report.clock_ms))
+        self._messenger.send(
+            node_id, StepCommand(*self._messenger.header(), self.step, request, report.clock_ms)
+        )

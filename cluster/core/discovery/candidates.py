@@ -7,12 +7,12 @@ from dataclasses import dataclass, replace
 from starling.cluster.core.autopilot.planning.layout import first_layout
 from starling.cluster.core.autopilot.snapshot import Member
 from starling.cluster.core.discovery.seeds import Seeds
-from starling.cluster.core.discovery.standing import difference, standing_of
 from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.addresses import is_loopback
-from starling.cluster.core.membership.members import make_node_id
 from starling.cluster.core.membership.password_check import PasswordCheck
-from starling.cluster.core.state import State
+from starling.cluster.core.membership.standing import difference, standing_of
+from starling.cluster.core.peers import make_node_id
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.discovery import FOUNDING_NODES_MAX, FirstLayout, Hello, HelloAck, Phase
 
 PRESENT_MS = 3000

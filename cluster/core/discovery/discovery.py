@@ -9,7 +9,10 @@ from starling.cluster.core.discovery.candidates import Candidates
 from starling.cluster.core.discovery.founding import Founding
 from starling.cluster.core.discovery.removal import Removal
 from starling.cluster.core.discovery.seeds import Seeds
-from starling.cluster.core.discovery.standing import (
+from starling.cluster.core.effects import Address, ClusterEvent
+from starling.cluster.core.membership.addresses import Addresses
+from starling.cluster.core.membership.members import Membership
+from starling.cluster.core.membership.standing import (
     address_of,
     difference,
     fact_of,
@@ -19,13 +22,10 @@ from starling.cluster.core.discovery.standing import (
     reply,
     standing_of,
 )
-from starling.cluster.core.effects import Address, ClusterEvent
-from starling.cluster.core.failover.roles import Roles
-from starling.cluster.core.membership.addresses import Addresses
-from starling.cluster.core.membership.announce import Announcer
-from starling.cluster.core.membership.members import Membership
+from starling.cluster.core.myself.announce import Announcer
+from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.server_reports import DataSetAside, SeedResolved
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_state import WARNINGS_MAX
 from starling.protocol.gossip.discovery import (
     FirstLayout,

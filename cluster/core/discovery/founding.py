@@ -10,11 +10,11 @@ from dataclasses import replace
 
 from starling.cluster.core.discovery.layout import view_of
 from starling.cluster.core.discovery.seeds import FRESH_ROUNDS, Seeds
-from starling.cluster.core.discovery.standing import has_same_seeds, standing_of
 from starling.cluster.core.effects import Address, ClusterEvent, ServingChanged, SlotsChanged
-from starling.cluster.core.failover.roles import Roles
-from starling.cluster.core.membership.announce import Announcer
-from starling.cluster.core.state import State
+from starling.cluster.core.membership.standing import has_same_seeds, standing_of
+from starling.cluster.core.myself.announce import Announcer
+from starling.cluster.core.myself.roles import Roles
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.discovery import FirstLayout, Hello, HelloAck, Phase, Standing
 from starling.protocol.gossip.messages import VoterList

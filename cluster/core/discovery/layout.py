@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import ClientEndpoint
+from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_state import SHARDS_MIN
 from starling.protocol.gossip.capabilities import Capability

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from starling.cluster.core.discovery.standing import reply
 from starling.cluster.core.effects import Address, ClusterEvent, SetDataAside
+from starling.cluster.core.membership.standing import reply
 from starling.cluster.core.server_reports import DataSetAside
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.discovery import Hello, Removed
 from starling.protocol.gossip.messages import Meet, Message, Probe
 

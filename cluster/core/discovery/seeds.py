@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
+from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.effects import Address, ResolveSeed
-from starling.cluster.core.gossip.view_hash import digest
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.cluster.spec.seeds import SeedName, ip_address_of, parse_seeds
 from starling.protocol.gossip.discovery import HelloAck
 

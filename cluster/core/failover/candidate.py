@@ -31,17 +31,17 @@ from starling.cluster.core.failover import ranking
 from starling.cluster.core.failover.crashes import Crashes
 from starling.cluster.core.failover.obstacles import LOG_TEXTS, Obstacle, data_obstacle, is_too_old
 from starling.cluster.core.failover.restored import awaits_better_data
-from starling.cluster.core.failover.roles import Roles
 from starling.cluster.core.failover.sync_records import (
     SyncRecords,
     newest_about,
 )
 from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.core.membership.probe import Prober
+from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import SAVE_MAX_MS, State
+from starling.cluster.core.state.state import SAVE_MAX_MS, State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     ClaimFact,

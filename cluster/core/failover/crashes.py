@@ -24,7 +24,7 @@ from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.membership.suspicion import Suspicion
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import CrashCheck, CrashConfirmed
 

@@ -12,14 +12,14 @@ instead runs a failover election for its own slots, which also yields a new epoc
 
 from __future__ import annotations
 
-from starling.cluster.core.failover import shards
-from starling.cluster.core.failover.epochs import Epochs
 from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.sync_records import SyncRecords
-from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.myself.announce import Announcer
+from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import QuorumRequest, VotedOut
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import EpochGrant, EpochRequest, Update
 from starling.protocol.gossip.slotset import without
@@ -31,12 +31,17 @@ class EpochGrants:
     """
 
     def __init__(
-        self, state: State, records: SyncRecords, announcer: Announcer, epochs: Epochs, reelection: Reelection
+        self,
+        state: State,
+        records: SyncRecords,
+        announcer: Announcer,
+        config_epoch: ConfigEpoch,
+        reelection: Reelection,
     ) -> None:
         self._state = state
         self._records = records
         self._announcer = announcer
-        self._epochs = epochs
+        self._config_epoch = config_epoch
         self._reelection = reelection
         self._epoch = 0
         self._request: QuorumRequest[VotedOut] = QuorumRequest(state)
@@ -50,7 +55,7 @@ class EpochGrants:
         """Cancels the pending request for a new config epoch, unless it is needed to resolve an epoch
         collision.
         """
-        if self._epochs.collided_epoch is None:
+        if self._config_epoch.collided_epoch is None:
             self.stop()
 
     def stop(self) -> None:
@@ -61,17 +66,17 @@ class EpochGrants:
         """Obtains a new config epoch if another primary has the same one as this node. Called after every
         message, command and timer.
         """
-        state, epochs = self._state, self._epochs
-        if epochs.collided_epoch is None:
+        state = self._state
+        if self._config_epoch.collided_epoch is None:
             return
-        if epochs.collided_epoch != state.me.config_epoch or not state.me.claims:
-            epochs.collided_epoch = None
+        if self._config_epoch.collided_epoch != state.me.config_epoch or not state.me.claims:
+            self._config_epoch.collided_epoch = None
         elif not state.claims_need_consent():
             # Some voters run an older release without epoch grants, so use a re-election.
-            epochs.collided_epoch = None
+            self._config_epoch.collided_epoch = None
             self._reelection.start_soon()
         elif self.request():
-            epochs.collided_epoch = None
+            self._config_epoch.collided_epoch = None
 
     def request(self) -> bool:
         """Asks the other primaries to approve a new config epoch, and returns whether this node now has it.

@@ -12,13 +12,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 from starling.cluster.core.effects import InSyncChanged
-from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     REPLICA_LEASE_STEP,

@@ -19,13 +19,13 @@ from __future__ import annotations
 from starling.cluster.core.admin_commands import CommandRefused, HandOver
 from starling.cluster.core.effects import PauseWrites
 from starling.cluster.core.failover.candidate import Candidate, ManualFailoverStatus
-from starling.cluster.core.failover.epochs import Epochs
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.membership.probe import Prober
+from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import PausedOffset, PauseRequest, TakeOverRequest
 
 TIMEOUT_MS = 5000
@@ -44,14 +44,14 @@ class ManualFailover:
         state: State,
         status: ManualFailoverStatus,
         candidate: Candidate,
-        epochs: Epochs,
+        config_epoch: ConfigEpoch,
         in_sync: InSyncSets,
         prober: Prober,
     ) -> None:
         self._state = state
         self._status = status
         self._candidate = candidate
-        self._epochs = epochs
+        self._config_epoch = config_epoch
         self._in_sync = in_sync
         self._prober = prober
         self._next_ms = 0
@@ -93,7 +93,7 @@ class ManualFailover:
         self.abandon()
         if mode == "TAKEOVER":
             state.trace("warning", "Taking over the master (user request).")
-            self._epochs.take_above(primary)
+            self._config_epoch.take_above(primary)
             self._candidate.take_over(primary, state.me.config_epoch)
             return
         self._begin(forced=mode == "FORCE")

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import WritesSaved
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import LastWrite
 

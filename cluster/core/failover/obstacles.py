@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from starling.cluster.core.failover import missed_writes
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 
 
 class Obstacle(StrEnum):

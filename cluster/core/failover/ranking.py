@@ -8,7 +8,7 @@ first. A winner that was elected only for its data therefore hands over afterwar
 from __future__ import annotations
 
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 
 
 def preference(peer: Peer) -> tuple[bool, int]:

@@ -27,7 +27,7 @@ from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import replica_lease_ms
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Ack, SyncRecord
 

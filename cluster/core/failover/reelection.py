@@ -14,10 +14,10 @@ have nothing to propose, and if votes against most primaries stayed in force, no
 from __future__ import annotations
 
 from starling.cluster.core.effects import ClusterEvent
-from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import Vote, VoteRefused, VoteRequest
 
 

@@ -13,9 +13,9 @@ orphan just gets an extra replica.
 
 from __future__ import annotations
 
-from starling.cluster.core.failover.roles import Roles
+from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 
 DELAY_MS = 5000
 CHECK_PERIOD_MS = 500

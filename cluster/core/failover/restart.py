@@ -19,13 +19,13 @@ from __future__ import annotations
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.effects import ServingChanged
-from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.manual import ManualFailover
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicaReported
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import RestartedWithoutData, RestartedWithoutDataAck
 from starling.protocol.position import Content, DataReport, Position, Relation, is_newer, relation
 

@@ -9,12 +9,12 @@ better data. No guarantee of cluster-write-acks depends on these waits.
 
 from __future__ import annotations
 
+from starling.cluster.core.data.saved_data import SavedData
 from starling.cluster.core.failover.ranking import siblings
-from starling.cluster.core.failover.saved_data import SavedData
-from starling.cluster.core.failover.shards import current_primary
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.shards import current_primary
+from starling.cluster.core.state.state import State
 
 HEAD_START_MS = 1000
 """How long a replica with more data gets to win, once its own wait has ended."""

@@ -23,7 +23,7 @@ from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicationStatus
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.health import NodeHealth
 
 GRACE_MAX_MS = 2000

@@ -30,11 +30,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from starling.cluster.core.failover import shards
-from starling.cluster.core.failover.granted_votes import GrantedVotes
-from starling.cluster.core.failover.promises import Promises
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.granted_votes import GrantedVotes
+from starling.cluster.core.state.promises import Promises
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import (
     ElectionEnded,
     InSync,

@@ -1,7 +1,8 @@
 """The voter's side of a failover election.
 
-A voter grants one vote per epoch and saves it before sending it, so an epoch cannot have two winners. Epochs
-only grow, so the claim of a later winner beats that of an earlier one. A repeated request gets the same vote.
+A voter grants one vote per epoch and saves it before sending it, so an epoch cannot have two winners.
+Epochs only grow, so the claim of a later winner beats that of an earlier one. A repeated request gets
+the same vote.
 
 Shards that fail together hold their elections in parallel, so a voter may vote in several epochs in any
 order, once in each. Two further rules keep this safe:
@@ -21,11 +22,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from starling.cluster.core.effects import ClusterEvent
-from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.crashes import Crashes
 from starling.cluster.core.failover.sync_records import SyncRecords, open_votes
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import InSync, Update, Vote, VoteRefused, VoteRequest, VoterListUpdate
 

@@ -25,8 +25,8 @@ from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.voter_state import VoterStates
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS
-from starling.cluster.core.state import State
-from starling.cluster.core.voters import SavedVoterList, SlotOwners
+from starling.cluster.core.state.state import State
+from starling.cluster.core.state.voters import SavedVoterList, SlotOwners
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, VoterList
 from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState

@@ -24,11 +24,11 @@ from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.reelection import Reelection
-from starling.cluster.core.failover.shards import same_shard
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
-from starling.cluster.core.voters import ListedMembers
+from starling.cluster.core.state.shards import same_shard
+from starling.cluster.core.state.state import State
+from starling.cluster.core.state.voters import ListedMembers
 from starling.protocol.gossip.messages import VoterList, VoterListAck, VoterListUpdate
 
 SPREAD_MS = 200

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from starling.cluster.core.failover.sync_records import SyncRecords, open_votes
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import COUNTER_MAX, Fact
 from starling.protocol.gossip.voter_messages import Lease, VoterState
 

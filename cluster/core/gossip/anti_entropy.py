@@ -27,11 +27,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
 
+from starling.cluster.core.data.view_hash import is_count, part_bounds, parts_for
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.round_trip import RoundTrip
-from starling.cluster.core.gossip.view_hash import is_count, part_bounds, parts_for
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.codec import fact_bytes
 from starling.protocol.gossip.messages import (
     ClaimFact,

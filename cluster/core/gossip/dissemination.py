@@ -50,7 +50,7 @@ from dataclasses import dataclass, field
 from starling.cluster.core.gossip.delegation import Arc, Duty, Names, Part, Ring, covers, split
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, RUMORS_BYTES, RUMORS_MAX, rumor_bytes
 from starling.protocol.gossip.messages import (
     FACT_KINDS,

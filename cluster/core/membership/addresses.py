@@ -31,10 +31,10 @@ import ipaddress
 from collections.abc import Iterable
 
 from starling.cluster.core.effects import Address, ClusterEvent, Resolve
-from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.membership.probe import Prober
+from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import AddressHint, Rumor, Rumors
 
 

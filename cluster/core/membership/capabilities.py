@@ -24,7 +24,7 @@ from dataclasses import dataclass, replace
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import ClientEndpoint, StandalonePorts
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Probe, RumorAcks, Rumors
 

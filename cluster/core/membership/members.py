@@ -17,24 +17,23 @@ which takes the id (docs/internals/discovery.md). Either both nodes have cluster
 from __future__ import annotations
 
 import ipaddress
-import random
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused, Reset
 from starling.cluster.core.admin_commands import Meet as MeetCommand
-from starling.cluster.core.discovery.standing import other_kind
 from starling.cluster.core.effects import Address, ClusterEvent, DataDiscarded, ServingChanged
-from starling.cluster.core.failover import shards
-from starling.cluster.core.failover.roles import Roles
 from starling.cluster.core.gossip.anti_entropy import AntiEntropy
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.membership.addresses import Addresses
-from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.membership.password_check import PasswordCheck
-from starling.cluster.core.peers import Peer
+from starling.cluster.core.membership.standing import other_kind
+from starling.cluster.core.myself.announce import Announcer
+from starling.cluster.core.myself.roles import Roles
+from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.discovery import MeetRefused
 from starling.protocol.gossip.messages import ClaimFact, Meet, MemberFact, Message, Welcome, is_credible
 from starling.protocol.values import value
@@ -61,10 +60,6 @@ class _Handshake:
     placeholder: Peer
     until_ms: int
     is_awaiting_welcome: bool = True
-
-
-def make_node_id(rng: random.Random) -> str:
-    return f"{rng.getrandbits(160):040x}"
 
 
 @value

@@ -12,9 +12,9 @@ import hmac
 from dataclasses import dataclass
 from typing import Final
 
-from starling.cluster.core.discovery.standing import address_of, reply
 from starling.cluster.core.effects import Address
-from starling.cluster.core.state import State
+from starling.cluster.core.membership.standing import address_of, reply
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.discovery import (
     FOUNDING_NODES_MAX,

@@ -36,7 +36,7 @@ from starling.cluster.core.effects import Address
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.membership.tcp_fallback import TcpFallback
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.health import DEFAULT_PRIORITY, NodeHealth
 from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectAck, Probe, ProbeRequest

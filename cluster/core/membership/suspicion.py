@@ -24,14 +24,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
+from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.effects import ClusterEvent, Evidence, ServingChanged
 from starling.cluster.core.gossip.dissemination import Gossip
-from starling.cluster.core.gossip.view_hash import digest
-from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.membership.failure_reports import ReportTable, bits
 from starling.cluster.core.membership.probe import Prober
+from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import (
     COUNTER_MAX,
     FailFact,

@@ -12,7 +12,7 @@ ends when one of the periodic UDP retries is answered.
 from __future__ import annotations
 
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 
 LOST_MAX = 3
 TRY_PERIOD_MS = 30_000

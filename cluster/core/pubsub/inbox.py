@@ -13,7 +13,7 @@ from typing import NamedTuple
 from starling.cluster.core.effects import Deliver
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, memory_bytes
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Publication, Published, ShardBatch
 

@@ -29,7 +29,7 @@ from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.inbox import Inbox
 from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, PublishOutbox
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Final
 
-from starling.cluster.core.autopilot.timing import REPEAT_MS
-from starling.cluster.core.autopilot.voters import Outbox, Voters
-from starling.cluster.core.gossip.view_hash import digest
-from starling.cluster.core.shared.io import SharedChanged
+from starling.cluster.core.coordination.timing import REPEAT_MS
+from starling.cluster.core.coordination.voters import Messenger, Witnesses
+from starling.cluster.core.data.shared_io import SharedChanged
+from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.shared.store import Store
 from starling.cluster.core.shared.transfer import Transfer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.shared_messages import StampReply, StampRequest
@@ -31,11 +31,11 @@ class CatchUp:
     """While `is_current` is False, the server must not serve clients."""
 
     def __init__(
-        self, state: State, outbox: Outbox, voters: Voters, store: Store, transfer: Transfer
+        self, state: State, messenger: Messenger, witnesses: Witnesses, store: Store, transfer: Transfer
     ) -> None:
         self._state = state
-        self._outbox = outbox
-        self._voters = voters
+        self._messenger = messenger
+        self._witnesses = witnesses
         self._store = store
         self._transfer = transfer
         self.is_current = True
@@ -123,17 +123,17 @@ class CatchUp:
         self._cursor = self._cursor + BATCH if self._cursor + BATCH < len(peers) else 0
         for peer in peers[self._cursor : self._cursor + BATCH]:
             if peer.supports(Capability.SHARED_STATE):
-                state.send(peer, StampRequest(*self._outbox.header(), self._nonce))
+                state.send(peer, StampRequest(*self._messenger.header(), self._nonce))
         self.receive_reply(self._reply(self._nonce))
         self.update()
 
     def receive_request(self, request: StampRequest) -> None:
-        self._outbox.answer(request.sender, self._reply(request.nonce))
+        self._messenger.answer(request.sender, self._reply(request.nonce))
 
     def _reply(self, nonce: int) -> StampReply:
         state, record = self._state, self._state.autopilot_saved.record
         quorum = state.voters.quorum if state.voters.include_me and state.voter_list.accepted is None else 0
-        header, witness = self._outbox.header(), self._voters.witness()
+        header, witness = self._messenger.header(), self._witnesses.witness()
         return StampReply(*header, nonce, witness, quorum, self._store.stamp, *record.version, record.shared)
 
     def receive_reply(self, reply: StampReply) -> None:

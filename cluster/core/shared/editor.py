@@ -10,13 +10,20 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from starling.cluster.core.autopilot.polling import Polling
-from starling.cluster.core.autopilot.voters import Outbox, Voters
+from starling.cluster.core.coordination.polling import Polling
+from starling.cluster.core.coordination.voters import Messenger, Witnesses
+from starling.cluster.core.data.shared_content import (
+    REQUESTS_MAX,
+    SIZE_MAX,
+    TOO_LARGE,
+    Edit,
+    Header,
+    decode_edits,
+)
 from starling.cluster.core.effects import ClusterEvent
-from starling.cluster.core.shared.content import REQUESTS_MAX, SIZE_MAX, TOO_LARGE, Edit, Header, decode_edits
 from starling.cluster.core.shared.forwarder import PENDING_BYTES_MAX, TIMEOUT_MS
 from starling.cluster.core.shared.member import SharedMember
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import NOTHING_SHARED, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.protocol.gossip.fields import MalformedFrame, Reader
@@ -51,11 +58,11 @@ class Editor:
     """Lives for one term."""
 
     def __init__(
-        self, state: State, outbox: Outbox, voters: Voters, polling: Polling, member: SharedMember
+        self, state: State, messenger: Messenger, witnesses: Witnesses, polling: Polling, member: SharedMember
     ) -> None:
         self._state = state
-        self._outbox = outbox
-        self._voters = voters
+        self._messenger = messenger
+        self._witnesses = witnesses
         self._polling = polling
         self._member = member
         self._store = member.store
@@ -76,9 +83,9 @@ class Editor:
         if request.term != self._polling.term or request_id in self._requests:
             return False
         if request_id in self._replies or not request.encrypted:
-            header, key = self._outbox.header(), encryption.public_key
+            header, key = self._messenger.header(), encryption.public_key
             reply = self._replies.get(request_id)
-            self._outbox.answer(
+            self._messenger.answer(
                 request.sender, reply or EditReply(*header, request_id, EditOutcome.SEND_EDITS, key=key)
             )
             return False
@@ -198,7 +205,7 @@ class Editor:
         staged = {
             each.sender: each.witness for each in reports if each.condition.shared.staged == self._draft
         }
-        if self._voters.is_majority(staged, implies_self=False):
+        if self._witnesses.is_majority(staged, implies_self=False):
             return True
         if self._state.now_ms >= self._drafted_ms + STAGE_TIMEOUT_MS:
             lacking = self._named((each.sender for each in reports if each.sender not in staged), statuses)
@@ -241,8 +248,10 @@ class Editor:
     def _reply(
         self, request_id: int, outcome: EditOutcome, error: str, unconfirmed: tuple[Unconfirmed, ...] = ()
     ) -> None:
-        reply = EditReply(*self._outbox.header(), request_id, outcome, self._store.stamp, error, unconfirmed)
+        reply = EditReply(
+            *self._messenger.header(), request_id, outcome, self._store.stamp, error, unconfirmed
+        )
         self._replies[request_id] = reply
         if len(self._replies) > 4 * REQUESTS_MAX:
             del self._replies[next(iter(self._replies))]
-        self._outbox.send(self._requests.pop(request_id).sender, reply)
+        self._messenger.send(self._requests.pop(request_id).sender, reply)

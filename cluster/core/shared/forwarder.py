@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.autopilot.timing import POLL_MS, REPEAT_MS
-from starling.cluster.core.autopilot.voters import Outbox
-from starling.cluster.core.shared.content import REQUESTS_MAX, SIZE_MAX, TOO_LARGE, encode_edits
+from starling.cluster.core.coordination.timing import POLL_MS, REPEAT_MS
+from starling.cluster.core.coordination.voters import Messenger
+from starling.cluster.core.data.shared_content import REQUESTS_MAX, SIZE_MAX, TOO_LARGE, encode_edits
+from starling.cluster.core.data.shared_io import NOT_SHARED, EditShared, SharedAnswered
 from starling.cluster.core.shared.encryption import Encryption
-from starling.cluster.core.shared.io import NOT_SHARED, EditShared, SharedAnswered
 from starling.cluster.core.shared.transfer import Transfer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.fields import MalformedFrame
 from starling.protocol.gossip.shared_messages import EditOutcome, EditReply, EditRequest
@@ -44,9 +44,11 @@ class _Pending:
 
 
 class EditForwarder:
-    def __init__(self, state: State, outbox: Outbox, transfer: Transfer, encryption: Encryption) -> None:
+    def __init__(
+        self, state: State, messenger: Messenger, transfer: Transfer, encryption: Encryption
+    ) -> None:
         self._state = state
-        self._outbox = outbox
+        self._messenger = messenger
         self._transfer = transfer
         self._encryption = encryption
         self.pending: dict[int, _Pending] = {}
@@ -83,8 +85,8 @@ class EditForwarder:
         elif pending.sent_ms is None or state.now_ms >= pending.sent_ms + POLL_MS:
             with suppress(MalformedFrame):
                 edits = self._encryption.encrypt(reply.key, pending.edits)
-                self._outbox.answer(
-                    reply.sender, EditRequest(*self._outbox.header(), reply.request_id, edits)
+                self._messenger.answer(
+                    reply.sender, EditRequest(*self._messenger.header(), reply.request_id, edits)
                 )
                 pending.sent_ms = state.now_ms
 
@@ -98,7 +100,7 @@ class EditForwarder:
             elif now_ms >= pending.due_ms:
                 pending.due_ms = now_ms + REPEAT_MS
                 if reply is None:
-                    self._outbox.send(coordinator_id, EditRequest(*self._outbox.header(), request_id))
+                    self._messenger.send(coordinator_id, EditRequest(*self._messenger.header(), request_id))
 
     def _answer(self, request_id: int) -> None:
         pending = self.pending.pop(request_id)

@@ -2,35 +2,35 @@
 
 from __future__ import annotations
 
-from starling.cluster.core.autopilot.voters import Outbox, Voters
-from starling.cluster.core.shared.catch_up import CatchUp
-from starling.cluster.core.shared.content import Content
-from starling.cluster.core.shared.encryption import Encryption
-from starling.cluster.core.shared.forwarder import EditForwarder, why_unavailable
-from starling.cluster.core.shared.io import (
+from starling.cluster.core.coordination.voters import Messenger, Witnesses
+from starling.cluster.core.data.shared_content import Content
+from starling.cluster.core.data.shared_io import (
     EditShared,
     SharedApplied,
     SharedCommand,
     SharedSaved,
     SpreadUnstored,
 )
+from starling.cluster.core.shared.catch_up import CatchUp
+from starling.cluster.core.shared.encryption import Encryption
+from starling.cluster.core.shared.forwarder import EditForwarder, why_unavailable
 from starling.cluster.core.shared.store import Store
 from starling.cluster.core.shared.transfer import Transfer
 from starling.cluster.core.shared.unstored import Unstored
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import shared_messages as bus
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage
 
 
 class SharedMember:
-    def __init__(self, state: State, outbox: Outbox, voters: Voters) -> None:
+    def __init__(self, state: State, messenger: Messenger, witnesses: Witnesses) -> None:
         self._state = state
         self.encryption = Encryption(state.settings.secret or state.rng.randbytes)
         self.store = Store(state)
-        self.unstored = Unstored(state, outbox, self.store)
-        self.transfer = Transfer(state, outbox, self.store, self.encryption)
-        self.catch_up = CatchUp(state, outbox, voters, self.store, self.transfer)
-        self.forwarder = EditForwarder(state, outbox, self.transfer, self.encryption)
+        self.unstored = Unstored(state, messenger, self.store)
+        self.transfer = Transfer(state, messenger, self.store, self.encryption)
+        self.catch_up = CatchUp(state, messenger, witnesses, self.store, self.transfer)
+        self.forwarder = EditForwarder(state, messenger, self.transfer, self.encryption)
 
     @property
     def content(self) -> Content:

@@ -6,9 +6,9 @@ import hashlib
 from collections import deque
 from typing import Final
 
-from starling.cluster.core.shared.content import EMPTY, Content
-from starling.cluster.core.shared.io import SaveShared, SharedApplied, SharedChanged
-from starling.cluster.core.state import State
+from starling.cluster.core.data.shared_content import EMPTY, Content
+from starling.cluster.core.data.shared_io import SaveShared, SharedApplied, SharedChanged
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import NOTHING_SHARED, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.protocol.gossip.fields import BYTES, MalformedFrame, Reader

@@ -6,12 +6,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-from starling.cluster.core.autopilot.timing import POLL_MS, REPEAT_MS
-from starling.cluster.core.autopilot.voters import Outbox
-from starling.cluster.core.shared.content import EMPTY, SIZE_MAX, Content
+from starling.cluster.core.coordination.timing import POLL_MS, REPEAT_MS
+from starling.cluster.core.coordination.voters import Messenger
+from starling.cluster.core.data.shared_content import EMPTY, SIZE_MAX, Content
 from starling.cluster.core.shared.encryption import Encryption
 from starling.cluster.core.shared.store import Store
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import Poll
 from starling.protocol.gossip.autopilot_state import Stamp
 from starling.protocol.gossip.fields import MalformedFrame
@@ -35,9 +35,9 @@ class _Fetch:
 class Transfer:
     """It has no timer: a lost request is repeated when a poll or a caller asks for the version again."""
 
-    def __init__(self, state: State, outbox: Outbox, store: Store, encryption: Encryption) -> None:
+    def __init__(self, state: State, messenger: Messenger, store: Store, encryption: Encryption) -> None:
         self._state = state
-        self._outbox = outbox
+        self._messenger = messenger
         self._store = store
         self._encryption = encryption
         self._fetch: _Fetch | None = None
@@ -87,7 +87,7 @@ class Transfer:
         fetch.repeat_ms = self._state.now_ms + min(POLL_MS, REPEAT_MS // 2 + fetch.repeats * REPEAT_MS)
         position = fetch.stamp, fetch.base.version, len(fetch.data)
         key = self._encryption.public_key
-        self._outbox.answer(source_id, ChunkRequest(*self._outbox.header(), *position, key))
+        self._messenger.answer(source_id, ChunkRequest(*self._messenger.header(), *position, key))
 
     def receive_chunk(self, chunk: Chunk) -> None:
         fetch, position = self._fetch, (chunk.stamp, chunk.since, chunk.offset)
@@ -127,4 +127,6 @@ class Transfer:
             self._served = dict([*self._served.items(), (key, data)][-_SERVED_MAX:])
         with suppress(MalformedFrame):
             part = self._encryption.encrypt(request.key, data[request.offset : request.offset + CHUNK_BYTES])
-            self._outbox.answer(request.sender, Chunk(*self._outbox.header(), *key, request.offset, part))
+            self._messenger.answer(
+                request.sender, Chunk(*self._messenger.header(), *key, request.offset, part)
+            )

@@ -9,12 +9,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from starling.cluster.core.autopilot.timing import POLL_MS
-from starling.cluster.core.autopilot.voters import Outbox
-from starling.cluster.core.shared.content import EMPTY, Content, Entry, Key, Kind, decode_edits, encode_edits
-from starling.cluster.core.shared.io import SharedChanged
+from starling.cluster.core.coordination.timing import POLL_MS
+from starling.cluster.core.coordination.voters import Messenger
+from starling.cluster.core.data.shared_content import (
+    EMPTY,
+    Content,
+    Entry,
+    Key,
+    Kind,
+    decode_edits,
+    encode_edits,
+)
+from starling.cluster.core.data.shared_io import SharedChanged
 from starling.cluster.core.shared.store import Store
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.cluster.spec.options import DIRECTIVES
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.fields import MalformedFrame, Reader
@@ -38,9 +46,9 @@ def serial_key(key: Key) -> Key:
 class Unstored:
     """`entries` has the unstored values, with their serials as versions."""
 
-    def __init__(self, state: State, outbox: Outbox, store: Store) -> None:
+    def __init__(self, state: State, messenger: Messenger, store: Store) -> None:
         self._state = state
-        self._outbox = outbox
+        self._messenger = messenger
         self._store = store
         self.entries: dict[Key, Entry] = {}
         self.lacking: set[str] = set()
@@ -118,7 +126,7 @@ class Unstored:
         peer = self._state.member(node_id)
         if peer is not None and not peer.lacks(Capability.UNSTORED_SETTINGS):
             entries = encode_edits(key + each for key, each in self.entries.items())
-            message = UnstoredSettings(*self._outbox.header(), entries, is_request, self._store.disk_fails)
+            message = UnstoredSettings(*self._messenger.header(), entries, is_request, self._store.disk_fails)
             self._state.send(peer, message)
 
     def receive(self, message: UnstoredSettings) -> None:

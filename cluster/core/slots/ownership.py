@@ -2,8 +2,8 @@
 
 A claim is versioned and carries the node's config epoch. The claimant with the greatest config epoch owns the
 slot. On a tie the smaller node id wins, because that node is about to take a greater epoch
-(failover/epochs.py). Ownership is a function of the claims alone, so nodes that know the same claims agree,
-in whatever order the claims arrived.
+(myself/config_epoch.py). Ownership is a function of the claims alone, so nodes that know the same claims
+agree, in whatever order the claims arrived.
 
 While a slot changes hands, this node may know more than the claims show. transitions.py lists those temporary
 states and their transitions.
@@ -18,15 +18,8 @@ from functools import reduce
 from operator import or_
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.effects import ClusterEvent, ServingChanged, SlotsChanged
-from starling.cluster.core.failover import shards
-from starling.cluster.core.failover.epochs import Epochs
-from starling.cluster.core.failover.roles import Roles
-from starling.cluster.core.member_list import SharedView
-from starling.cluster.core.membership.announce import Announcer
-from starling.cluster.core.migration.atomic.records import RECORDED, slots_of
-from starling.cluster.core.peers import Peer
-from starling.cluster.core.slots.transitions import (
+from starling.cluster.core.data.migration_records import RECORDED, slots_of
+from starling.cluster.core.data.slot_transitions import (
     DEFENDED,
     DELETED,
     EXPECTED,
@@ -37,7 +30,14 @@ from starling.cluster.core.slots.transitions import (
     SlotEvent,
     TemporaryStates,
 )
-from starling.cluster.core.state import SAVE_DELAY_MS, SLOT_SAVE_DELAY_MS, State
+from starling.cluster.core.effects import ClusterEvent, ServingChanged, SlotsChanged
+from starling.cluster.core.myself.announce import Announcer
+from starling.cluster.core.myself.config_epoch import ConfigEpoch
+from starling.cluster.core.myself.roles import Roles
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.member_list import SharedView
+from starling.cluster.core.state.state import SAVE_DELAY_MS, SLOT_SAVE_DELAY_MS, State
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, SlotsHandedOver
 from starling.protocol.gossip.slotset import without
@@ -54,11 +54,16 @@ class Slots:
     """Merges slot claims, keeps each slot's owner up to date, and runs ADDSLOTS and DELSLOTS."""
 
     def __init__(
-        self, state: State, states: TemporaryStates, announcer: Announcer, epochs: Epochs, roles: Roles
+        self,
+        state: State,
+        states: TemporaryStates,
+        announcer: Announcer,
+        config_epoch: ConfigEpoch,
+        roles: Roles,
     ) -> None:
         self._state = state
         self._announcer = announcer
-        self._epochs = epochs
+        self._config_epoch = config_epoch
         self._roles = roles
         self._states = states
         self._remind_ms: int | None = None
@@ -139,7 +144,7 @@ class Slots:
             self._outbid(peer, changed)
         self.resolve(changed)
         self._note_stale(peer)
-        self._epochs.settle_collision(peer)
+        self._config_epoch.settle_collision(peer)
         return True
 
     def _outbid(self, peer: Peer, changed: int) -> None:
@@ -154,7 +159,7 @@ class Slots:
         """
         if self._state.shard_id(peer) != self._state.shard_id(self._state.me):
             self.resolve(without(changed, self._states.slots_in(DEFENDED) & peer.claims))
-            self._outbids_left -= self._epochs.outbid(peer)
+            self._outbids_left -= self._config_epoch.outbid(peer)
 
     def _may_outbid(self) -> bool:
         """Returns whether this node may raise its config epoch without the approval of a majority.
@@ -493,7 +498,7 @@ class Slots:
             count = assigned.bit_count()
             text = f"Claiming slots that node {source.node_id} has handed over: {count}"
             self._state.trace("notice", text)
-            self._epochs.take_greatest()
+            self._config_epoch.take_greatest()
             self.claim(assigned, imported=True)
 
     def stop_defending(self, slots: int) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from starling.cluster.core import client_addresses
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.cluster.spec.client_origin import ClientOrigin
 
 DOWN = "CLUSTERDOWN The cluster is down"

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from itertools import count
 
-from starling.cluster.core.autopilot.io import (
+from starling.cluster.core.core import Core
+from starling.cluster.core.data.autopilot_io import (
     AutopilotEffect,
     CancelMove,
     ChangeAnswered,
@@ -14,7 +15,6 @@ from starling.cluster.core.autopilot.io import (
     MoveSlots,
     NodeStatus,
 )
-from starling.cluster.core.core import Core
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.autopilot.mover import Mover
 from starling.cluster.node.autopilot.usage import UsageMeter

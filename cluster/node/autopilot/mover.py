@@ -6,8 +6,8 @@ from collections.abc import Generator, Iterator
 from dataclasses import dataclass, replace
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.autopilot.io import MoveEnded
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.autopilot_io import MoveEnded
 from starling.cluster.node.autopilot.slot_choice import choose_slots
 from starling.cluster.node.autopilot.usage import UsageMeter
 from starling.cluster.node.migration.atomic.admission import evictable_share

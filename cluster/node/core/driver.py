@@ -9,8 +9,9 @@ from functools import partial
 from typing import Protocol, get_args
 
 from starling.cluster.core.admin_commands import SaveConfig
-from starling.cluster.core.autopilot.io import AutopilotEffect, DeleteData
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.autopilot_io import AutopilotEffect, DeleteData
+from starling.cluster.core.data.shared_io import SaveShared, SharedEffect, SharedSaved
 from starling.cluster.core.effects import (
     Address,
     ClusterEvent,
@@ -40,7 +41,6 @@ from starling.cluster.core.server_reports import (
     SeedResolved,
     ServerReport,
 )
-from starling.cluster.core.shared.io import SaveShared, SharedEffect, SharedSaved
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.core.state_files import FailureLog, StateFiles
 from starling.cluster.node.runtime.errors import run_guarded

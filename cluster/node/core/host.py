@@ -7,10 +7,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from starling.cluster.core.autopilot.io import AutopilotEffect
+from starling.cluster.core.data.autopilot_io import AutopilotEffect
+from starling.cluster.core.data.shared_io import SharedEffect
 from starling.cluster.core.effects import Address, ClusterEvent, Deliver
 from starling.cluster.core.server_reports import DataSetAside, ReplicationStatus
-from starling.cluster.core.shared.io import SharedEffect
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.autopilot.host import AutopilotHost

@@ -9,10 +9,10 @@ from functools import partial
 from typing import Protocol
 
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.shared_io import SaveShared, SharedSaved
 from starling.cluster.core.durability import OwnState, optional_save_delay_ms, own_state, sendable
 from starling.cluster.core.effects import Persist, Send
 from starling.cluster.core.server_reports import ConfigSaved, ConfigSaveFailed
-from starling.cluster.core.shared.io import SaveShared, SharedSaved
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.core.config_writer import ConfigWriter
 from starling.cluster.node.core.nodes_conf import SHARED_SUFFIX, remove_old_copies

@@ -1,6 +1,6 @@
 """Records which of a cluster node's acknowledged writes its files hold, and checks the files after a restart.
 
-The record (core/failover/saved_data.py) is withdrawn before the node acknowledges a write that it has not
+The record (core/data/saved_data.py) is withdrawn before the node acknowledges a write that it has not
 fsynced. The settings after a restart therefore do not matter.
 """
 
@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Protocol
 
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.saved_data import Coverage, SavedData
 from starling.cluster.core.failover.obstacles import is_too_old
-from starling.cluster.core.failover.saved_data import Coverage, SavedData
 from starling.cluster.core.server_reports import DataSaved
 from starling.cluster.node.persistence.ack_log import AckLog
 from starling.cluster.node.persistence.aof import AofWriter

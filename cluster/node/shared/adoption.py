@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.shared.content import Key, Kind
+from starling.cluster.core.data.shared_content import Key, Kind
 from starling.cluster.node.shared.edits import version_of
 from starling.cluster.node.shared.history import ADOPTED, EDITS_PREFIX, edit_token, edits_key, listed_edits
 from starling.cluster.node.shared.precedence import Precedence

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
-from starling.cluster.core.shared.content import Content, Key, Kind
+from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.shared.precedence import Precedence

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Mapping
 from typing import Final
 
-from starling.cluster.core.shared.content import Content, Key, Kind
+from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources, Configuration
 from starling.cluster.node.shared.history import (
     former,

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from starling.cluster.core.autopilot.timing import REPEAT_MS
+from starling.cluster.core.coordination.timing import REPEAT_MS
 from starling.cluster.core.core import Core
-from starling.cluster.core.shared.content import Entry, Key
+from starling.cluster.core.data.shared_content import Entry, Key
+from starling.cluster.core.data.shared_io import SpreadUnstored
 from starling.cluster.core.shared.editor import APPLY_TIMEOUT_MS
-from starling.cluster.core.shared.io import SpreadUnstored
 from starling.cluster.core.shared.store import SLOW_SAVE_MS
 from starling.cluster.core.shared.unstored import MAY_BE_UNSTORED, serial_key
 from starling.cluster.node.shared.directives import APPENDONLY

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import Final
 
-from starling.cluster.core.shared.content import Content, Key, Kind
+from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.shared.own_file import OUTDATED, Dated
 from starling.cluster.node.shared.own_values import (
     Fingerprints,

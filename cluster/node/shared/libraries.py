@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.shared.content import Key
+from starling.cluster.core.data.shared_content import Key
 from starling.cluster.engine.engine import Engine
 from starling.cluster.scripting.libraries import LibraryError
 from starling.cluster.server.server import Server

@@ -11,8 +11,8 @@ from functools import partial
 from typing import Final, Protocol
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.shared.content import EMPTY, Content, Entry, Key, Kind
-from starling.cluster.core.shared.io import SharedAnswered, SharedApplied, SharedEffect
+from starling.cluster.core.data.shared_content import EMPTY, Content, Entry, Key, Kind
+from starling.cluster.core.data.shared_io import SharedAnswered, SharedApplied, SharedEffect
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.persistence.aof_folder import AofFolder

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from starling.cluster.core.shared.content import Key
+from starling.cluster.core.data.shared_content import Key
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.own_values import Part
 from starling.cluster.node.world import World

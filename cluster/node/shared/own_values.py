@@ -11,7 +11,7 @@ from functools import lru_cache
 from hashlib import sha256
 from typing import TypeAlias
 
-from starling.cluster.core.shared.content import Key, Kind
+from starling.cluster.core.data.shared_content import Key, Kind
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     REQUIREPASS,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from itertools import product
 
-from starling.cluster.core.shared.content import Content, Key, Kind
+from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.edits import EditTracker, version_of

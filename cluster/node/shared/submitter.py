@@ -10,8 +10,8 @@ from typing import Final
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
-from starling.cluster.core.shared.content import SIZE_MAX, Key, Kind, encode_edits
-from starling.cluster.core.shared.io import EditShared, SharedAnswered
+from starling.cluster.core.data.shared_content import SIZE_MAX, Key, Kind, encode_edits
+from starling.cluster.core.data.shared_io import EditShared, SharedAnswered
 from starling.cluster.core.shared.unstored import MAY_BE_UNSTORED, serial_key
 from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.shared.history import is_listed

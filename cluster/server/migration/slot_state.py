@@ -17,10 +17,10 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.migration.atomic import records as migration_records
-from starling.cluster.core.migration.atomic.records import RECORDED, Phase, SlotMigration
+from starling.cluster.core.data import migration_records
+from starling.cluster.core.data.migration_records import RECORDED, Phase, SlotMigration
+from starling.cluster.core.data.slot_marks import MarkKind, SlotMark
 from starling.cluster.core.server_reports import MarksChanged
-from starling.cluster.core.slots.marks import MarkKind, SlotMark
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.server.import_stage import ImportStage

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from starling.cluster.core.shared.content import Content, Entry, Key, Kind
+from starling.cluster.core.data.shared_content import Content, Entry, Key, Kind
 from starling.cluster.session.acl.rules import as_text
 from starling.cluster.session.acl.user import User, hash_of
 from starling.cluster.session.acl.users import DEFAULT

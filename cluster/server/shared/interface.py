@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple, Protocol
 
-from starling.cluster.core.shared.content import Key
+from starling.cluster.core.data.shared_content import Key
 from starling.cluster.server.shared.draft import Plan
 from starling.cluster.session.acl.users import Users
 from starling.cluster.session.session import Session

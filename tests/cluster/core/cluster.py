@@ -27,9 +27,9 @@ from starling.cluster.core.effects import (
     SlotsChanged,
     Trace,
 )
-from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicationStatus
+from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.messages import Message

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from starling.cluster.core.admin_commands import AddSlots, BumpEpoch, SaveConfig, SetSlotMigrating
 from starling.cluster.core.core import Core, Settings
 from starling.cluster.core.effects import Address, Persist, RoleChanged, Send
-from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import encode
 from tests.cluster.core.cluster import Cluster

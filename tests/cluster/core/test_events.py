@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.core.admin_commands import Forget, Reset
+from starling.cluster.core.data.statistics import LONG_MS
 from starling.cluster.core.effects import ClusterEvent
-from starling.cluster.core.gossip.statistics import LONG_MS
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.cluster import Cluster
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from starling.cluster.core.effects import Address, Persist
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import SAVE_DELAY_MS
+from starling.cluster.core.state.state import SAVE_DELAY_MS
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, ViewRequest
 from tests.cluster.core.single_core import add_member, make_core, node_id
 

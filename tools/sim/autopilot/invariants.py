@@ -13,8 +13,8 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import NamedTuple
 
-from starling.cluster.core.autopilot import saved
-from starling.cluster.core.migration.atomic.records import Phase
+from starling.cluster.core.data import saved_autopilot as saved
+from starling.cluster.core.data.migration_records import Phase
 from starling.protocol.gossip.autopilot_state import NO_RECORD, Record, Step, StepKind
 from starling.protocol.gossip.slotset import without
 from starling.tools.sim.autopilot.machines import Machine

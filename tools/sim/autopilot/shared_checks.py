@@ -7,7 +7,7 @@ from contextlib import closing, suppress
 from functools import partial
 from typing import NamedTuple
 
-from starling.cluster.core.shared.content import Kind
+from starling.cluster.core.data.shared_content import Kind
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.tools.admin.client import AdminError, Client
 from starling.tools.sim.autopilot.faults import Faults

@@ -11,7 +11,7 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 from starling.cluster.core.admin_commands import AdminCommand, CommandRefused
-from starling.cluster.core.autopilot.io import (
+from starling.cluster.core.data.autopilot_io import (
     CancelMove,
     ChangeAnswered,
     ChangeConfig,
@@ -19,8 +19,8 @@ from starling.cluster.core.autopilot.io import (
     MoveSlots,
     NodeStatus,
 )
+from starling.cluster.core.data.migration_commands import AbortMigration
 from starling.cluster.core.effects import Effect, MigrationEnded, ResolveSeed, SetDataAside
-from starling.cluster.core.migration.atomic.commands import AbortMigration
 from starling.cluster.core.server_reports import DataSetAside, SeedResolved
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_state import Change, Step

@@ -32,10 +32,10 @@ from starling.cluster.core.effects import (
     Send,
     Trace,
 )
-from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ConnectionRefused, HostnameResolved, ReplicationStatus
+from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, encoded_bytes
 from starling.protocol.gossip.messages import Message

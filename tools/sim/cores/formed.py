@@ -11,9 +11,9 @@ import copy
 import random
 from collections.abc import Collection
 
-from starling.cluster.core.gossip.view_hash import digest
-from starling.cluster.core.member_list import SharedView
+from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import slotset
 
 BUS_PORT = 17000

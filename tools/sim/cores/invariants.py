@@ -14,8 +14,8 @@
 
 from __future__ import annotations
 
+from starling.cluster.core.data.migration_records import Phase, slots_of
 from starling.cluster.core.effects import Address, Send
-from starling.cluster.core.migration.atomic.records import Phase, slots_of
 from starling.protocol.gossip.messages import CrashConfirmed, Vote
 from starling.protocol.gossip.slotset import ALL_SLOTS, to_ranges, without
 from starling.tools.sim.cores.cluster import CoreCluster, SimNode

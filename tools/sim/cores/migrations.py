@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.migration.atomic.commands import (
+from starling.cluster.core.data.migration_commands import (
     AbortMigration,
     HoldSlots,
     ImportComplete,
@@ -19,7 +19,7 @@ from starling.cluster.core.migration.atomic.commands import (
     StartExport,
     StartImport,
 )
-from starling.cluster.core.migration.atomic.records import RECORDED, UNRECORDED, Phase, SlotMigration
+from starling.cluster.core.data.migration_records import RECORDED, UNRECORDED, Phase, SlotMigration
 from starling.cluster.core.server_reports import MarksChanged, MarksLoaded
 from starling.protocol.gossip.slotset import without
 

@@ -85,8 +85,8 @@ from itertools import groupby, takewhile
 
 from starling.cluster.core import admin_commands, nodes_format
 from starling.cluster.core.core import Settings
-from starling.cluster.core.migration.atomic.commands import AbortMigration
-from starling.cluster.core.migration.atomic.records import slots_text
+from starling.cluster.core.data.migration_commands import AbortMigration
+from starling.cluster.core.data.migration_records import slots_text
 from starling.cluster.spec.option_kinds import OptionError
 from starling.cluster.spec.options import DIRECTIVES
 from starling.protocol.gossip import slotset

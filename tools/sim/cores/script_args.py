@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Annotated, Any, NewType, TypeAlias, TypeVar
 
-from starling.cluster.core.migration.atomic.records import Phase
+from starling.cluster.core.data.migration_records import Phase
 from starling.protocol.gossip.autopilot_state import REPLICAS_MAX, SHARDS_MIN
 
 NODES_MAX = 20_000

@@ -8,7 +8,7 @@ import itertools
 from collections.abc import Callable
 from functools import partial
 
-from starling.cluster.core.migration.atomic.records import Phase
+from starling.cluster.core.data.migration_records import Phase
 from starling.protocol.gossip import slotset
 from starling.tools.admin.client import AdminError, Arg, Client
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient

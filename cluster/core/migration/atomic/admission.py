@@ -14,7 +14,7 @@ from starling.cluster.core.admin_commands import (
     SetSlotMigrating,
     SetSlotNode,
 )
-from starling.cluster.core.migration.atomic.records import (
+from starling.cluster.core.data.migration_records import (
     ENDED,
     HANDED_OVER,
     MIGRATIONS_MAX,
@@ -24,7 +24,7 @@ from starling.cluster.core.migration.atomic.records import (
     slots_of,
 )
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
 

@@ -6,7 +6,7 @@ because they may be the only copy. These are outdated instead, and `fix` would b
 
 from __future__ import annotations
 
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.slotset import without

@@ -8,14 +8,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.effects import MigrationsChanged, ServingChanged
-from starling.cluster.core.failover.candidate import ManualFailoverStatus
-from starling.cluster.core.failover.epoch_grants import EpochGrants
-from starling.cluster.core.failover.roles import Roles
-from starling.cluster.core.failover.sync_records import SyncRecords
-from starling.cluster.core.membership.members import make_node_id
-from starling.cluster.core.migration.atomic import admission
-from starling.cluster.core.migration.atomic.commands import (
+from starling.cluster.core.data.migration_commands import (
     AbortMigration,
     HoldSlots,
     ImportComplete,
@@ -25,8 +18,7 @@ from starling.cluster.core.migration.atomic.commands import (
     StartExport,
     StartImport,
 )
-from starling.cluster.core.migration.atomic.outdated import OutdatedKeys
-from starling.cluster.core.migration.atomic.records import (
+from starling.cluster.core.data.migration_records import (
     ENDED,
     MIGRATIONS_MAX,
     UNDECIDED,
@@ -35,13 +27,20 @@ from starling.cluster.core.migration.atomic.records import (
     is_id,
     slots_of,
 )
+from starling.cluster.core.effects import MigrationsChanged, ServingChanged
+from starling.cluster.core.failover.candidate import ManualFailoverStatus
+from starling.cluster.core.failover.epoch_grants import EpochGrants
+from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.migration.atomic import admission
+from starling.cluster.core.migration.atomic.outdated import OutdatedKeys
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.migration.atomic.target import Target
-from starling.cluster.core.peers import Peer
+from starling.cluster.core.myself.roles import Roles
+from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import MigrationReport, MigrationStatus
 

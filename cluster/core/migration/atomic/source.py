@@ -8,12 +8,12 @@ shard says that it has no copy, or has left the cluster. A successor of the sour
 from __future__ import annotations
 
 from starling.cluster.core.admin_commands import CommandRefused
+from starling.cluster.core.data.migration_records import ENDED, HANDED_OVER, UNRECORDED, Phase
 from starling.cluster.core.failover.candidate import ManualFailoverStatus
-from starling.cluster.core.failover.roles import Roles
-from starling.cluster.core.migration.atomic.records import ENDED, HANDED_OVER, UNRECORDED, Phase
 from starling.cluster.core.migration.atomic.table import MigrationTable, Task
+from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import MigrationReport
 from starling.protocol.gossip.slotset import without
 

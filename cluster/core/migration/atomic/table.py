@@ -10,10 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from starling.cluster.core.effects import ClusterEvent, EventKind, MigrationEnded
-from starling.cluster.core.failover import shards
-from starling.cluster.core.failover.epoch_grants import EpochGrants
-from starling.cluster.core.migration.atomic.records import (
+from starling.cluster.core.data.migration_records import (
     HANDED_OVER,
     TRANSITIONS,
     UNRECORDED,
@@ -21,10 +18,13 @@ from starling.cluster.core.migration.atomic.records import (
     SlotMigration,
     slots_text,
 )
+from starling.cluster.core.data.slot_transitions import IllegalTransition
+from starling.cluster.core.effects import ClusterEvent, EventKind, MigrationEnded
+from starling.cluster.core.failover.epoch_grants import EpochGrants
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
-from starling.cluster.core.slots.transitions import IllegalTransition
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import MigrationReport, MigrationStatus
 

@@ -9,13 +9,13 @@ no node of the source shard can obtain a greater epoch for the slots.
 from __future__ import annotations
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.failover import shards
+from starling.cluster.core.data.migration_records import Phase
 from starling.cluster.core.failover.sync_records import SyncRecords
-from starling.cluster.core.migration.atomic.records import Phase
 from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import MigrationReport, OwnerCheck, OwnerConfirmed
 from starling.protocol.gossip.slotset import without

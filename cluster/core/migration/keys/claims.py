@@ -14,11 +14,11 @@ The slot stays in the importing state meanwhile, so its keys are served through 
 from __future__ import annotations
 
 from starling.cluster.core.effects import ServingChanged
-from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.epoch_grants import EpochGrants
-from starling.cluster.core.failover.epochs import Epochs
+from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import slotset
 
 
@@ -27,10 +27,10 @@ class SlotClaims:
     cluster-write-acks it first waits for the in-sync replicas and for a majority of the primaries.
     """
 
-    def __init__(self, state: State, slots: Slots, epochs: Epochs, grants: EpochGrants) -> None:
+    def __init__(self, state: State, slots: Slots, config_epoch: ConfigEpoch, grants: EpochGrants) -> None:
         self._state = state
         self._slots = slots
-        self._epochs = epochs
+        self._config_epoch = config_epoch
         self._grants = grants
         self._replicated = 0
 
@@ -52,7 +52,7 @@ class SlotClaims:
             self._claim_with_consent()
         else:
             self._grants.cancel()
-            self._epochs.take_greatest()
+            self._config_epoch.take_greatest()
             self._slots.claim(state.marks.accepted, imported=True)
 
     def _drop_outdated(self) -> None:

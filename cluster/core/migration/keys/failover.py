@@ -10,13 +10,13 @@ A primary sends the migrating or importing state of its slots through the replic
 
 from __future__ import annotations
 
+from starling.cluster.core.data.slot_marks import MarkKind, SlotMark
 from starling.cluster.core.effects import ServingChanged
-from starling.cluster.core.failover import shards
-from starling.cluster.core.failover.roles import Roles
+from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.slots.marks import MarkKind, SlotMark
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import State
+from starling.cluster.core.state import shards
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import StillMigrating

@@ -9,21 +9,21 @@ from starling.cluster.core.admin_commands import (
     SetSlotNode,
     SetSlotStable,
 )
+from starling.cluster.core.data.migration_records import slots_of
 from starling.cluster.core.effects import ServingChanged
-from starling.cluster.core.failover.epochs import Epochs
-from starling.cluster.core.migration.atomic.records import slots_of
+from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import KeysLoaded
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import slotset
 
 
 class SetslotCommands:
-    def __init__(self, state: State, slots: Slots, epochs: Epochs) -> None:
+    def __init__(self, state: State, slots: Slots, config_epoch: ConfigEpoch) -> None:
         self._state = state
         self._slots = slots
-        self._epochs = epochs
+        self._config_epoch = config_epoch
 
     def _require_primary(self) -> None:
         if self._state.me.is_replica:
@@ -104,7 +104,7 @@ class SetslotCommands:
         if target is state.me:
             imported = slot in state.importing
             state.marks.close(importing=(slot,))
-            if imported and self._epochs.take_greatest():
+            if imported and self._config_epoch.take_greatest():
                 state.trace(
                     "warning",
                     f"configEpoch updated to {state.me.config_epoch} after importing slot {slot}",

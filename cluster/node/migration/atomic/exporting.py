@@ -12,7 +12,7 @@ from collections import deque
 from functools import partial
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.migration.atomic.commands import HoldSlots, StartExport
+from starling.cluster.core.data.migration_commands import HoldSlots, StartExport
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.migration.atomic import handshake
 from starling.cluster.node.migration.atomic.bandwidth import Bandwidth

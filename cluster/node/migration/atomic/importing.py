@@ -8,7 +8,7 @@ from collections import deque
 from typing import NamedTuple
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.migration.atomic.commands import ImportComplete, StartImport
+from starling.cluster.core.data.migration_commands import ImportComplete, StartImport
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.migration.atomic import handshake
 from starling.cluster.node.migration.atomic.admission import check_cgroup, check_memory_for, evict_some

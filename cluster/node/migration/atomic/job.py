@@ -9,7 +9,7 @@ from typing import NamedTuple, Protocol
 
 from starling.cluster.core.admin_commands import AdminCommand, CommandRefused
 from starling.cluster.core.core import Core
-from starling.cluster.core.migration.atomic.commands import AbortMigration
+from starling.cluster.core.data.migration_commands import AbortMigration
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.migration.atomic.handshake import PeerConnection

@@ -12,7 +12,7 @@ from functools import partial
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
-from starling.cluster.core.migration.atomic.records import Phase
+from starling.cluster.core.data.migration_records import Phase
 from starling.cluster.core.peers import Peer
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks

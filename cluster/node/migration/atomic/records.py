@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.migration.atomic.commands import MigrationsDurable
-from starling.cluster.core.migration.atomic.records import Phase
+from starling.cluster.core.data.migration_commands import MigrationsDurable
+from starling.cluster.core.data.migration_records import Phase
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.migration.durability import ReplicaDurability
 from starling.cluster.node.world import World

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.migration.atomic.commands import SlotsTrimmed
+from starling.cluster.core.data.migration_commands import SlotsTrimmed
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server

@@ -9,8 +9,8 @@ import pytest
 from starling.cluster.core import nodes_format
 from starling.cluster.core.admin_commands import AddSlots, Replicate
 from starling.cluster.core.autopilot import config_rules
-from starling.cluster.core.autopilot.io import NodeStatus
-from starling.cluster.core.autopilot.timing import COORDINATOR_LEASE_MS
+from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS
+from starling.cluster.core.data.autopilot_io import NodeStatus
 from starling.cluster.core.effects import Persist, Send
 from starling.protocol.gossip.autopilot_messages import (
     Outcome,

@@ -8,7 +8,7 @@ import pytest
 
 from starling.cluster.core.autopilot.changes import ChangeForwarder
 from starling.cluster.core.autopilot.config_rules import with_change
-from starling.cluster.core.autopilot.io import ChangeConfig
+from starling.cluster.core.data.autopilot_io import ChangeConfig
 from starling.protocol.gossip.autopilot_state import Change, ChangeKind, ClusterConfig, Shape
 
 CONFIG = ClusterConfig(1, shape=Shape(1, 2))

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.discovery.standing import profile_of
+from starling.cluster.core.membership.standing import profile_of
 from starling.cluster.core.nodes_format import saved_text
 from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.discovery import FirstLayout

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.discovery.standing import standing_of
 from starling.cluster.core.effects import Address, Effect, ResolveSeed
+from starling.cluster.core.membership.standing import standing_of
 from starling.cluster.core.server_reports import SeedResolved
 from starling.protocol.gossip.discovery import Hello, HelloAck
 from tests.cluster.core.single_core import make_core, node_id, pass_time, sent

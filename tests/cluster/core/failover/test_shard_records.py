@@ -124,7 +124,7 @@ def test_a_re_elected_primary_has_no_in_sync_set_until_that_of_its_new_term_is_a
 def test_a_primary_counts_its_own_epoch_grant_only_without_a_fence_on_its_shard(fence: int) -> None:
     core = primary()
     adopt(core, replace(record(2, 3, epoch=0, fence=fence), shard_id=core.shard_id(core.me)))
-    core._epochs.collided_epoch = core.me.config_epoch
+    core._config_epoch.collided_epoch = core.me.config_epoch
     core.tick(core.now_ms)
     epoch = core.current_epoch
     deliver(core, 4, bus.EpochGrant(node_id(4), epoch, epoch, (), VERSION))

@@ -9,7 +9,7 @@ import pytest
 from starling.cluster.core.admin_commands import AddSlots, FailoverCommand, ProposeInSync, Reset
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Effect, Persist, Send
-from starling.cluster.core.failover.records_text import from_text, to_text
+from starling.cluster.core.records_text import from_text, to_text
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from starling.cluster.core.admin_commands import CommandRefused, Forget, Meet, Replicate, Reset
+from starling.cluster.core.data.view_hash import PARTS_MAX
 from starling.cluster.core.effects import Address, Persist, Trace
-from starling.cluster.core.gossip.view_hash import PARTS_MAX
 from starling.cluster.core.membership.members import LATE_WELCOME_MS
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.cluster import Cluster

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import count
 
-from starling.cluster.core.shared.io import EditShared, SharedAnswered
+from starling.cluster.core.data.shared_io import EditShared, SharedAnswered
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.core.discovery.seeded import Seeded, core
 

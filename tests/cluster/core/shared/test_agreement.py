@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.shared.content import SIZE_MAX, TOO_LARGE
+from starling.cluster.core.data.shared_content import SIZE_MAX, TOO_LARGE
 from starling.protocol.gossip.autopilot_messages import Poll, TermRequest
 from starling.protocol.gossip.autopilot_state import NO_STAMP
 from starling.protocol.gossip.capabilities import Capability

@@ -17,9 +17,9 @@ from starling.cluster.core.admin_commands import (
     SetSlotNode,
 )
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.slot_transitions import OVERRIDE_MS
 from starling.cluster.core.effects import RoleChanged, Send, SlotsChanged
 from starling.cluster.core.nodes_format import saved_text
-from starling.cluster.core.slots.transitions import OVERRIDE_MS
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor

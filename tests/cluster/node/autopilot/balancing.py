@@ -1,6 +1,6 @@
 """A simulated cluster whose first two primaries each have a meter and a mover that the test drives."""
 
-from starling.cluster.core.autopilot.io import MoveEnded
+from starling.cluster.core.data.autopilot_io import MoveEnded
 from starling.cluster.node.autopilot.mover import Mover
 from starling.cluster.node.autopilot.usage import UsageMeter
 from starling.protocol.gossip.autopilot_state import Step, StepKind

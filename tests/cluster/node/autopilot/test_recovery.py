@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from starling.cluster.core.migration.atomic.records import Phase
+from starling.cluster.core.data.migration_records import Phase
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import ChangeKind, Shape
 from tests.cluster.node.autopilot.managed import Managed

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from starling.cluster.core.shared.content import SIZE_MAX
+from starling.cluster.core.data.shared_content import SIZE_MAX
 from starling.cluster.server.shared.draft import Draft
 from starling.cluster.spec.options import DIRECTIVES
 from tests.cluster.node.replication.shard import Shard

@@ -9,11 +9,11 @@ import sys
 import pytest
 
 from starling.cluster.core.autopilot.steps import OpenStep
-from starling.cluster.core.autopilot.voters import Voters
+from starling.cluster.core.coordination.voters import Witnesses
+from starling.cluster.core.data.shared_content import Content
 from starling.cluster.core.discovery.seeds import Seeds
 from starling.cluster.core.failover.voter_changes import VoterChanges
 from starling.cluster.core.shared.catch_up import CatchUp
-from starling.cluster.core.shared.content import Content
 from starling.cluster.core.shared.editor import Editor
 from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.protocol.gossip.autopilot_state import StepKind
@@ -87,7 +87,7 @@ def test_overlapping_steps_are_found_when_the_coordinator_does_not_wait_for_a_mo
 
 
 def test_a_record_that_only_the_coordinator_has_stored_is_found(monkeypatch):
-    monkeypatch.setattr(Voters, "is_majority", lambda _self, _answers, **_: True)
+    monkeypatch.setattr(Witnesses, "is_majority", lambda _self, _answers, **_: True)
     assert is_violated(4, "scale")
 
 

@@ -12,8 +12,8 @@ from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.nodes_format import SavedView
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import State
-from starling.cluster.core.voters import VoterSet
+from starling.cluster.core.state.state import State
+from starling.cluster.core.state.voters import VoterSet
 from starling.protocol.gossip.messages import Vote
 from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.fault_search import Plan, run_checked, try_seed

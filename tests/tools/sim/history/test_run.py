@@ -12,10 +12,10 @@ from functools import partial
 import pytest
 
 from starling.cluster.core.failover import candidate, obstacles
-from starling.cluster.core.failover.promises import Promises
 from starling.cluster.core.failover.restart import Restart
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.keys.failover import SlotFailover
+from starling.cluster.core.state.promises import Promises
 from starling.cluster.node.server import ServerNode
 from starling.tools.sim.history import operator
 from starling.tools.sim.history.kinds import DEFAULT, select

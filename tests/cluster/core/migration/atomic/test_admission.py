@@ -8,8 +8,8 @@ import pytest
 
 from starling.cluster.core.admin_commands import AddSlots, CommandRefused
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.migration_commands import StartExport, StartImport
 from starling.cluster.core.effects import MigrationEnded
-from starling.cluster.core.migration.atomic.commands import StartExport, StartImport
 from starling.protocol.gossip.capabilities import NO_CAPABILITIES, Capability
 from starling.protocol.gossip.messages import Update
 from starling.tools.sim.cores.cluster import CoreCluster

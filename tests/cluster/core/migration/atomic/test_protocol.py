@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.core.admin_commands import Reset
-from starling.cluster.core.effects import Send
-from starling.cluster.core.migration.atomic.commands import (
+from starling.cluster.core.data.migration_commands import (
     AbortMigration,
     HoldSlots,
     ImportComplete,
@@ -14,7 +13,8 @@ from starling.cluster.core.migration.atomic.commands import (
     StartExport,
     StartImport,
 )
-from starling.cluster.core.migration.atomic.records import Phase
+from starling.cluster.core.data.migration_records import Phase
+from starling.cluster.core.effects import Send
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.atomic.table import Task
 from starling.cluster.core.server_reports import KeysLoaded

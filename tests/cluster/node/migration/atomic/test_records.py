@@ -8,7 +8,7 @@ import random
 
 import pytest
 
-from starling.cluster.core.migration.atomic.records import Phase
+from starling.cluster.core.data.migration_records import Phase
 from tests.cluster.node.migrating import node_id
 from tests.cluster.node.migration.moving import Moving
 

@@ -10,13 +10,13 @@ become distinct once nodes stop taking them without agreement.
 from __future__ import annotations
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import COUNTER_MAX
 
 
-class Epochs:
+class ConfigEpoch:
     def __init__(self, state: State, announcer: Announcer) -> None:
         self._state = state
         self._announcer = announcer

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, MutableMapping, Sequenc
 from functools import cached_property
 from typing import TypeVar, overload
 
-from starling.cluster.core.gossip.view_hash import ViewHash
+from starling.cluster.core.data.view_hash import ViewHash
 from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES

@@ -4,9 +4,9 @@ which versions the announcement as in SWIM.
 
 from __future__ import annotations
 
+from starling.cluster.core.data.slot_transitions import TemporaryStates
 from starling.cluster.core.gossip.dissemination import Gossip
-from starling.cluster.core.slots.transitions import TemporaryStates
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import Update
 from starling.protocol.gossip.slotset import without
 

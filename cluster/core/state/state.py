@@ -8,15 +8,18 @@ import random
 from collections import deque
 from typing import Final
 
-from starling.cluster.core.autopilot.saved import SavedAutopilot
+from starling.cluster.core.data.migration_records import HELD, SlotMigration, slots_of
+from starling.cluster.core.data.rumor_trace import RumorTrace
+from starling.cluster.core.data.saved_autopilot import SavedAutopilot
+from starling.cluster.core.data.saved_data import SavedData
+from starling.cluster.core.data.slot_marks import MarkKind, Marks, SlotMark
+from starling.cluster.core.data.statistics import GossipStats
+from starling.cluster.core.data.view_hash import ViewHash
 from starling.cluster.core.effects import Address, ClusterEvent, Effect, Send, Trace
-from starling.cluster.core.failover.granted_votes import GrantedVotes
-from starling.cluster.core.failover.promises import Promises
-from starling.cluster.core.failover.saved_data import SavedData
-from starling.cluster.core.gossip.rumor_trace import RumorTrace
-from starling.cluster.core.gossip.statistics import GossipStats
-from starling.cluster.core.gossip.view_hash import ViewHash
-from starling.cluster.core.member_list import (
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.settings import Settings
+from starling.cluster.core.state.granted_votes import GrantedVotes
+from starling.cluster.core.state.member_list import (
     Ordered,
     Owners,
     PeerTable,
@@ -26,11 +29,14 @@ from starling.cluster.core.member_list import (
     with_id,
     without_id,
 )
-from starling.cluster.core.migration.atomic.records import HELD, SlotMigration, slots_of
-from starling.cluster.core.peers import Peer
-from starling.cluster.core.settings import Settings
-from starling.cluster.core.slots.marks import MarkKind, Marks, SlotMark
-from starling.cluster.core.voters import ListedMembers, ListedNodes, SavedVoterList, SlotOwners, VoterSet
+from starling.cluster.core.state.promises import Promises
+from starling.cluster.core.state.voters import (
+    ListedMembers,
+    ListedNodes,
+    SavedVoterList,
+    SlotOwners,
+    VoterSet,
+)
 from starling.protocol.gossip.autopilot_state import ClusterConfig
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Message, SyncRecord, VoterList
@@ -88,7 +94,7 @@ class State:
       holds only with `has_proven_data`.
     - `linked_to`: the primary with which this replica last had such a link, or "" after a change of primary.
     - `data_source`: the id and config epoch of that primary, until the next such link or a promotion.
-    - `saved_data`: what this node's files hold (failover/saved_data.py).
+    - `saved_data`: what this node's files hold (data/saved_data.py).
     - `has_proven_data`: the data loaded at startup had every write that this node had acknowledged.
     - `has_missed_writes`: this replica could not sync while its primary wrote (failover/missed_writes.py).
     - `restored_ms`: when this replica loaded its shard's data, until it syncs (failover/restored.py).

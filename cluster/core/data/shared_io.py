@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Final, TypeAlias
 
-from starling.cluster.core.shared.content import Edit, Entry, Key
+from starling.cluster.core.data.shared_content import Edit, Entry, Key
 from starling.protocol.values import value
 
 NOT_SHARED: Final = "NOSHARE"

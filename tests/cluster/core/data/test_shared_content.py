@@ -1,6 +1,6 @@
 """Tests for one version of the shared state."""
 
-from starling.cluster.core.shared.content import EMPTY, TOMBSTONE_BYTES_MAX, Header, Kind
+from starling.cluster.core.data.shared_content import EMPTY, TOMBSTONE_BYTES_MAX, Header, Kind
 
 
 def changed(content, name, value, salt=b""):

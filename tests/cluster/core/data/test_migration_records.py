@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.core.migration.atomic.records import RECORDED, Phase, SlotMigration, from_text, to_text
+from starling.cluster.core.data.migration_records import RECORDED, Phase, SlotMigration, from_text, to_text
 from starling.cluster.core.nodes_format import CorruptNodesConf, parse, saved_text
 from starling.protocol.gossip import slotset
 from tests.cluster.core.single_core import make_core, node_id

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.cluster.core.gossip.rumor_trace import KEPT, UNWATCHED_MS, RumorTrace
+from starling.cluster.core.data.rumor_trace import KEPT, UNWATCHED_MS, RumorTrace
 from starling.protocol.gossip.messages import SuspectFact
 
 FACT = SuspectFact("a", 1)

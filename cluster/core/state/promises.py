@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from starling.cluster.core.failover import shards
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import replica_lease_ms
+from starling.cluster.core.state import shards
 from starling.protocol.gossip.messages import COUNTER_MAX, FIRST_PROBE_NUMBER, Probe
 
 if TYPE_CHECKING:
-    from starling.cluster.core.state import State
+    from starling.cluster.core.state.state import State
 
 
 class Promises:

@@ -4,7 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.cluster.core.member_list import (
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state.member_list import (
     Ordered,
     Owners,
     PeerTable,
@@ -14,7 +15,6 @@ from starling.cluster.core.member_list import (
     with_id,
     without_id,
 )
-from starling.cluster.core.peers import Peer
 from starling.protocol.gossip.slotset import from_slots
 
 IDS = [f"{number:040x}" for number in range(6)]

@@ -5,7 +5,7 @@ from itertools import pairwise
 
 import pytest
 
-from starling.cluster.core.gossip.view_hash import PARTS_MAX, ViewHash, is_count, part_bounds, parts_for
+from starling.cluster.core.data.view_hash import PARTS_MAX, ViewHash, is_count, part_bounds, parts_for
 
 RNG = random.Random(1)
 IDS = [f"{RNG.getrandbits(160):040x}" for _ in range(300)]

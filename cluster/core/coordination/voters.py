@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Mapping
 
+from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.failover.sync_records import SyncRecords
-from starling.cluster.core.gossip.view_hash import digest
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage, Witness
 from starling.protocol.gossip.capabilities import Capability
 
 
-class Voters:
+class Witnesses:
     """The voters are the primaries that own slots, as in a failover. That set changes in two ways:
 
     - A replica replaces a voter. It inherits the voter's state through the failover votes, and the old voter
@@ -52,7 +52,7 @@ class Voters:
         return bool(state.me.owned) and state.voters.is_majority(voted_out)
 
 
-class Outbox:
+class Messenger:
     """Sends messages to members by id. The coordinator is a member too, and its messages to itself wait in
     `local`.
     """

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from starling.cluster.core.autopilot.timing import COORDINATOR_LEASE_MS, POLL_MS, REPEAT_MS
-from starling.cluster.core.autopilot.voters import Outbox, Voters
-from starling.cluster.core.state import State
+from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS, POLL_MS, REPEAT_MS
+from starling.cluster.core.coordination.voters import Messenger, Witnesses
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_messages import Poll, Report, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, NO_STAMP, Progress, Record, Stamp
 from starling.protocol.gossip.capabilities import Capability
@@ -32,10 +32,10 @@ class Polling:
     primaries has stored in this term. There is at most one proposal beyond `agreed`.
     """
 
-    def __init__(self, state: State, outbox: Outbox, voters: Voters, inherited: Record) -> None:
+    def __init__(self, state: State, messenger: Messenger, witnesses: Witnesses, inherited: Record) -> None:
         self._state = state
-        self._outbox = outbox
-        self._voters = voters
+        self._messenger = messenger
+        self._witnesses = witnesses
         self.term = state.autopilot_saved.term
         self.agreed = NO_RECORD
         self._contacts: dict[str, _Contact] = {}
@@ -84,7 +84,7 @@ class Polling:
             for report in self.voter_reports()
             if (report.condition.stored_term, report.condition.stored_number) == self.record.version
         }
-        return self._voters.is_majority(stored)
+        return self._witnesses.is_majority(stored)
 
     def has_coordinator_lease(self) -> bool:
         """Returns whether a majority has answered a poll that was sent within the last COORDINATOR_LEASE_MS.
@@ -92,7 +92,7 @@ class Polling:
         """
         since_ms = self._state.now_ms - COORDINATOR_LEASE_MS
         recent = {each.sender: each.witness for each in self.voter_reports() if each.poll_ms > since_ms}
-        if not self._voters.is_majority(recent):
+        if not self._witnesses.is_majority(recent):
             return False
         self._confirmed_ms = self._state.now_ms
         return True
@@ -214,9 +214,9 @@ class Polling:
         contact.sent_ms, contact.sent_version = self._state.now_ms, self._version
         has_config = (report.condition.revision if report is not None else 0) >= config.revision
         record = self.record if self._lacks_record(node_id, report) else None
-        header, number = self._outbox.header(), self.record.number
+        header, number = self._messenger.header(), self.record.number
         news = None if has_config else config
         poll = Poll(
             *header, contact.sent_ms, number, self._progress, record, news, self._shared, self._staged
         )
-        self._outbox.send(node_id, poll)
+        self._messenger.send(node_id, poll)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.core.slots.transitions import (
+from starling.cluster.core.data.slot_transitions import (
     DEFENDED,
     EXPECTED,
     HANDED_OVER,

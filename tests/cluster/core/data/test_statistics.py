@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.cluster.core.gossip.statistics import GossipStats
+from starling.cluster.core.data.statistics import GossipStats
 
 
 def test_a_mismatch_lasts_until_a_view_hash_matches() -> None:

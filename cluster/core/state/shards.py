@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from starling.cluster.core.peers import Peer
 
 if TYPE_CHECKING:
-    from starling.cluster.core.state import State
+    from starling.cluster.core.state.state import State
 
 
 def same_shard(state: State, one: Peer, other: Peer) -> bool:

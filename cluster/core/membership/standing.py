@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.core.effects import Address
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.discovery import Hello, Phase, Profile, Standing
 from starling.protocol.gossip.messages import Meet, MemberFact, Message, Welcome

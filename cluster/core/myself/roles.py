@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.core.effects import RoleChanged, ServingChanged
-from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import State
+from starling.cluster.core.state.state import State
 
 
 class Roles:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from starling.cluster.core.voters import SavedVoterList
+from starling.cluster.core.state.voters import SavedVoterList
 from starling.protocol.gossip.messages import VERSION_MAX, OpenVote, SyncRecord, VoterList
 
 ID_LENGTH = 40

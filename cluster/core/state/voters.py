@@ -12,12 +12,12 @@ from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from starling.cluster.core.member_list import index_of
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.state.member_list import index_of
 from starling.protocol.gossip.messages import VoterList
 
 if TYPE_CHECKING:
-    from starling.cluster.core.state import State
+    from starling.cluster.core.state.state import State
 
 _NO_LIST = VoterList(0, 0, ())
 _BETWEEN_LISTS = 1

@@ -1,0 +1,1 @@
+"""Changes and announces this node's own role, config epoch and address."""

@@ -1,0 +1,1 @@
+"""The parts of a node's cluster state. Each is changed only by its own methods."""
