@@ -13,11 +13,14 @@ from starling.cluster.core.autopilot.participant import Participant
 from starling.cluster.core.data.slot_transitions import TemporaryStates
 from starling.cluster.core.discovery.discovery import Discovery
 from starling.cluster.core.effects import ClusterEvent
-from starling.cluster.core.failover.candidate import Candidate, ManualFailoverStatus
+from starling.cluster.core.failover.candidate import Candidate
 from starling.cluster.core.failover.crashes import Crashes
+from starling.cluster.core.failover.election_timer import ElectionTimer
+from starling.cluster.core.failover.eligibility import Eligibility
 from starling.cluster.core.failover.epoch_grants import EpochGrants
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.manual import ManualFailover
+from starling.cluster.core.failover.manual_status import ManualFailoverStatus
 from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.replica_migration import SpareReplicas
@@ -136,6 +139,8 @@ class Components(Queries):
             self._crashes,
             self._manual_status,
             self._agreement,
+            Eligibility(self, self._manual_status),
+            ElectionTimer(self, self._manual_status),
         )
         self._manual = ManualFailover(
             self, self._manual_status, self._candidate, self._config_epoch, self._in_sync, self._prober

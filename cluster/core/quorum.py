@@ -31,6 +31,18 @@ class QuorumRequest(Generic[_Answer]):
     def is_due(self) -> bool:
         return self._state.now_ms >= self.due_ms
 
+    def record(self, voter_id: str, answer: _Answer) -> None:
+        self.answers[voter_id] = answer
+
+    def discard(self, voter_id: str) -> None:
+        self.answers.pop(voter_id, None)
+
+    def forget_answers(self) -> None:
+        self.answers.clear()
+
+    def postpone(self, wait_ms: int) -> None:
+        self.due_ms = self._state.now_ms + wait_ms
+
     def restart(self) -> None:
         """Forgets the answers, which were to an earlier request or from earlier voters."""
         self.answers.clear()

@@ -10,9 +10,9 @@ from __future__ import annotations
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS
 from starling.cluster.core.data.autopilot_io import CancelMove, DeleteData, MoveEnded, MoveSlots, NodeStatus
-from starling.cluster.core.failover.candidate import ManualFailoverStatus
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.manual import ManualFailover
+from starling.cluster.core.failover.manual_status import ManualFailoverStatus
 from starling.cluster.core.failover.voter_changes import VoterChanges
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer, make_node_id

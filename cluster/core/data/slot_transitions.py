@@ -17,6 +17,7 @@ from functools import reduce
 from operator import or_
 from typing import NamedTuple
 
+from starling.cluster.core.data.machine import IllegalTransition
 from starling.protocol.gossip.slotset import to_ranges, without
 
 OVERRIDE_MS = 1000
@@ -172,10 +173,6 @@ TRANSITIONS: dict[SlotEvent, Transition] = {
     SlotEvent.TIMEOUT:             Transition(ends=(OVERRIDDEN, EXPECTED)),
     SlotEvent.UNCONTESTED:         Transition(ends=(DEFENDED,)),
 }  # fmt: skip
-
-
-class IllegalTransition(Exception):
-    """An event was applied to a slot in a state that TRANSITIONS rules out. Nothing was changed."""
 
 
 class TemporaryStates:

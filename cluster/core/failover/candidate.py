@@ -15,22 +15,21 @@ cluster-write-acks, where a primary that was voted against no longer counts as a
 elections against live primaries block each other. A candidate therefore backs off if it needs the vote of a
 primary with a smaller id that is being voted against. It also does not run against a live primary while too
 few voters are reachable.
-
-Redis waits 500 ms plus a random 0-500 ms before requesting votes. With a node timeout below 2 s that would be
-much of the outage, so both delays are capped at a quarter of the node timeout. With
-cluster-fast-failover, the best replica does not wait at all.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from enum import StrEnum, auto
 
+from starling.cluster.core.data.machine import Machine
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover import ranking
 from starling.cluster.core.failover.crashes import Crashes
-from starling.cluster.core.failover.obstacles import LOG_TEXTS, Obstacle, data_obstacle, is_too_old
-from starling.cluster.core.failover.restored import awaits_better_data
+from starling.cluster.core.failover.election_timer import ElectionTimer
+from starling.cluster.core.failover.eligibility import Eligibility
+from starling.cluster.core.failover.manual_status import ManualFailoverStatus
+from starling.cluster.core.failover.obstacles import Obstacle
 from starling.cluster.core.failover.sync_records import (
     SyncRecords,
     newest_about,
@@ -41,7 +40,7 @@ from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state.state import SAVE_MAX_MS, State
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     ClaimFact,
@@ -54,10 +53,6 @@ from starling.protocol.gossip.messages import (
     VoteRequest,
 )
 
-DELAY_MAX_MS = 500
-RANK_DELAY_MS = 1000
-FAST_RANK_DELAY_MS = 200
-BACKOFF_MS = 200
 ANNOUNCE_MS = 1000
 """How long a winner assumes that its claim has not reached the voters."""
 ANSWER_MS = 200
@@ -68,22 +63,48 @@ look complete while the loss of one more voter could still cost the majority.
 """
 
 
+class ElectionPhase(StrEnum):
+    IDLE = auto()
+    WAITING = auto()
+    """For this replica's turn, or for its next attempt (election_timer.py)."""
+    REQUESTING = auto()
+    AWAITING_LISTING = auto()
+    """The election is decided, and this replica only waits to be listed as a voter."""
+    WON = auto()
+
+
+class ElectionEvent(StrEnum):
+    SCHEDULE = auto()
+    TAKE_EPOCH = auto()
+    AWAIT_LISTING = auto()
+    WIN = auto()
+    LOSE = auto()
+    END = auto()
+
+
+IDLE, WAITING, REQUESTING, AWAITING_LISTING, WON = ElectionPhase
+SCHEDULE, TAKE_EPOCH, AWAIT_LISTING, WIN, LOSE, END = ElectionEvent
+
+TRANSITIONS = {
+    IDLE: {SCHEDULE: WAITING, END: IDLE},
+    WAITING: {TAKE_EPOCH: REQUESTING, END: IDLE},
+    REQUESTING: {WIN: WON, AWAIT_LISTING: AWAITING_LISTING, LOSE: WAITING},
+    AWAITING_LISTING: {WIN: WON, LOSE: WAITING},
+    WON: {END: IDLE},
+}
+
+
 @dataclass(slots=True)
-class ManualFailoverStatus:
-    """The progress of a manual failover. ManualFailover updates it, and Candidate reads it."""
+class _Election:
+    """The request for votes in one epoch, and its refusals."""
 
-    ends_ms: int | None = None
-    """The time at which the manual failover times out, or None if no manual failover is in progress."""
-    can_start: bool = False
-    """Whether this replica may start its election now, although its primary is not FAIL."""
-    is_chosen: bool = False
-    """Whether the primary itself asked for this failover, after restarting with older data than this replica
-    has.
-    """
-
-    @property
-    def is_pending(self) -> bool:
-        return self.ends_ms is not None
+    epoch: int = 0
+    primary_id: str = ""
+    has_asked: bool = False
+    refusals: set[str] = field(default_factory=set)
+    rivals: dict[str, str] = field(default_factory=dict)
+    """By voter, the other replica of our primary that has its vote."""
+    first_refusal_ms: int = 0
 
 
 class Candidate:
@@ -99,6 +120,8 @@ class Candidate:
         crashes: Crashes,
         manual: ManualFailoverStatus,
         agreement: VoterAgreement,
+        eligibility: Eligibility,
+        timer: ElectionTimer,
     ) -> None:
         self._state = state
         self._records = records
@@ -108,28 +131,12 @@ class Candidate:
         self._crashes = crashes
         self._manual = manual
         self._agreement = agreement
-        self._has_majority = False
-        """Whether the election is decided, and this replica only waits to be listed as a voter."""
-        self._start_ms: int | None = None
-        self._epoch: int | None = None
-        self._recent: deque[tuple[int, int]] = deque(maxlen=8)
-        """The epochs of the last elections, and when each began."""
-        self._late_vote_ms = 0
-        """What the election timeout gains because voters with slow disks have missed it."""
-        self.missed_vote_ms = 0
-        """How long the last vote took that arrived after its election had ended."""
-        self._rank = 0
-        self._is_fast = False
+        self._eligibility = eligibility
+        self.timer = timer
+        self._machine = Machine(TRANSITIONS)
+        self._election = _Election()
+        """The current election, or else the last one."""
         self._request: QuorumRequest[Vote] = QuorumRequest(state)
-        self._votes = self._request.answers
-        self._primary_id = ""
-        self._backoffs = 0
-        self._refusals: set[str] = set()
-        self._rivals: dict[str, str] = {}
-        """By voter, the other replica of our primary that has its vote."""
-        self._has_asked = False
-        self._first_refusal_ms = 0
-        self._refusal = ""
         self._is_left_out = False
         """Whether the voters' in-sync record for our primary is known to leave this replica out."""
         self._disputed_since_ms: int | None = None
@@ -137,17 +144,24 @@ class Candidate:
         self.passed_over: tuple[frozenset[str], int] = frozenset(), 0
         """The preferred replicas that this node has beaten in its last election, and when."""
 
+    @property
+    def _is_running(self) -> bool:
+        """Whether the votes of `_election` may still be used."""
+        return self._machine.phase in (REQUESTING, AWAITING_LISTING)
+
+    def _counts(self, voter: Peer, epoch: int) -> bool:
+        is_open = self._machine.phase is REQUESTING and epoch == self._election.epoch
+        return is_open and voter.node_id in self._state.voters
+
     def abandon(self) -> None:
         self._give_up()
-        self._start_ms = None
-        self._backoffs = 0
-        self._is_fast = False
-        self._votes.clear()
+        self._machine.apply(END)
+        self._request.forget_answers()
 
     def _give_up(self) -> None:
-        if self._epoch is not None:
+        if self._is_running:
             for voter in self._state.voters.peers:
-                self._release(voter, self._primary_id, self._epoch)
+                self._release(voter, self._election.primary_id, self._election.epoch)
         self._lose()
 
     def _release(self, voter: Peer, primary_id: str, epoch: int) -> None:
@@ -159,11 +173,11 @@ class Candidate:
         """Returns whether the voters may have elected another replica during a stall that has just ended. It
         must have begun in our election, or so soon after our win that they may not have heard of that.
         """
-        state, primary = self._state, self._state.failing.get(self._primary_id)
+        state, primary = self._state, self._state.failing.get(self._election.primary_id)
         if primary is None or state.settings.write_acks:  # An overtaken winner gets no record agreed.
             return False
         has_just_won = bool(state.me.owned) and state.now_ms - stall_ms < self._request.due_ms + ANNOUNCE_MS
-        return (self._epoch is not None or has_just_won) and stall_ms > state.settings.candidate_silence_ms
+        return (self._is_running or has_just_won) and stall_ms > state.settings.candidate_silence_ms
 
     def note_voted_out(self, voter: Peer, voted_out: tuple[str, ...]) -> None:
         """Asks a primary to withdraw its vote for this replica, if the primary still holds the vote after our
@@ -174,114 +188,80 @@ class Candidate:
         voted to replace.
         """
         state = self._state
-        if state.me.is_replica and state.me.primary_id in voted_out and self._epoch is None:
+        if state.me.is_replica and state.me.primary_id in voted_out and not self._is_running:
             self._release(voter, state.me.primary_id, state.current_epoch)
 
     def _lose(self) -> None:
-        if self._epoch is not None:
-            text = f"Failover election for epoch {self._epoch} ended without a win."
+        if self._is_running:
+            text = f"Failover election for epoch {self._election.epoch} ended without a win."
             self._state.emit(
-                ClusterEvent("verbose", text, "election-lost", self._state.me.node_id, epoch=self._epoch)
+                ClusterEvent(
+                    "verbose", text, "election-lost", self._state.me.node_id, epoch=self._election.epoch
+                )
             )
-        self._epoch, self._has_majority = None, False
+            self._machine.apply(LOSE)
         self._agreement.ask_for_vote_of("")
 
     def voters_changed(self) -> None:
         """Takes over if we have waited for this list. An undecided election starts again."""
-        primary = self._eligible_to_replace()
-        if not self._has_majority or primary is None:
-            if self._epoch is not None and primary is not None:
+        primary = self._eligibility.primary_to_replace()
+        if self._machine.phase is not AWAITING_LISTING or primary is None:
+            if self._is_running and primary is not None:
                 self._lose()
                 self._take_epoch(primary, skip=self._state.rng.randint(0, 2))
             else:
                 self._give_up()
         elif self._state.voters.include_me:
-            self._request.due_ms = self._state.now_ms
+            self._request.postpone(0)
             self.tick()
 
     def deadline_ms(self) -> int | None:
-        is_eligible = self._eligible_to_replace() is not None
-        if is_eligible and self._is_data_unfit():
+        is_eligible = self._eligibility.primary_to_replace() is not None
+        if is_eligible and self._eligibility.is_data_unfit():
             # Our data can become too old during an election. tick() must then run at once to give up.
-            return None if self._epoch is None else self._state.now_ms
-        if self._start_ms is None:
+            return self._state.now_ms if self._is_running else None
+        if self._machine.phase is IDLE:
             return self._state.now_ms if is_eligible else None
-        if self._epoch is not None:
+        if self._is_running:
             return self._request.due_ms
-        if self._is_in_progress():
-            due_ms = min(self._start_ms, self._request.due_ms) if self._backoffs else self._due_ms()
-            return max(due_ms, self._state.now_ms)
-        return self._start_ms + self._retry_ms()
-
-    def _timeout_ms(self) -> int:
-        return self._state.settings.election_ms + max(self._state.disk_allowance_ms, self._late_vote_ms)
-
-    def _retry_ms(self) -> int:
-        return self._timeout_ms() + self._state.settings.election_ms
-
-    def _eligible_to_replace(self) -> Peer | None:
-        """Returns our primary if this replica should run an election to replace it now, otherwise None."""
-        state = self._state
-        primary = state.primary()
-        if not state.me.is_replica or primary is None or primary.is_replica:
-            return None
-        if not primary.owned and not state.primary_imports():
-            return None
-        if self._manual.can_start:
-            return primary
-        if self._manual.is_pending or not primary.failed or state.settings.replica_no_failover:
-            return None
-        return None if awaits_better_data(state, primary) else primary
-
-    def _is_data_unfit(self) -> bool:
-        """Returns whether this replica's data is too old or incomplete for a failover, and logs the
-        reason.
-        """
-        state = self._state
-        if self._manual.can_start and (
-            state.synced or self._replaces_restarted() or not state.settings.write_acks
-        ):
-            return False
-        obstacle = data_obstacle(state)
-        reason = LOG_TEXTS[obstacle] if obstacle is not None else ""
-        if reason and reason != self._refusal:
-            state.trace("warning", f"Currently unable to failover: {reason}")
-        self._refusal = reason
-        return bool(reason)
-
-    def _replaces_restarted(self) -> bool:
-        return self._manual.is_chosen and self._state.primary_is_comparing
+        if self.timer.has_expired():
+            return self.timer.retry_ms()
+        due_ms = self.timer.due_ms()
+        return max(min(due_ms, self._request.due_ms) if self.timer.backoffs else due_ms, self._state.now_ms)
 
     def tick(self) -> None:
-        primary = self._eligible_to_replace()
+        primary = self._eligibility.primary_to_replace()
         if primary is None:
-            self._is_left_out, self._disputed_since_ms, self._late_vote_ms = False, None, 0
-            if self._start_ms is not None:
+            self._is_left_out, self._disputed_since_ms = False, None
+            self.timer.forget_late_votes()
+            if self._machine.phase is not IDLE:
                 self.abandon()
             return
-        if self._is_data_unfit():
+        if self._eligibility.is_data_unfit():
             self._give_up()
             return
         now_ms = self._state.now_ms
-        if self._start_ms is None or now_ms - self._start_ms >= self._retry_ms():
+        if self._machine.phase is IDLE or now_ms >= self.timer.retry_ms():
             self._schedule(primary)
-        if not self._is_in_progress():
+        if self.timer.has_expired():
             self._give_up()
         elif self._is_hopeless(primary):
             self._give_up()
-            self._start_ms = now_ms + REPEAT_MS
-        elif self._epoch is None:
-            self._wait_for_start(primary)
-        elif self._epoch <= primary.config_epoch:
+            self.timer.postpone(REPEAT_MS)
+        elif self._machine.phase is WAITING:
+            self.timer.update_rank()
+            if now_ms >= self.timer.due_ms():
+                self._take_epoch(primary)
+        elif self._election.epoch <= primary.config_epoch:
             self._lose()
             self._take_epoch(primary)
         if not self._request.is_due:
             return
-        if self._has_majority:
+        if self._machine.phase is AWAITING_LISTING:
             self._win(primary)
-        elif self._epoch is not None:
+        elif self._machine.phase is REQUESTING:
             self._request_votes(primary)
-        elif self._backoffs:
+        elif self.timer.backoffs:
             # Another election waits for our votes to be withdrawn, and the first request may have been lost.
             for voter in self._request.next_round():
                 self._release(voter, primary.node_id, self._state.current_epoch)
@@ -301,73 +281,37 @@ class Candidate:
         voters = {each: self._state.peers.get(each) for each in self._state.voters.failing_ids}
         return {each for each, peer in voters.items() if peer is None or peer.seems_down()}
 
-    def _is_in_progress(self) -> bool:
-        state = self._state
-        return self._start_ms is not None and state.now_ms - self._start_ms <= self._timeout_ms()
-
     def _schedule(self, primary: Peer) -> None:
         state = self._state
         self.abandon()
-        self._is_fast = state.settings.fast_failover or state.restored_ms is not None
+        self._machine.apply(SCHEDULE)
         # The ranks need fresh offsets. A crash check has asked for them already.
         if not (self._manual.can_start or self._crashes.is_down(primary)):
             self._prober.probe_all(ranking.siblings(state))
-        if self._manual.can_start or self._is_fast:
-            self._start_ms = state.now_ms
-            return
-        delay_ms = min(DELAY_MAX_MS, state.settings.node_timeout_ms // 4)
-        self._rank = ranking.rank(state)
-        wait_ms = delay_ms + state.rng.randint(0, delay_ms) + self._rank * RANK_DELAY_MS
-        self._start_ms = state.now_ms + wait_ms
-        state.trace(
-            "warning",
-            f"Start of election delayed for {wait_ms} milliseconds "
-            f"(rank #{self._rank}, offset {state.offset}).",
-        )
-
-    def _wait_for_start(self, primary: Peer) -> None:
-        state = self._state
-        assert self._start_ms is not None
-        is_ranked = not (self._manual.can_start or self._is_fast)
-        if is_ranked and (rank := ranking.rank(state)) > self._rank:
-            self._start_ms += (rank - self._rank) * RANK_DELAY_MS
-            self._rank = rank
-            state.trace("warning", f"Replica rank updated to #{rank}.")
-        if state.now_ms >= self._due_ms():
-            self._take_epoch(primary)
-
-    def _due_ms(self) -> int:
-        """Returns when to request votes."""
-        assert self._start_ms is not None
-        if self._backoffs or self._manual.can_start:
-            return self._start_ms
-        # The request of a better replica waits for its disk, which may be as slow as ours.
-        delay_ms = self._state.disk_allowance_ms + FAST_RANK_DELAY_MS * self._is_fast
-        return self._start_ms + (delay_ms and ranking.strict_rank(self._state) * delay_ms)
+        self.timer.schedule()
 
     def _take_epoch(self, primary: Peer, *, skip: int = 0) -> None:
         state = self._state
         failed_ids = (peer.node_id for peer in state.failing.values() if peer.failed and peer.owned)
         if not self._manual.can_start:
             skip += sum(node_id < primary.node_id for node_id in failed_ids)
-        self._epoch, self._primary_id = state.new_epoch(skip=skip), primary.node_id
-        self._recent.append((self._epoch, state.now_ms))
+        self._machine.apply(TAKE_EPOCH)
+        self._election = _Election(state.new_epoch(skip=skip), primary.node_id)
+        self.timer.election_began(self._election.epoch)
         self._request.restart()
-        self._refusals.clear()
-        self._rivals.clear()
-        self._has_asked = False
         state.save(durable=True)
-        text = f"Starting a failover election for epoch {self._epoch}."
-        state.emit(ClusterEvent("warning", text, "election", state.me.node_id, primary.node_id, self._epoch))
+        text = f"Starting a failover election for epoch {self._election.epoch}."
+        state.emit(
+            ClusterEvent("warning", text, "election", state.me.node_id, primary.node_id, self._election.epoch)
+        )
 
     def _request_votes(self, primary: Peer) -> None:
         state = self._state
-        assert self._epoch is not None
-        first, self._has_asked = not self._has_asked, True
+        first, self._election.has_asked = not self._election.has_asked, True
         request = VoteRequest(
             state.me.node_id,
             state.current_epoch,
-            self._epoch,
+            self._election.epoch,
             primary.config_epoch,
             primary.owned,
             self._manual.can_start,
@@ -390,55 +334,45 @@ class Candidate:
         forever. We know the newest list because the other voters attach it to their votes.
         """
         newest = self._newest_record(primary)
-        if newest is not None and newest.primary_id == primary.node_id and voter.node_id not in self._votes:
+        if (
+            newest is not None
+            and newest.primary_id == primary.node_id
+            and voter.node_id not in self._request.answers
+        ):
             self._state.send(voter, InSync(self._state.me.node_id, self._state.current_epoch, newest))
 
     def _newest_record(self, primary: Peer) -> SyncRecord | None:
-        return newest_about(primary, self._votes.values())
-
-    def _may_win(self, primary: Peer) -> bool:
-        """Returns False if our data is old and no in-sync record covers it. Voters without a record
-        grant any request, for example if the primary did not have cluster-write-acks.
-        """
-        record = self._newest_record(primary)
-        if record is None or not record.members:
-            return self._manual.can_start or not is_too_old(self._state)
-        return self._replaces_restarted() or not self._has_synced_from_rival(record)
-
-    def _has_synced_from_rival(self, record: SyncRecord) -> bool:
-        """Returns whether our data comes from a primary that the record's author has overtaken. That sync may
-        have discarded writes which we had acknowledged to the author.
-        """
-        source = self._state.data_source if self._state.me.node_id in record.members else None
-        return source is not None and source[0] != record.primary_id and source[1] < record.config_epoch
+        return newest_about(primary, self._request.answers.values())
 
     def receive_record(self, source: Peer, message: InSync) -> None:
         """Handles an in-sync record. A voter stores it, and a candidate learns why a voter has refused."""
         self._records.receive(source, message)
         if (
-            self._epoch is not None
+            self._is_running
             and source.node_id in self._state.voters
-            and source.node_id != self._primary_id
+            and source.node_id != self._election.primary_id
         ):
             self._is_left_out |= (
-                not self._votes.keys() - {self._state.me.node_id}
+                not self._request.answers.keys() - {self._state.me.node_id}
                 and self._state.me.node_id not in message.record.members
             )
 
     def obstacle(self) -> Obstacle | None:
         """Returns why this replica will not replace its failed primary by itself, or None."""
-        state, primary = self._state, self._state.primary()
-        if primary is None or not primary.failed or not (primary.owned or state.primary_imports()):
+        state, primary = self._state, self._eligibility.replaceable_primary()
+        if primary is None or not primary.failed:
             return None
         if state.settings.replica_no_failover:
             return Obstacle.NO_FAILOVER
         if self._is_left_out:
-            return data_obstacle(state) or Obstacle.NOT_IN_SYNC
+            return self._eligibility.obstacle() or Obstacle.NOT_IN_SYNC
         since_ms = self._disputed_since_ms
         if since_ms is not None and state.now_ms - since_ms > 2 * state.settings.election_ms:
             return Obstacle.VOTER_IN_DOUBT
-        has_majority = len(self._votes) >= state.voters.quorum
-        return Obstacle.DATA_TOO_OLD if has_majority and not self._may_win(primary) else data_obstacle(state)
+        has_majority = len(self._request.answers) >= state.voters.quorum
+        if has_majority and not self._eligibility.may_win(self._newest_record(primary)):
+            return Obstacle.DATA_TOO_OLD
+        return self._eligibility.obstacle()
 
     def _asks_primary(self) -> bool:
         """Returns whether the primary that is being replaced is asked for its vote too.
@@ -457,7 +391,7 @@ class Candidate:
     def _is_unanimous(self) -> bool:
         state = self._state
         return (
-            self._replaces_restarted()
+            self._eligibility.replaces_restarted()
             and state.needs_every_vote()
             and (state.me.primary_id or "") in state.voters
         )
@@ -469,37 +403,36 @@ class Candidate:
         Such reports are ignored: they guard against a second majority, which cannot exist here.
         """
         is_unanimous = self._is_unanimous()
-        return {voter: () if is_unanimous else vote.voted_out for voter, vote in self._votes.items()}
+        return {
+            voter: () if is_unanimous else vote.voted_out for voter, vote in self._request.answers.items()
+        }
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         state = self._state
-        waited_ms = state.now_ms - dict(self._recent).get(message.election_epoch, state.now_ms)
-        if message.election_epoch != self._epoch:
-            self.missed_vote_ms = min(waited_ms, 2 * SAVE_MAX_MS)
-        if waited_ms > self._timeout_ms():
-            self._late_vote_ms = 2 * min(waited_ms, 2 * SAVE_MAX_MS)
-        if message.election_epoch != self._epoch or source.node_id not in state.voters or self._has_majority:
+        epoch = message.election_epoch
+        self.timer.vote_arrived(epoch, has_ended=not self._is_running or epoch != self._election.epoch)
+        if not self._counts(source, epoch):
             return
-        self._votes[source.node_id] = message
-        self._rivals.pop(source.node_id, None)
+        self._request.record(source.node_id, message)
+        self._election.rivals.pop(source.node_id, None)
         self._is_left_out = False
         state.me.missed_ms = max(state.me.missed_ms, message.missed_ms)
         if state.autopilot_saved.inherit(message.coordinator_term, message.coordinator_record):
             state.save(durable=True)
-        primary = self._eligible_to_replace()
+        primary = self._eligibility.primary_to_replace()
         # Count only current voters. A voter that was replaced after voting shares one vote with its
         # successor.
         votes = {voter: ids for voter, ids in self._voted_out().items() if voter in state.voters}
-        if primary is None or not self._is_in_progress():
+        if primary is None or self.timer.has_expired():
             return
-        if not state.synced and (record := self._newest_record(primary)) is not None and record.members:
-            # The primary had cluster-write-acks, even if we have not, so files without a proof will not do.
-            state.restored_ms = None
-        if self._is_data_unfit() or not self._may_win(primary):
+        record = self._newest_record(primary)
+        self._eligibility.note_record(record)
+        if self._eligibility.is_data_unfit() or not self._eligibility.may_win(record):
             return
         if state.voters.is_majority(votes):
             if state.voter_list.agreed.ids and primary.owned and not state.voters.include_me:
-                self._has_majority, self._request.due_ms = True, state.now_ms + LISTING_WAIT_MS
+                self._machine.apply(AWAIT_LISTING)
+                self._request.postpone(LISTING_WAIT_MS)
                 self._agreement.ask_for_vote_of(primary.node_id)
             else:
                 self._win(primary)
@@ -509,25 +442,22 @@ class Candidate:
                 self._back_off()
 
     def _win(self, primary: Peer) -> None:
-        state, epoch = self._state, self._epoch
-        assert epoch is not None
+        state, epoch = self._state, self._election.epoch
         # Store the voters' in-sync records only after winning. Their vote fences may come from abandoned
         # elections.
-        for vote in self._votes.values():
+        for vote in self._request.answers.values():
             self._records.learn(vote)
         text = "Failover election won: I'm the new master."
         state.emit(ClusterEvent("warning", text, "election-won", state.me.node_id, primary.node_id, epoch))
-        self._epoch = self._disputed_since_ms = None
+        self._machine.apply(WIN)
+        self._disputed_since_ms = None
         newest = self._newest_record(primary), self._newest_record(state.me)
         by_replicas = all(record is not None and record.has_replica_lease for record in newest)
         self.take_over(primary, max(state.me.config_epoch, epoch), succeeds_replica_lease=by_replicas)
 
     def _back_off(self) -> None:
         self._give_up()
-        wait_ms = BACKOFF_MS << min(self._backoffs, 4)
-        self._start_ms = self._state.now_ms + wait_ms + self._state.rng.randint(0, wait_ms)
-        self._start_ms += self._state.disk_allowance_ms
-        self._backoffs += 1
+        self.timer.back_off()
 
     def _must_back_off(self, primary: Peer, votes: dict[str, tuple[str, ...]]) -> bool:
         """Returns whether this candidate should back off, so that another shard's election can finish.
@@ -544,22 +474,24 @@ class Candidate:
         state = self._state
         if message.rival_id == state.me.node_id:
             self.note_voted_out(source, (state.me.primary_id or "",))
-        if message.election_epoch != self._epoch or source.node_id not in state.voters or self._has_majority:
+        if not self._counts(source, message.election_epoch):
             return
-        if not (self._refusals or self._rivals):
-            self._first_refusal_ms = state.now_ms
+        if not (self._election.refusals or self._election.rivals):
+            self._election.first_refusal_ms = state.now_ms
         if message.rival_id:
-            self._rivals[source.node_id] = message.rival_id
+            self._election.rivals[source.node_id] = message.rival_id
         else:
-            self._rivals.pop(source.node_id, None)
-            self._refusals.add(source.node_id)
-        primary = self._eligible_to_replace()
-        lost = self._refusals.union(self._rivals, self._absent_voters(primary) - self._votes.keys())
+            self._election.rivals.pop(source.node_id, None)
+            self._election.refusals.add(source.node_id)
+        primary = self._eligibility.primary_to_replace()
+        lost = self._election.refusals.union(
+            self._election.rivals, self._absent_voters(primary) - self._request.answers.keys()
+        )
         is_in_reach = len(lost) <= len(state.voters.ids) - state.voters.quorum
-        is_in_reach &= state.now_ms - self._first_refusal_ms < ANSWER_MS + state.disk_allowance_ms
-        if primary is None or is_in_reach or not self._is_in_progress():
+        is_in_reach &= state.now_ms - self._election.first_refusal_ms < ANSWER_MS + state.disk_allowance_ms
+        if primary is None or is_in_reach or self.timer.has_expired():
             return
-        if any(rival_id < state.me.node_id for rival_id in self._rivals.values()):
+        if any(rival_id < state.me.node_id for rival_id in self._election.rivals.values()):
             self._back_off()
         elif not message.rival_id:
             self._lose()
@@ -578,7 +510,9 @@ class Candidate:
     def take_over(self, primary: Peer, config_epoch: int, *, succeeds_replica_lease: bool = False) -> None:
         """Promotes this replica and claims all of the primary's slots at `config_epoch`."""
         slots = primary.owned
-        is_automatic = self._manual.is_chosen or (self._start_ms is not None and not self._manual.can_start)
+        is_automatic = self._manual.is_chosen or (
+            self._machine.phase is not IDLE and not self._manual.can_start
+        )
         beaten = ranking.preferred_siblings(self._state) if is_automatic else frozenset()
         self.passed_over = beaten, self._state.now_ms
         self._state.promises.promoted(succeeds_replica_lease=succeeds_replica_lease)

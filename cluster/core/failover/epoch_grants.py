@@ -98,7 +98,7 @@ class EpochGrants:
         if not self._epoch or self._epoch < state.current_epoch or state.now_ms >= self._expires_ms:
             self._epoch = state.new_epoch()
             self._request.restart()
-            self._request.answers[state.me.node_id] = ()
+            self._request.record(state.me.node_id, ())
             self._expires_ms = state.now_ms + state.settings.election_ms + state.disk_allowance_ms
             # Asking twice for one epoch after a crash is harmless, because it is saved when it is taken.
             state.save()
@@ -111,7 +111,7 @@ class EpochGrants:
         state = self._state
         is_current = self._epoch > state.me.config_epoch and state.now_ms < self._expires_ms
         if state.voters.keep_their_votes and self._records.has_voted_against(state.me):
-            self._request.answers.pop(state.me.node_id, None)
+            self._request.discard(state.me.node_id)
         return is_current and (not state.voters.ids or state.voters.is_majority(self._request.answers))
 
     def _take(self) -> None:
@@ -123,7 +123,7 @@ class EpochGrants:
 
     def receive_grant(self, source: Peer, message: EpochGrant) -> None:
         if message.config_epoch == self._epoch:
-            self._request.answers[source.node_id] = message.voted_out
+            self._request.record(source.node_id, message.voted_out)
 
     def receive_request(self, source: Peer, message: EpochRequest) -> None:
         """Approves another primary's request for a new config epoch, unless that primary has been replaced or

@@ -149,10 +149,10 @@ class InSyncSets:
         if record is None or (message.config_epoch, message.version) != (record.config_epoch, record.version):
             return
         if message.stored:
-            self._request.answers[source.node_id] = self._state.now_ms, message.voted_out
+            self._request.record(source.node_id, (self._state.now_ms, message.voted_out))
             self._count()
         else:
-            self._reelection.fenced_at = max(self._reelection.fenced_at, message.vote_fence)
+            self._reelection.note_fence(message.vote_fence)
 
     def _count(self) -> None:
         state = self._state

@@ -18,8 +18,9 @@ from __future__ import annotations
 
 from starling.cluster.core.admin_commands import CommandRefused, HandOver
 from starling.cluster.core.effects import PauseWrites
-from starling.cluster.core.failover.candidate import Candidate, ManualFailoverStatus
+from starling.cluster.core.failover.candidate import Candidate
 from starling.cluster.core.failover.in_sync import InSyncSets
+from starling.cluster.core.failover.manual_status import ManualEvent, ManualFailoverStatus, ManualPhase
 from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.myself.config_epoch import ConfigEpoch
@@ -60,9 +61,9 @@ class ManualFailover:
         # The replica's side
         self._primary_offset: int | None = None
         self._earlier_pause_ends_ms = 0
-        self._forced_ms: int | None = None
+        self._began_ms = 0
         # The primary's side
-        self._replica_id: str | None = None
+        self._replica_id = ""
         self._paused_status = self._paused_ms = 0
         self._timed_out = "", 0
 
@@ -102,8 +103,8 @@ class ManualFailover:
     def _begin(self, *, forced: bool = False) -> None:
         self._status.ends_ms = self._state.now_ms + TIMEOUT_MS
         self._next_ms = self._state.now_ms
-        self._status.can_start = forced
-        self._forced_ms = self._state.now_ms if forced else None
+        self._status.apply(ManualEvent.FORCE if forced else ManualEvent.START)
+        self._began_ms = self._state.now_ms
         state, primary = self._state, self._state.primary()
         if not forced and primary is not None:
             if state.now_ms < self._earlier_pause_ends_ms:
@@ -189,33 +190,34 @@ class ManualFailover:
         """Ends the manual failover, whether or not it succeeded. A primary that paused writes resumes
         them.
         """
-        if self._replica_id is not None:
+        if self._status.phase is ManualPhase.PAUSED:
             self._state.emit(PauseWrites(0))
-        self._status.ends_ms = self._forced_ms = None
-        self._primary_offset = None
-        self._status.can_start = self._status.is_chosen = False
-        self._replica_id = None
+        self._end()
+
+    def _end(self) -> None:
+        self._status.apply(ManualEvent.END)
+        self._status.is_chosen, self._primary_offset, self._replica_id = False, None, ""
 
     def deadline_ms(self) -> int | None:
-        if self._status.ends_ms is None:
+        if not self._status.is_pending:
             return None
         return self._status.ends_ms if self._status.can_start else min(self._status.ends_ms, self._next_ms)
 
     def tick(self) -> None:
         state = self._state
-        if self._status.ends_ms is None:
+        if not self._status.is_pending:
             return
-        if self._forced_ms is not None:
+        if self._status.phase is ManualPhase.FORCED:
             # Only the election's own saves may show that the disks are slow.
-            allowance_ms = max(state.disk_allowance_ms, self._candidate.missed_vote_ms)
-            self._status.ends_ms = self._forced_ms + TIMEOUT_MS + allowance_ms
+            allowance_ms = max(state.disk_allowance_ms, self._candidate.timer.missed_vote_ms)
+            self._status.ends_ms = self._began_ms + TIMEOUT_MS + allowance_ms
         if state.now_ms >= self._status.ends_ms:
             state.trace("warning", "Manual failover timed out.")
-            self._timed_out = self._replica_id or "", state.now_ms
+            self._timed_out = self._replica_id, state.now_ms
             self.abandon()
             self._candidate.abandon()
             return
-        if self._replica_id is not None:
+        if self._status.phase is ManualPhase.PAUSED:
             self._send_offset()
         elif not self._status.can_start:
             self._catch_up()
@@ -233,7 +235,7 @@ class ManualFailover:
                 "warning",
                 "All master replication stream processed, manual failover can start.",
             )
-            self._status.can_start = True
+            self._status.apply(ManualEvent.REACH_OFFSET)
         elif state.now_ms >= self._next_ms:
             # Once the offset is known the primary has paused writes, so check more often to keep the pause
             # short.
@@ -248,7 +250,7 @@ class ManualFailover:
         offset could miss writes.
         """
         state = self._state
-        replica = state.member(self._replica_id or "")
+        replica = state.member(self._replica_id)
         if state.now_ms < self._next_ms:
             return
         self._next_ms = state.now_ms + REPEAT_MS
@@ -267,8 +269,8 @@ class ManualFailover:
                 self._pause()
             return
         # Writes must not resume in between: a replica that asked earlier may still win, without them.
-        self._replica_id = None
-        self.abandon()
+        self._end()
+        self._status.apply(ManualEvent.PAUSE)
         self._status.ends_ms = state.now_ms + TIMEOUT_MS
         self._replica_id = source.node_id
         self._paused_status = state.status_number
@@ -281,11 +283,8 @@ class ManualFailover:
         self._state.emit(PauseWrites(self._paused_ms + TIMEOUT_MS * PAUSE_FACTOR))
 
     def receive_offset(self, source: Peer, message: PausedOffset) -> None:
-        if (
-            source is self._state.primary()
-            and self._status.ends_ms is not None
-            and self._primary_offset is None
-        ):
+        if source is self._state.primary() and self._status.is_pending and self._primary_offset is None:
+            self._status.apply(ManualEvent.RECEIVE_OFFSET)
             self._primary_offset = message.offset
             self._next_ms = self._state.now_ms
             self._state.trace(

@@ -13,12 +13,39 @@ have nothing to propose, and if votes against most primaries stayed in force, no
 
 from __future__ import annotations
 
+from enum import StrEnum, auto
+
+from starling.cluster.core.data.machine import Machine
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state.state import State
 from starling.protocol.gossip.messages import Vote, VoteRefused, VoteRequest
+
+
+class ReelectionPhase(StrEnum):
+    IDLE = auto()
+    WANTED = auto()
+    REQUESTING = auto()
+
+
+class ReelectionEvent(StrEnum):
+    WANT = auto()
+    TAKE_EPOCH = auto()
+    CHANGE_VOTERS = auto()
+    WIN = auto()
+    ABANDON = auto()
+
+
+IDLE, WANTED, REQUESTING = ReelectionPhase
+WANT, TAKE_EPOCH, CHANGE_VOTERS, WIN, ABANDON = ReelectionEvent
+
+TRANSITIONS = {
+    IDLE: {WANT: WANTED, ABANDON: IDLE},
+    WANTED: {TAKE_EPOCH: REQUESTING, ABANDON: IDLE},
+    REQUESTING: {WIN: IDLE, TAKE_EPOCH: REQUESTING, CHANGE_VOTERS: WANTED, ABANDON: IDLE},
+}
 
 
 class Reelection:
@@ -28,19 +55,24 @@ class Reelection:
         self._state = state
         self._announcer = announcer
         self.fenced_at = self.won_epoch = 0
-        self._is_wanted = False
+        self._machine = Machine(TRANSITIONS)
         self._wanted_since_ms = self._epoch = self._ends_ms = 0
         self._request: QuorumRequest[VotedOut] = QuorumRequest(state)
 
     def abandon(self) -> None:
-        self._epoch, self._is_wanted = 0, False
+        self._machine.apply(ABANDON)
+        self._epoch = 0
+
+    def note_fence(self, epoch: int) -> None:
+        self.fenced_at = max(self.fenced_at, epoch)
 
     def voters_changed(self) -> None:
-        if self._epoch:
+        if self._machine.phase is REQUESTING:
+            self._machine.apply(CHANGE_VOTERS)
             self._epoch = self._ends_ms = 0
 
     def deadline_ms(self) -> int | None:
-        is_due = self._is_wanted and self._state.can_be_failed_over()
+        is_due = self._machine.phase is not IDLE and self._state.can_be_failed_over()
         return max(self._state.now_ms, self._due_ms()) if is_due else None
 
     def tick(self) -> None:
@@ -58,8 +90,9 @@ class Reelection:
             self.start_soon()
 
     def start_soon(self) -> None:
-        if not self._is_wanted:
-            self._is_wanted, self._wanted_since_ms = True, self._state.now_ms
+        if self._machine.phase is IDLE:
+            self._machine.apply(WANT)
+            self._wanted_since_ms = self._state.now_ms
 
     def _due_ms(self) -> int:
         """Returns when to request votes next. A restarted primary has probably asked for the election against
@@ -72,6 +105,7 @@ class Reelection:
         state = self._state
         if state.now_ms >= self._ends_ms:
             self._ends_ms = state.now_ms + state.settings.election_ms + state.disk_allowance_ms
+            self._machine.apply(TAKE_EPOCH)
             state.raise_epoch(self.fenced_at)
             self._epoch = state.new_epoch()
             self._request.restart()
@@ -91,7 +125,8 @@ class Reelection:
         self._request.send(request, skip={*myself, *self._request.answers})
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
-        if self._epoch and message.election_epoch == self._epoch and self._state.can_be_failed_over():
+        is_open = self._machine.phase is REQUESTING and message.election_epoch == self._epoch
+        if is_open and self._state.can_be_failed_over():
             self._count(source.node_id)
 
     def receive_refusal(self, message: VoteRefused) -> None:
@@ -103,10 +138,11 @@ class Reelection:
 
     def _count(self, voter_id: str) -> None:
         state = self._state
-        self._request.answers[voter_id] = ()
+        self._request.record(voter_id, ())
         if state.voters.is_majority(self._request.answers):
             state.me.config_epoch, self._epoch = max(state.me.config_epoch, self._epoch), 0
-            self._is_wanted, self.won_epoch = False, state.me.config_epoch
+            self._machine.apply(WIN)
+            self.won_epoch = state.me.config_epoch
             text = f"configEpoch set to {state.me.config_epoch} after re-election"
             me = state.me.node_id
             state.emit(ClusterEvent("warning", text, "election-won", me, me, state.me.config_epoch))

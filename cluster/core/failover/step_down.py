@@ -16,9 +16,10 @@ Three rules prevent flapping:
 
 from __future__ import annotations
 
-from starling.cluster.core.failover.candidate import Candidate, ManualFailoverStatus
+from starling.cluster.core.failover.candidate import Candidate
 from starling.cluster.core.failover.disk_check import DiskCheck, can_elect_successor
 from starling.cluster.core.failover.manual import TIMEOUT_MS, ManualFailover
+from starling.cluster.core.failover.manual_status import ManualFailoverStatus
 from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
@@ -133,7 +134,7 @@ class StepDown:
             return
         electable = self.disk_check.end()
         self._next_ms = state.now_ms + HAND_OVER_RETRY_MS
-        if self._manual_status.ends_ms is not None:
+        if self._manual_status.is_pending:
             # Each attempt pauses clients, so those that fail must become rare.
             self._next_ms = self._manual_status.ends_ms + self._backoff_ms
             self._backoff_ms = min(max(TIMEOUT_MS, 2 * self._backoff_ms), BACKOFF_MAX_MS)

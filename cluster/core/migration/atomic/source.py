@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_records import ENDED, HANDED_OVER, UNRECORDED, Phase
-from starling.cluster.core.failover.candidate import ManualFailoverStatus
+from starling.cluster.core.failover.manual_status import ManualFailoverStatus
 from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.slots.ownership import Slots

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
+from starling.cluster.core.data.machine import IllegalTransition
 from starling.cluster.core.data.migration_records import (
     HANDED_OVER,
     TRANSITIONS,
@@ -18,7 +19,6 @@ from starling.cluster.core.data.migration_records import (
     SlotMigration,
     slots_text,
 )
-from starling.cluster.core.data.slot_transitions import IllegalTransition
 from starling.cluster.core.effects import ClusterEvent, EventKind, MigrationEnded
 from starling.cluster.core.failover.epoch_grants import EpochGrants
 from starling.cluster.core.peers import Peer

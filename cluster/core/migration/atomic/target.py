@@ -62,7 +62,7 @@ class Target:
             is_source_gone = self._table.is_peer_shard_gone(task)
             self._table.send_status(task)
             if missing := without(task.record.slots, self._state.me.owned):
-                task.confirmation.answers.clear()
+                task.confirmation.forget_answers()
                 task.waits_since_ms.pop("unconfirmed", None)
                 self._await_outcome(task, missing, is_source_gone)
             else:
@@ -157,7 +157,7 @@ class Target:
     def receive_confirmation(self, voter: Peer, message: OwnerConfirmed) -> None:
         task = self._table.tasks.get(message.migration_id)
         if task is not None and message.claim_version >= task.claimed_version:
-            task.confirmation.answers[voter.node_id] = message.voted_out
+            task.confirmation.record(voter.node_id, message.voted_out)
 
     def receive_check(self, source: Peer, message: OwnerCheck) -> None:
         """Confirms that `source` owns the slots, unless we have allowed another node an epoch that would win

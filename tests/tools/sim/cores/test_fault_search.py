@@ -108,7 +108,7 @@ def test_each_injected_bug_violates_the_expected_invariant(monkeypatch: pytest.M
 def test_election_without_a_majority_produces_two_winners(monkeypatch: pytest.MonkeyPatch) -> None:
     def takes_any_vote(candidate: Candidate, _source: Peer, message: Vote) -> None:
         primary = candidate._state.primary()
-        if primary is not None and message.election_epoch == candidate._epoch:
+        if primary is not None and message.election_epoch == candidate._election.epoch:
             candidate.take_over(primary, message.election_epoch)
 
     monkeypatch.setattr(Candidate, "receive_vote", takes_any_vote)

@@ -11,7 +11,7 @@ from functools import partial
 
 import pytest
 
-from starling.cluster.core.failover import candidate, obstacles
+from starling.cluster.core.failover import eligibility, obstacles
 from starling.cluster.core.failover.restart import Restart
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.keys.failover import SlotFailover
@@ -164,7 +164,7 @@ def let_in_sync_replicas_age_out(monkeypatch):
             obstacles.Obstacle.DATA_TOO_OLD if obstacles.is_too_old(state) else obstacles.data_obstacle(state)
         )
 
-    monkeypatch.setattr(candidate, "data_obstacle", obstacle)
+    monkeypatch.setattr(eligibility, "data_obstacle", obstacle)
 
 
 @pytest.mark.parametrize("break_rule", [drop_stalled_replicas, let_in_sync_replicas_age_out])
