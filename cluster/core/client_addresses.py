@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint, Settings
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.cluster.spec.client_origin import ClientOrigin
 
 
@@ -50,13 +50,14 @@ def endpoint(settings: Settings, peer: Peer, origin: ClientOrigin) -> str:
     return ip(settings, peer, origin) if settings.preferred_endpoint == "ip" else ""
 
 
-def member_at(state: State, address: tuple[str, int], origin: ClientOrigin) -> Peer | None:
+def member_at(
+    settings: Settings, members: parts.Members, address: tuple[str, int], origin: ClientOrigin
+) -> Peer | None:
     """Returns the member for which a client is given `address` instead of the internal one, or None."""
-    settings = state.settings
     # Skip the scan of all members in the usual cluster, which announces no client addresses.
-    if _announced(settings, state.me, origin) == NO_CLIENT_ENDPOINT:
+    if _announced(settings, members.me, origin) == NO_CLIENT_ENDPOINT:
         return None
-    for peer in state.members:
+    for peer in members.others:
         if (ip(settings, peer, origin), port(settings, peer, origin)) == address:
             return peer if peer.client_endpoint != NO_CLIENT_ENDPOINT else None
     return None

@@ -10,9 +10,10 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.autopilot.autopilot import Autopilot
 from starling.cluster.core.autopilot.participant import Participant
+from starling.cluster.core.data.rumor_trace import RumorTrace
 from starling.cluster.core.data.slot_transitions import TemporaryStates
+from starling.cluster.core.data.statistics import GossipStats
 from starling.cluster.core.discovery.discovery import Discovery
-from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.candidate import Candidate
 from starling.cluster.core.failover.crashes import Crashes
 from starling.cluster.core.failover.election_timer import ElectionTimer
@@ -28,7 +29,7 @@ from starling.cluster.core.failover.restart import Restart
 from starling.cluster.core.failover.restored import RestoredReplica
 from starling.cluster.core.failover.step_down import StepDown
 from starling.cluster.core.failover.sync_records import SyncRecords
-from starling.cluster.core.failover.voter import Voter
+from starling.cluster.core.failover.voter import RequestedSlots, Voter
 from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.core.failover.voter_changes import VoterChanges
 from starling.cluster.core.failover.voter_state import VoterStates
@@ -50,302 +51,340 @@ from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.publishing import Publishing
-from starling.cluster.core.queries import Queries
 from starling.cluster.core.slots.ownership import Slots
+from starling.cluster.core.state.state import State
 from starling.protocol.gossip import messages as bus
 
 
-class Components(Queries):
-    """A node's view of the cluster, with the objects that implement each protocol on it. Core extends it."""
+class Components:
+    """The objects that implement each protocol, created in dependency order.
 
-    def _build_components(self) -> None:
-        """Creates the objects that implement gossip, membership, failover, slots and Pub/Sub, in dependency
-        order.
+    One that must call an object created later does so through a callback.
+    """
 
-        One that must call an object created later does so through a callback to a method of this class.
-        """
-        self._round_trip = RoundTrip()
-        self._gossip = Gossip(self, self._round_trip, self._merge_rumor)
-        self._anti_entropy = AntiEntropy(self, self._round_trip, self._gossip, self._merge)
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self.stats, self.rumor_trace = GossipStats(), RumorTrace()
+        self._build_membership()
+        self._build_voting()
+        self._build_failover()
+        self._build_slot_migration()
+        self._build_services()
+        self._collect_timers()
+
+    def _build_membership(self) -> None:
+        state = self._state
+        env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
+        slot_map, epochs, votes = state.slot_map, state.epochs, state.votes
+        replication, management = state.replication, state.management
+        self.round_trip = RoundTrip()
+        self.gossip = Gossip(
+            env, outbox, members, self.stats, self.rumor_trace, self.round_trip, self._merge_rumor
+        )
+        self.anti_entropy = AntiEntropy(
+            env, outbox, members, self.stats, self.round_trip, self.gossip, self.merge
+        )
         slot_states = TemporaryStates()
-        self._announcer = Announcer(self, self._gossip, slot_states)
+        self.announcer = Announcer(env, outbox, members, self.gossip, slot_states)
 
         probe_listener = ProbeListener(
             acked=self._acked,
-            alive=self._alive,
+            alive=lambda peer: self.suspicion.is_alive(peer),
             confirmed=self._confirmed,
-            went_silent=self._went_silent,
-            still_silent=self._still_silent,
+            went_silent=lambda peer: self.suspicion.gossip_silence(peer),
+            still_silent=lambda peer: self.addresses.try_other_addresses(peer),
             probed_suspect=self._probed_suspect,
         )
-        self._prober = Prober(self, self._round_trip, probe_listener)
-        self._suspicion = Suspicion(self, self._gossip, self._announcer, self._prober)
-        self._addresses = Addresses(self, self._announcer, self._prober)
-        self._capabilities = CapabilityExchange(self)
+        self.prober = Prober(env, outbox, members, voters, replication, self.round_trip, probe_listener)
+        self.suspicion = Suspicion(env, outbox, members, voters, self.gossip, self.announcer, self.prober)
+        self.addresses = Addresses(env, outbox, members, self.announcer, self.prober)
+        self.capabilities = CapabilityExchange(env, outbox, members)
 
-        self._roles = Roles(self, self._announcer, self._abandon_failover)
-        self._config_epoch = ConfigEpoch(self, self._announcer)
-        self._slots = Slots(self, slot_states, self._announcer, self._config_epoch, self._roles)
-        self._membership = Membership(
-            self,
-            self._gossip,
-            self._announcer,
-            self._addresses,
-            self._slots,
-            self._roles,
-            self._anti_entropy,
+        self.roles = Roles(
+            env, outbox, members, slot_map, epochs, votes, replication, self.announcer, self._abandon_failover
+        )
+        self.config_epoch = ConfigEpoch(env, outbox, members, epochs, self.announcer)
+        self.slots = Slots(
+            env, outbox, members, slot_map, epochs, management, slot_states, self.announcer,
+            self.config_epoch, self.roles,
+        )  # fmt: skip
+        self.membership = Membership(
+            env, outbox, members, slot_map, epochs, management, self.gossip, self.announcer, self.addresses,
+            self.slots, self.roles, self.anti_entropy,
             MembershipListener(self._member_changed, self._merge_claim, self._forgotten),
-        )
-        start_over = partial(self._reset, Reset(hard=True, keys=0))
+        )  # fmt: skip
+        start_over = partial(self.reset, Reset(hard=True, keys=0))
         self.discovery = Discovery(
-            self, self._membership, self._addresses, self._announcer, self._roles, start_over
-        )
+            env, outbox, members, voters, slot_map, replication, management, self.membership, self.addresses,
+            self.announcer, self.roles, start_over,
+        )  # fmt: skip
 
-        self._build_failover()
-        self._build_slot_migration()
-        self._build_autopilot()
-        self._health = Health(self)
-        self._publishing = Publishing(self)
-        self.unsent_publications = self._publishing.unsent
-        """The queue to which PUBLISH and SPUBLISH append (channel, message, is sharded)."""
-        self.published_after = "", 0
-        """In an unsharded cluster, the replication ID and offset of the writes before those messages."""
+    def _build_voting(self) -> None:
+        state = self._state
+        env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
+        slot_map, epochs, votes = state.slot_map, state.epochs, state.votes
+        promises, replication, management = state.promises, state.replication, state.management
+        self.manual_status = ManualFailoverStatus()
+        self.records = SyncRecords(env, outbox, members, voters, votes, promises, management)
+        self.read_lease = ReadLease(
+            env, outbox, members, voters, slot_map, promises, self.records, self.prober
+        )
+        self.reelection = Reelection(
+            env, outbox, members, voters, slot_map, epochs, replication, self.announcer
+        )
+        self.in_sync = InSyncSets(
+            env, outbox, members, voters, slot_map, votes, promises, replication, self.records,
+            self.read_lease, self.reelection,
+        )  # fmt: skip
+        self.voter_changes = VoterChanges(
+            env, outbox, members, voters, replication, management, self.records, self.in_sync,
+            self.read_lease, self.reelection, lambda: self.autopilot.leaving_replica,
+            lambda: self.autopilot.is_record_on_majority(),
+        )  # fmt: skip
+        states = VoterStates(
+            env, outbox, members, voters, epochs, votes, promises, management, self.slots, self.records,
+            self.merge,
+        )  # fmt: skip
+        self.agreement = VoterAgreement(
+            env, outbox, members, voters, slot_map, epochs, management, states, self._voters_changed
+        )
+        self.crashes = Crashes(
+            env, outbox, members, voters, slot_map, replication, self.records, self.round_trip, self.prober,
+            self.suspicion,
+        )  # fmt: skip
+        self.voter = Voter(
+            env, outbox, members, voters, epochs, votes, replication, management, self.records, self.crashes,
+            RequestedSlots(outbox, members, slot_map),
+        )  # fmt: skip
 
     def _build_failover(self) -> None:
-        self._manual_status = ManualFailoverStatus()
-        self._records = SyncRecords(self)
-        self._read_lease = ReadLease(self, self._records, self._prober)
-        self._reelection = Reelection(self, self._announcer)
-        self._in_sync = InSyncSets(self, self._records, self._read_lease, self._reelection)
-        self._voter_changes = VoterChanges(
-            self,
-            self._records,
-            self._in_sync,
-            self._read_lease,
-            self._reelection,
-            leaving_id=lambda: self.autopilot.leaving_replica,
-            has_spread_record=lambda: self.autopilot.is_record_on_majority(),
-        )
-        states = VoterStates(self, self._records, self._merge)
-        self._agreement = VoterAgreement(self, states, self._voters_changed)
-        self._crashes = Crashes(self, self._records, self._round_trip, self._prober, self._suspicion)
-        self._voter = Voter(self, self._records, self._crashes)
-        self._candidate = Candidate(
-            self,
-            self._slots,
-            self._roles,
-            self._records,
-            self._prober,
-            self._crashes,
-            self._manual_status,
-            self._agreement,
-            Eligibility(self, self._manual_status),
-            ElectionTimer(self, self._manual_status),
-        )
-        self._manual = ManualFailover(
-            self, self._manual_status, self._candidate, self._config_epoch, self._in_sync, self._prober
-        )
-        self._step_down = StepDown(self, self._prober, self._candidate, self._manual, self._manual_status)
-        self._restored = RestoredReplica(self, self._prober)
-        self._restart = Restart(self, self._records, self._in_sync, self._manual)
-        self._grants = EpochGrants(self, self._records, self._announcer, self._config_epoch, self._reelection)
-        self._spare = SpareReplicas(self, self._roles)
+        state = self._state
+        env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
+        slot_map, epochs, promises = state.slot_map, state.epochs, state.promises
+        replication, management = state.replication, state.management
+        self.candidate = Candidate(
+            env, outbox, members, voters, epochs, promises, management, self.slots, self.roles, self.records,
+            self.prober, self.crashes, self.manual_status, self.agreement,
+            Eligibility(env, outbox, members, slot_map, replication, self.manual_status),
+            ElectionTimer(env, outbox, members, replication, self.manual_status),
+        )  # fmt: skip
+        self.manual = ManualFailover(
+            env, outbox, members, voters, slot_map, replication, self.manual_status, self.candidate,
+            self.config_epoch, self.in_sync, self.prober,
+        )  # fmt: skip
+        self.step_down = StepDown(
+            env, outbox, members, voters, slot_map, replication, self.prober, self.candidate, self.manual,
+            self.manual_status,
+        )  # fmt: skip
+        self.restored = RestoredReplica(env, members, replication, self.prober)
+        self.restart = Restart(
+            env, outbox, members, voters, slot_map, replication, management, self.records, self.in_sync,
+            self.manual,
+        )  # fmt: skip
+        self.grants = EpochGrants(
+            env, outbox, members, voters, slot_map, epochs, self.records, self.announcer, self.config_epoch,
+            self.reelection,
+        )  # fmt: skip
+        self.spare = SpareReplicas(env, outbox, members, slot_map, management, self.roles)
 
     def _build_slot_migration(self) -> None:
-        self._setslot = SetslotCommands(self, self._slots, self._config_epoch)
-        self._slot_claims = SlotClaims(self, self._slots, self._config_epoch, self._grants)
-        self._slot_failover = SlotFailover(self, self._slots, self._roles)
-        grants = EpochGrants(self, self._records, self._announcer, self._config_epoch, self._reelection)
-        self._atomic = AtomicMigrations(
-            self, self._slots, self._roles, self._records, grants, self._manual_status
+        state = self._state
+        env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
+        slot_map, epochs, replication = state.slot_map, state.epochs, state.replication
+        self.setslot = SetslotCommands(env, outbox, members, slot_map, self.slots, self.config_epoch)
+        self.slot_claims = SlotClaims(
+            outbox, members, slot_map, epochs, self.slots, self.config_epoch, self.grants
         )
+        self.slot_failover = SlotFailover(outbox, members, slot_map, self.slots, self.roles)
+        grants = EpochGrants(
+            env, outbox, members, voters, slot_map, epochs, self.records, self.announcer, self.config_epoch,
+            self.reelection,
+        )  # fmt: skip
+        self.atomic = AtomicMigrations(
+            env, outbox, members, voters, slot_map, epochs, replication, self.slots, self.records, grants,
+            self.manual_status,
+        )  # fmt: skip
 
-    def _build_autopilot(self) -> None:
+    def _build_services(self) -> None:
+        state = self._state
+        env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
+        slot_map, replication, management = state.slot_map, state.replication, state.management
         participant = Participant(
-            self, self._roles, self._manual, self._manual_status, self._in_sync, self._voter_changes
-        )
+            env, outbox, members, slot_map, replication, management, self.roles, self.manual,
+            self.manual_status, self.in_sync, self.voter_changes,
+        )  # fmt: skip
         self.autopilot = Autopilot(
-            self, self._records, participant, self._membership.drop_removed, self.discovery
-        )
+            env, outbox, members, voters, slot_map, replication, management, self.records, participant,
+            self._drop_removed, self.discovery,
+        )  # fmt: skip
         self.shared = self.autopilot.shared
+        self.health = Health(env, members, voters, slot_map, replication, management)
+        self.publishing = Publishing(env, outbox, members, self.stats)
 
     def _collect_timers(self) -> None:
         """Collects the tick() and deadline_ms() methods of the gossip, failover and other protocol objects,
         in the order in which Core.tick() runs them.
         """
         timed_components = (
-            self._gossip,
+            self.gossip,
             self.discovery,
-            self._membership,
-            self._prober,
-            self._suspicion,
-            self._slots,
-            self._restart,
-            self._restored,
-            self._crashes,
-            self._manual,
-            self._candidate,
-            self._step_down,
-            self._read_lease,
-            self._in_sync,
-            self._reelection,
-            self._voter_changes,
-            self._agreement,
-            self._spare,
-            self._publishing,
-            self._capabilities,
+            self.membership,
+            self.prober,
+            self.suspicion,
+            self.slots,
+            self.restart,
+            self.restored,
+            self.crashes,
+            self.manual,
+            self.candidate,
+            self.step_down,
+            self.read_lease,
+            self.in_sync,
+            self.reelection,
+            self.voter_changes,
+            self.agreement,
+            self.spare,
+            self.publishing,
+            self.capabilities,
         )
-        self._ticks = tuple(component.tick for component in timed_components)
-        updated_components = (self._health, self._grants, self._atomic, self.autopilot, self.shared)
-        self._deadlines = tuple(each.deadline_ms for each in (*timed_components, *updated_components))
+        self.ticks = (*(each.tick for each in timed_components), self.roles.leave_replica_chain)
+        updated_components = (self.health, self.grants, self.atomic, self.autopilot, self.shared)
+        self.deadlines = tuple(each.deadline_ms for each in (*timed_components, *updated_components))
 
-    def _restore(self, loaded: nodes_format.SavedView) -> None:
-        self.raise_epoch(loaded.current_epoch)
-        self.last_vote_epoch = self.inherited_epoch = loaded.last_vote_epoch
-        self.marks.restore(loaded.migrating, loaded.importing)
-        self.me.incarnation = self.saved_incarnation = loaded.incarnation
-        self.sync_records.update(loaded.sync_records)
-        self.granted_votes = loaded.granted_votes
-        self.promises.note_duration(self.now_ms, loaded.promise_ms)
-        self.voter_list = loaded.voter_list
-        self.set_voters(loaded.voters)
-        self.last_in_sync, self.served_id = loaded.last_in_sync, loaded.served_id
-        self.saved_data = loaded.data
-        self.cluster_id, self.retired_id = loaded.cluster_id, loaded.retired_id
-        self.founding_seeds, self.is_committed = loaded.founding_seeds, loaded.is_committed
-        self.is_founding = bool(loaded.founding_seeds)
+    def update(self) -> None:
+        """Lets the components react to the input that has just been handled."""
+        self.autopilot.update()
+        self.slot_failover.update()
+        self.grants.settle_collision()
+        self.slot_claims.update()
+        self.atomic.update()
+        self.capabilities.update()
+        self.shared.update()
+        self.health.update()
+        self.gossip.flush()
+
+    def restore(self, loaded: nodes_format.SavedView) -> None:
+        self._state.epochs.restore(loaded.current_epoch, loaded.last_vote_epoch)
+        self._state.votes.restore(loaded.sync_records, loaded.granted_votes)
+        self._state.promises.note_duration(self._state.env.now_ms, loaded.promise_ms)
+        self._state.voters.restore(loaded.voter_list, loaded.voters)
+        self._state.replication.restore(loaded.data, loaded.last_in_sync, loaded.served_id)
+        self._state.management.restore(
+            loaded.cluster_id, loaded.retired_id, loaded.founding_seeds, is_committed=loaded.is_committed
+        )
         self.autopilot.restore(loaded.autopilot)
-        for peer in loaded.peers:
-            if peer is not self.me:
-                # nodes.conf does not store the voters behind a FAIL, and other nodes ignore a FAIL without
-                # them. Nodes that have the voters will resend it. If none has, the failure is detected again
-                # within the node timeout.
-                peer.failed = peer.suspected = False
-                self.peers[peer.node_id] = peer
-                self.rehash(peer)
-                self.failure_flags_changed(peer)
-        self.list_members()
-        self.departed = loaded.departed
-        self._atomic.restore(loaded.migrations)
-        owns = bool(self.me.claims or self.importing or self.own_migrations)
-        self._slots.restore()
-        self._roles.begin()
-        if owns and self.members:
-            self._health.restarted()
-        if self.members and (owns or self.voters.keep_their_votes):
-            self.promises.restarted()
-        self._anti_entropy.was_away()
-        self._capabilities.ask_all()
+        self._state.members.restore(loaded.peers)
+        self._state.slot_map.marks.restore(loaded.migrating, loaded.importing)
+        self._state.slot_map.add_departed(loaded.departed)
+        self.atomic.restore(loaded.migrations)
+        owns = bool(
+            self._state.members.me.claims
+            or self._state.slot_map.importing
+            or self._state.slot_map.own_migrations
+        )
+        self.slots.restore()
+        self.roles.begin()
+        if owns and self._state.members.others:
+            self.health.restarted()
+        if self._state.members.others and (owns or self._state.voters.keep_their_votes):
+            self._state.promises.restarted()
+        self.anti_entropy.was_away()
+        self.capabilities.ask_all()
 
-    def _reset(self, command: Reset) -> None:
-        was_replica, old_id = self.me.is_replica, self.me.node_id
-        self._membership.reset(command)
-        self.saved_data = self.restored_ms = None
-        if self.me.node_id != old_id:
-            self._records.reset()
-        self._agreement.reset()
-        self._atomic.reset(was_replica=was_replica)
+    def reset(self, command: Reset) -> None:
+        was_replica, old_id = self._state.members.me.is_replica, self._state.members.me.node_id
+        self.membership.reset(command)
+        self._state.replication.disown_files()
+        if self._state.members.me.node_id != old_id:
+            self.records.reset()
+            self._state.replication.keep_in_sync(())
+        self.agreement.reset()
+        self.atomic.reset(was_replica=was_replica)
         self.discovery.reset()
         self.autopilot.reset()
 
     # Events that concern several components
 
-    def _merge(self, fact: bus.Fact, source: Peer) -> bool:
+    def merge(self, fact: bus.Fact, source: Peer) -> bool:
         """Applies a gossiped update about a node's address, slots or failure, and returns whether it
         was new.
         """
-        if not bus.is_credible(fact, self.current_epoch):
+        if not bus.is_credible(fact, self._state.epochs.current):
             return False
         match fact:
             case bus.MemberFact():
-                return self._membership.merge(fact)
+                return self.membership.merge(fact)
             case bus.ClaimFact():
-                if self._candidate.has_lost_promotion(fact):
-                    primary = self.peers[fact.node_id]
+                if self.candidate.has_lost_promotion(fact):
+                    primary = self._state.members.peers[fact.node_id]
                     if not primary.claim_version and source is not primary:
                         return False  # After our own restart, we cannot tell it from an old claim.
-                    self._candidate.take_back(primary, fact)
+                    self.candidate.take_back(primary, fact)
                 return self._merge_claim(fact)
             case bus.SuspectFact():
-                return self._suspicion.merge_suspicion(fact)
+                return self.suspicion.merge_suspicion(fact)
             case bus.FailFact():
-                return self._suspicion.merge_fail(fact, source)
+                return self.suspicion.merge_fail(fact, source)
 
     def _merge_claim(self, fact: bus.ClaimFact) -> bool:
-        is_news = self._slots.merge(fact)
+        is_news = self.slots.merge(fact)
         if is_news:
-            self._slot_failover.claim_changed(self.peers[fact.node_id])
+            self.slot_failover.claim_changed(self._state.members.peers[fact.node_id])
         return is_news
 
     def _merge_rumor(self, fact: bus.Fact, source: Peer) -> bool:
-        news = self._merge(fact, source)
-        self.stats.duplicates += not news
+        news = self.merge(fact, source)
+        self.stats.note_duplicates(not news)
         return news
 
     def _voters_changed(self) -> None:
         """Starts every count again, because answers under two lists of voters make no majority of either."""
-        self._records.drop_superseded(*self._records.all())
-        self._candidate.voters_changed()
-        self._reelection.voters_changed()
-        self._in_sync.voters_changed()
-        self._read_lease.promises_handed_over()
-        self._grants.stop()
-        self._atomic.grants.stop()
-        self._atomic.target.voters_changed()
+        self.records.drop_superseded(*self.records.all())
+        self.candidate.voters_changed()
+        self.reelection.voters_changed()
+        self.in_sync.voters_changed()
+        self.read_lease.promises_handed_over()
+        self.grants.stop()
+        self.atomic.grants.stop()
+        self.atomic.target.voters_changed()
 
     def _member_changed(self, peer: Peer) -> None:
         """Rechecks a member's supported features and clears any suspicion of it, after it has joined or
         announced a higher SWIM incarnation number.
         """
-        self._capabilities.member_changed(peer)
-        self._restored.member_returned(peer)
-        self._suspicion.came_back(peer)
-
-    def _compare(self, peer: Peer, view: int) -> None:
-        differed = self.stats.differs_long
-        self.stats.compared(self.now_ms, equal=view == self.view_hash)
-        if differed and not self.stats.differs_long:
-            self.emit(ClusterEvent("verbose", "Views of the cluster agree again", "views-agree"))
-        elif self.stats.differs_long and not differed:
-            self.emit(
-                ClusterEvent("verbose", "Views of the cluster have differed for a long time", "views-differ")
-            )
-        self._anti_entropy.compare(peer, view)
+        self.capabilities.member_changed(peer)
+        self.restored.member_returned(peer)
+        self.suspicion.came_back(peer)
 
     def _acked(self, peer: Peer, message: bus.Ack) -> None:
-        self._agreement.counts(peer, message.voters_version)
-        self._health.answered(peer.node_id, message.number, message.stale)
-        self._candidate.note_voted_out(peer, message.voted_out)
-        self._capabilities.heard_from(peer)
+        self.agreement.counts(peer, message.voters_version)
+        self.health.answered(peer.node_id, message.number, message.stale)
+        self.candidate.note_voted_out(peer, message.voted_out)
+        self.capabilities.heard_from(peer)
         if message.accused:
-            self._suspicion.answer_accuser(peer, message.accused)
-        self._compare(peer, message.view)
-
-    def _alive(self, peer: Peer) -> None:
-        self._suspicion.is_alive(peer)
+            self.suspicion.answer_accuser(peer, message.accused)
+        self.anti_entropy.compare(peer, message.view)
 
     def _confirmed(self, peer: Peer, sent_ms: int, message: bus.Ack) -> None:
-        self._reelection.note_voted_out(message.voted_out)
-        self._read_lease.probe_confirmed(peer, sent_ms, message)
-
-    def _went_silent(self, peer: Peer) -> None:
-        self._suspicion.gossip_silence(peer)
-
-    def _still_silent(self, peer: Peer) -> None:
-        self._addresses.try_other_addresses(peer)
+        self.reelection.note_voted_out(message.voted_out)
+        self.read_lease.probe_confirmed(peer, sent_ms, message)
 
     def _probed_suspect(self, peer: Peer) -> None:
-        self._suspicion.send_member_fact(peer)
-        self._addresses.try_other_addresses(peer)
+        self.suspicion.send_member_fact(peer)
+        self.addresses.try_other_addresses(peer)
+
+    def _drop_removed(self) -> None:
+        self.records.drop_removed()
+        self.membership.drop_removed()
 
     def _forgotten(self, node_id: str) -> None:
-        self.promises.forget(node_id)
-        self._addresses.forget(node_id)
-        self._prober.forget(node_id)
-        self._suspicion.forget(node_id)
-        self._publishing.forget(node_id)
-        self._capabilities.forget(node_id)
+        self._state.promises.forget(node_id)
+        self.addresses.forget(node_id)
+        self.prober.forget(node_id)
+        self.suspicion.forget(node_id)
+        self.publishing.forget(node_id)
+        self.capabilities.forget(node_id)
 
     def _abandon_failover(self) -> None:
-        self._candidate.abandon()
-        self._manual.abandon()
+        self.candidate.abandon()
+        self.manual.abandon()

@@ -47,24 +47,34 @@ class OwnState:
 
 
 def own_state(state: State) -> OwnState:
-    me = state.me
+    me = state.members.me
     layout = (
-        *(me.node_id, me.primary_id, (state.primary() or me).owned, state.is_founding, state.saved_data),
-        *(dict(state.migrating), dict(state.importing), dict(state.own_migrations)),
-        state.autopilot_saved.is_released,
+        *(
+            me.node_id,
+            me.primary_id,
+            (state.members.my_primary() or me).owned,
+            state.management.is_founding,
+            state.replication.saved_data,
+        ),
+        *(
+            dict(state.slot_map.migrating),
+            dict(state.slot_map.importing),
+            dict(state.slot_map.own_migrations),
+        ),
+        state.management.saved.is_released,
     )
-    promise_ms = state.promises.longest_ms or state.settings.node_timeout_ms
-    identity = me.node_id, state.saved_incarnation, me.is_replica, me.config_epoch
-    return OwnState(*identity, promise_ms, me.claims, layout, state.saved_data)
+    promise_ms = state.promises.longest_ms or state.env.settings.node_timeout_ms
+    identity = me.node_id, state.members.saved_incarnation, me.is_replica, me.config_epoch
+    return OwnState(*identity, promise_ms, me.claims, layout, state.replication.saved_data)
 
 
 def optional_save_delay_ms(state: State) -> int:
     """Returns how long to put off a save that nothing waits for, so that our request for votes does not queue
     behind it. The other replicas save soon, and thus learn how long that request may take.
     """
-    if state.me.primary_id not in state.failing:
+    if state.members.me.primary_id not in state.members.failing:
         return 0
-    return _RANKING_MS if strict_rank(state) else _ELECTION_START_MS
+    return _RANKING_MS if strict_rank(state.members, state.replication) else _ELECTION_START_MS
 
 
 def sendable(state: State, on_disk: OwnState, message: bus.Message) -> bus.Message | None:
@@ -85,7 +95,7 @@ def sendable(state: State, on_disk: OwnState, message: bus.Message) -> bus.Messa
 
 
 def _may_announce(state: State, on_disk: OwnState, fact: bus.Fact | bus.UnknownFact) -> bool:
-    if fact.node_id != state.me.node_id or not isinstance(fact, bus.MemberFact | bus.ClaimFact):
+    if fact.node_id != state.members.me.node_id or not isinstance(fact, bus.MemberFact | bus.ClaimFact):
         return True
     if fact.node_id != on_disk.node_id or fact.version > on_disk.incarnation:
         return False
@@ -94,5 +104,5 @@ def _may_announce(state: State, on_disk: OwnState, fact: bus.Fact | bus.UnknownF
         return True
     if on_disk.is_replica:
         # Without write acks, a promoted node serves at once, so its predecessor must stop at once.
-        return bool(fact.slots) and not state.settings.write_acks
+        return bool(fact.slots) and not state.env.settings.write_acks
     return (fact.config_epoch, fact.slots) == (on_disk.config_epoch, on_disk.claims)

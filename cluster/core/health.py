@@ -12,8 +12,9 @@ primary remembers its own vote.
 
 from __future__ import annotations
 
-from starling.cluster.core.effects import ClusterEvent, ServingChanged
-from starling.cluster.core.state.state import State
+from dataclasses import dataclass
+
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 
 REJOIN_DELAY_MIN_MS = 500
@@ -21,13 +22,21 @@ REJOIN_DELAY_MAX_MS = 5000
 RESTART_DELAY_MS = 2000
 
 
+@dataclass(eq=False, repr=False)
 class Health:
-    """Keeps the cluster state (`State.is_ok`) up to date, along with the per-slot tables of what this node
+    """Keeps the cluster state (`SlotMap.is_ok`) up to date, along with the per-slot tables of what this node
     serves as a primary (`serving`) and as a replica (`reading`).
     """
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _env: parts.Environment
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _management: parts.Management
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
         self._minority_ms: int | None = None
         self._restarted_ms: int | None = None
         self._restarting = False
@@ -35,12 +44,11 @@ class Health:
         self._first_probe = 0
         self._confirmed_by: set[str] = set()
         self._covered_for = self._covered_until_ms = 0
-        self._served = self._read = 0
         self._served_for: tuple[int, ...] = ()
 
     def restarted(self) -> None:
         """Stops serving after a restart until a majority confirms that our slots were not taken over."""
-        self._restarted_ms = self._state.now_ms
+        self._restarted_ms = self._env.now_ms
         self._restarting = True
         self._needs_confirmation = True
 
@@ -66,8 +74,8 @@ class Health:
 
     def deadline_ms(self) -> int | None:
         """Returns when the wait after a partition or restart, or the time for a takeover, ends."""
-        now_ms = self._state.now_ms
-        if self._state.is_ok:
+        now_ms = self._env.now_ms
+        if self._slot_map.is_ok:
             return self._covered_until_ms if self._covered_until_ms > now_ms else None
         ends = []
         if self._minority_ms is not None:
@@ -78,31 +86,34 @@ class Health:
 
     def update(self) -> None:
         """Recomputes the cluster state (ok or fail) and the slots that we serve, after every event."""
-        state = self._state
         ok = self._is_covered()
-        if self._restarting and state.me.is_replica:
+        if self._restarting and self._me.is_replica:
             # It has stepped down, and must not wait when it wins an election later.
             self._needs_confirmation = False
         # A replica needs no confirmation, because it owns no slots that could have been taken over.
-        reaches = not state.voters.ids or state.voters.can_reach_majority()
-        confirmed = self._is_confirmed() or state.me.is_replica
+        reaches = not self._voters.ids or self._voters.can_reach_majority()
+        confirmed = self._is_confirmed() or self._me.is_replica
         if not reaches or not (confirmed or self._restarting):
-            self._minority_ms = state.now_ms
-        ok = ok and reaches and confirmed and not (state.is_comparing_data or state.is_founding)
-        if ok and not state.is_ok and not state.me.is_replica and self._must_wait():
+            self._minority_ms = self._env.now_ms
+        ok = (
+            ok
+            and reaches
+            and confirmed
+            and not (self._replication.is_comparing_data or self._management.is_founding)
+        )
+        if ok and not self._slot_map.is_ok and not self._me.is_replica and self._must_wait():
             ok = False
-        if ok != state.is_ok:
-            state.is_ok = ok
+        if ok != self._slot_map.is_ok:
+            self._slot_map.set_ok(ok)
             self._restarting = False
-            text = f"Cluster state changed: {'ok' if ok else 'fail'}"
-            state.emit(ClusterEvent("warning", text, "cluster-ok" if ok else "cluster-fail"))
-            state.emit(ServingChanged())
         self._mark_serving()
 
     def _is_covered(self) -> bool:
-        if not self._state.settings.require_full_coverage:
+        if not self._settings.require_full_coverage:
             return True
-        return not self._state.uncovered and (not self._state.failed_primaries or self._awaits_takeovers())
+        return not self._slot_map.uncovered and (
+            not self._members.failed_primaries or self._awaits_takeovers()
+        )
 
     def _awaits_takeovers(self) -> bool:
         """Returns whether a replica may be about to replace each FAIL primary (cluster-fast-failover).
@@ -110,31 +121,30 @@ class Health:
         The other shards keep serving meanwhile, because clients back off for long from a moment's
         CLUSTERDOWN.
         """
-        state = self._state
-        if not state.settings.fast_failover:
+        if not self._settings.fast_failover:
             return False
-        if self._covered_for != state.changes:
-            self._covered_for = state.changes
-            self._covered_until_ms = min(self._takeover_ends_ms(each) for each in state.failed_primaries)
-        return state.now_ms < self._covered_until_ms
+        if self._covered_for != self._members.changes:
+            self._covered_for = self._members.changes
+            self._covered_until_ms = min(
+                self._takeover_ends_ms(each) for each in self._members.failed_primaries
+            )
+        return self._env.now_ms < self._covered_until_ms
 
     def _takeover_ends_ms(self, primary_id: str) -> int:
-        state = self._state
-        replicas = (state.peers[each] for each in state.replica_index.of(primary_id))
+        replicas = (self._members.peers[each] for each in self._members.replica_index.of(primary_id))
         if all(each.failing or each.no_failover for each in replicas):
             return 0
-        return state.peers[primary_id].failed_since_ms + state.settings.takeover_ms
+        return self._members.peers[primary_id].failed_since_ms + self._settings.takeover_ms
 
     def _is_confirmed(self) -> bool:
-        state = self._state
         if self._needs_confirmation:
-            confirmations = sum(each in state.voters for each in (state.me.node_id, *self._confirmed_by))
+            confirmations = sum(each in self._voters for each in (self._me.node_id, *self._confirmed_by))
             # A sole primary is a majority by itself, so it is confirmed at once.
-            self._needs_confirmation = confirmations < state.voters.quorum
+            self._needs_confirmation = confirmations < self._voters.quorum
         return not self._needs_confirmation
 
     def _rejoin_delay_ms(self) -> int:
-        return min(max(self._state.settings.node_timeout_ms, REJOIN_DELAY_MIN_MS), REJOIN_DELAY_MAX_MS)
+        return min(max(self._settings.node_timeout_ms, REJOIN_DELAY_MIN_MS), REJOIN_DELAY_MAX_MS)
 
     def _must_wait(self) -> bool:
         """Returns whether a primary that was partitioned or restarted must still wait before it serves.
@@ -143,40 +153,35 @@ class Health:
         this node as the slots' owner. The wait lets that election finish. As in Redis, the wait after a
         restart has a separate length and counts from the start of the process.
         """
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         if self._restarted_ms is not None and now_ms - self._restarted_ms < RESTART_DELAY_MS:
             return True
         return self._minority_ms is not None and now_ms - self._minority_ms < self._rejoin_delay_ms()
 
     def _mark_serving(self) -> None:
-        state = self._state
-        primary = state.primary()
+        primary = self._members.my_primary()
         replicated = primary.owned if primary is not None else 0
         # An open slot always needs a routing check, on a replica too, because a missing key must be
         # redirected.
-        open_slots = state.replicated_marks if state.me.is_replica else state.migrating
-        held = state.held_slots
-        served_for = (state.is_ok, state.me.is_replica, state.me.owned, replicated, held, *open_slots)
+        open_slots = self._slot_map.replicated_marks if self._me.is_replica else self._slot_map.migrating
+        held = self._slot_map.held_slots
+        served_for = (
+            self._slot_map.is_ok,
+            self._me.is_replica,
+            self._me.owned,
+            replicated,
+            held,
+            *open_slots,
+        )
         if served_for == self._served_for:
             return
         self._served_for = served_for
         served = read = 0
-        if state.is_ok and state.me.is_replica:
+        if self._slot_map.is_ok and self._me.is_replica:
             read = replicated
-        elif state.is_ok:
-            served = slotset.without(state.me.owned, held)
+        elif self._slot_map.is_ok:
+            served = slotset.without(self._me.owned, held)
         if open_slots:
             mask = slotset.from_slots(open_slots)
             served, read = slotset.without(served, mask), slotset.without(read, mask)
-        _mark(state.serving, self._served, served)
-        _mark(state.reading, self._read, read)
-        self._served, self._read = served, read
-
-
-def _mark(slots: bytearray, before: int, now: int) -> None:
-    """Updates `slots`, which has a 0 or 1 byte per slot, from the bitmap `before` to the bitmap `now`."""
-    changed = now ^ before
-    for first, last in slotset.to_ranges(changed & now):
-        slots[first : last + 1] = b"\1" * (last - first + 1)
-    for first, last in slotset.to_ranges(slotset.without(changed, now)):
-        slots[first : last + 1] = bytes(last - first + 1)
+        self._slot_map.serve(served, read)

@@ -23,7 +23,7 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from operator import attrgetter
 
@@ -31,9 +31,9 @@ from starling.cluster.core import records_text
 from starling.cluster.core.data import migration_records, saved_autopilot, saved_data
 from starling.cluster.core.data.migration_records import HANDED_OVER, SlotMigration
 from starling.cluster.core.data.saved_autopilot import SavedAutopilot
-from starling.cluster.core.failover import sync_records
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint
+from starling.cluster.core.state import parts
 from starling.cluster.core.state.granted_votes import GrantedVotes
 from starling.cluster.core.state.state import State
 from starling.cluster.core.state.voters import SavedVoterList
@@ -58,9 +58,9 @@ class CorruptNodesConf(Exception):
     """nodes.conf is invalid. str() gives the line number and the reason."""
 
 
-def flags_text(state: State, peer: Peer) -> str:
+def flags_text(members: parts.Members, peer: Peer) -> str:
     """Returns a node's comma-separated flags, as shown by CLUSTER NODES."""
-    flags = ["myself"] if peer is state.me else []
+    flags = ["myself"] if peer is members.me else []
     if not peer.handshake:
         flags.append("slave" if peer.is_replica else "master")
     if peer.failed:
@@ -76,26 +76,28 @@ def flags_text(state: State, peer: Peer) -> str:
     return ",".join(flags)
 
 
-def link_state(state: State, peer: Peer) -> str:
-    return "connected" if peer is state.me or peer.reachable else "disconnected"
+def link_state(members: parts.Members, peer: Peer) -> str:
+    return "connected" if peer is members.me or peer.reachable else "disconnected"
 
 
-def node_line(state: State, peer: Peer, host: str, port: int, more: str = "") -> str:
+def node_line(
+    members: parts.Members, slot_map: parts.SlotMap, peer: Peer, host: str, port: int, more: str = ""
+) -> str:
     """Returns a node's line of CLUSTER NODES or nodes.conf. `more` is appended to the address field.
 
     A replica is shown with its primary's config epoch.
     """
     # A replica's primary may not be known yet, or may have been forgotten. As in Redis, it is shown as "-".
-    primary = state.peers.get(peer.primary_id) if peer.is_replica and peer.primary_id else None
+    primary = members.peers.get(peer.primary_id) if peer.is_replica and peer.primary_id else None
     epoch = (primary or peer).config_epoch
-    key = (host, port, more, peer is state.me, primary is None, epoch, _shown(peer))
+    key = (host, port, more, peer is members.me, primary is None, epoch, _shown(peer))
     if peer.line_key != key:
         peer.line_key = key
-        peer.line = _line(state, peer, f"{host}:{port}", more, primary.node_id if primary else "-", epoch)
-    if peer is not state.me or not (state.migrating or state.importing):
+        peer.line = _line(members, peer, f"{host}:{port}", more, primary.node_id if primary else "-", epoch)
+    if peer is not members.me or not (slot_map.migrating or slot_map.importing):
         return peer.line
-    moves = [(slot, f" [{slot}->-{to}]") for slot, to in state.migrating.items()]
-    moves += [(slot, f" [{slot}-<-{source}]") for slot, source in state.importing.items()]
+    moves = [(slot, f" [{slot}->-{to}]") for slot, to in slot_map.migrating.items()]
+    moves += [(slot, f" [{slot}-<-{source}]") for slot, source in slot_map.importing.items()]
     return peer.line + "".join([text for _, text in sorted(moves)])
 
 
@@ -109,12 +111,12 @@ Lines are cached because each slot move rewrites nodes.conf but changes only a l
 """
 
 
-def _line(state: State, peer: Peer, address: str, more: str, primary_id: str, epoch: int) -> str:
+def _line(members: parts.Members, peer: Peer, address: str, more: str, primary_id: str, epoch: int) -> str:
     name = f",{peer.hostname}" if peer.hostname or more else ""
     return (
         f"{peer.node_id} {address}@{peer.bus_port}{name}{more} "
-        f"{flags_text(state, peer)} {primary_id} {peer.ping_sent_ms} {peer.pong_received_ms} {epoch} "
-        f"{link_state(state, peer)}{_slots_text(peer.owned)}"
+        f"{flags_text(members, peer)} {primary_id} {peer.ping_sent_ms} {peer.pong_received_ms} {epoch} "
+        f"{link_state(members, peer)}{_slots_text(peer.owned)}"
     )
 
 
@@ -160,43 +162,49 @@ def _bounds_text(start: int, firsts: bytes, lasts: bytes) -> str:
 
 def saved_text(state: State) -> str:
     """Returns the full contents of nodes.conf."""
-    members = [peer for peer in state.peers.values() if not peer.handshake]
-    lines = [node_line(state, peer, peer.host, peer.port, _saved_fields(peer)) for peer in members]
+    management, replication = state.management, state.replication
+    members = [peer for peer in state.members.peers.values() if not peer.handshake]
+    lines = [
+        node_line(state.members, state.slot_map, peer, peer.host, peer.port, _saved_fields(peer))
+        for peer in members
+    ]
     lines.append(
-        f"vars currentEpoch {state.current_epoch} format 2 lastVoteEpoch {state.last_vote_epoch} "
-        f"incarnation {_UNSHARDED * state.settings.unsharded}{state.saved_incarnation}"
+        f"vars currentEpoch {state.epochs.current} format 2 lastVoteEpoch {state.epochs.last_vote} "
+        f"incarnation {_UNSHARDED * state.env.settings.unsharded}{state.members.saved_incarnation}"
     )
-    if state.sync_records:
-        lines[-1] += f" inSync {records_text.to_text(state.sync_records.values())}"
-    if shards := records_text.shards_to_text(state.sync_records.values()):
+    if state.votes.records:
+        lines[-1] += f" inSync {records_text.to_text(state.votes.records.values())}"
+    if shards := records_text.shards_to_text(state.votes.records.values()):
         lines[-1] += f" inSyncShards {shards}"
-    if reelecting := sync_records.reelecting(state):
+    if reelecting := state.votes.reelecting():
         lines[-1] += f" reelecting {','.join(reelecting)}"
-    if votes := sync_records.open_votes(state):
+    if votes := state.votes.open_votes():
         lines[-1] += f" openVotes {records_text.votes_to_text(votes)}"
-    if state.voters.listed is not None:
-        lines[-1] += f" voters {records_text.voters_to_text(state.voters.listed)}"
-    if state.voter_list != SavedVoterList():
-        lines[-1] += f" voterList {records_text.voter_list_to_text(state.voter_list)}"
+    if state.voters.unsharded_list is not None:
+        lines[-1] += f" voters {records_text.voters_to_text(state.voters.unsharded_list)}"
+    if state.voters.sharded_list != SavedVoterList():
+        lines[-1] += f" voterList {records_text.voter_list_to_text(state.voters.sharded_list)}"
     if state.promises.longest_ms:
         lines[-1] += f" promiseMs {state.promises.longest_ms}"
-    if state.last_in_sync:
-        lines[-1] += f" inSyncKept {','.join(state.last_in_sync)}"
-    if state.served_id:
-        lines[-1] += f" servedId {state.served_id}"
-    if state.saved_data is not None:
-        lines[-1] += f" savedData {state.saved_data.to_text()}"
-    if handed_over := [each for each in state.own_migrations.values() if each.phase in HANDED_OVER]:
+    if replication.last_in_sync:
+        lines[-1] += f" inSyncKept {','.join(replication.last_in_sync)}"
+    if replication.served_id:
+        lines[-1] += f" servedId {replication.served_id}"
+    if replication.saved_data is not None:
+        lines[-1] += f" savedData {replication.saved_data.to_text()}"
+    if handed_over := [each for each in state.slot_map.own_migrations.values() if each.phase in HANDED_OVER]:
         lines[-1] += f" migrations {migration_records.to_text(handed_over)}"
-    if state.departed:
-        lines[-1] += f" departed {migration_records.slots_text(state.departed)}"
-    if state.cluster_id:
-        lines[-1] += f" clusterId {state.cluster_id}"
-    if state.is_founding:
-        lines[-1] += f" founding {','.join(state.founding_seeds)}{' committed 1' * state.is_committed}"
-    if state.retired_id:
-        lines[-1] += f" setAside {state.retired_id}"
-    if autopilot := saved_autopilot.to_text(state.autopilot_saved):
+    if state.slot_map.departed:
+        lines[-1] += f" departed {migration_records.slots_text(state.slot_map.departed)}"
+    if management.cluster_id:
+        lines[-1] += f" clusterId {management.cluster_id}"
+    if management.is_founding:
+        lines[-1] += (
+            f" founding {','.join(management.founding_seeds)}{' committed 1' * management.is_committed}"
+        )
+    if management.retired_id:
+        lines[-1] += f" setAside {management.retired_id}"
+    if autopilot := saved_autopilot.to_text(management.saved):
         lines[-1] += f" autopilot {autopilot}"
     return "\n".join(lines) + " end 1\n"
 
@@ -368,22 +376,27 @@ class _Parser:
         flags = fields[2].split(",")
         if not _FLAGS.issuperset(flags):
             raise self._fail(f"unknown flags {fields[2][:60]!r}")
-        if fields[3] != "-":
-            peer.primary_id = self._id(fields[3])
-        peer.is_replica = "slave" in flags
-        if peer.is_replica or peer.shard_id == peer.node_id:
-            peer.shard_id = ""
-        if peer.primary_id is not None and not peer.is_replica:
+        primary_id, is_replica = None if fields[3] == "-" else self._id(fields[3]), "slave" in flags
+        if primary_id is not None and not is_replica:
             raise self._fail("only a replica can have a primary")
         for text in fields[4:6]:
             self._number_in(text, VERSION_MAX - 1)
-        peer.config_epoch = self._number_in(fields[6], VERSION_MAX - 1)
-        peer.failed = "fail" in flags
-        peer.suspected = "fail?" in flags
-        peer.no_failover = "nofailover" in flags
-        peer.no_address = "noaddr" in flags
-        self._slots(peer, fields[8:], is_me="myself" in flags)
-        self._peers[peer.node_id] = peer
+        config_epoch = self._number_in(fields[6], VERSION_MAX - 1)
+        claims = self._slots(fields[8:], is_me="myself" in flags)
+        peer = self._peers[peer.node_id] = replace(
+            peer,
+            primary_id=primary_id,
+            is_replica=is_replica,
+            shard_id="" if is_replica or peer.shard_id == peer.node_id else peer.shard_id,
+            config_epoch=config_epoch,
+            # redis-server accepts ADDSLOTS on a replica and saves the slots, but no other node learns of
+            # them.
+            claims=0 if is_replica else claims,
+            failed="fail" in flags,
+            suspected="fail?" in flags,
+            no_failover="nofailover" in flags,
+            no_address="noaddr" in flags,
+        )
         if "myself" in flags:
             if self._me is not None:
                 raise self._fail("a second line has the myself flag")
@@ -405,7 +418,8 @@ class _Parser:
         endpoint = ClientEndpoint(client_ips[0], client_ips[1], *client_ports)
         return Peer(node_id, host, *ports, hostname, tls_port, shard_id=shard_id, client_endpoint=endpoint)
 
-    def _slots(self, peer: Peer, fields: list[str], *, is_me: bool) -> None:
+    def _slots(self, fields: list[str], *, is_me: bool) -> int:
+        before = self._claimed
         for text in fields:
             if text.startswith("["):
                 self._move(text, is_me)
@@ -419,11 +433,7 @@ class _Parser:
             if claimed & self._claimed:
                 raise self._fail(f"slots {text[:40]} are listed twice")
             self._claimed |= claimed
-            peer.claims |= claimed
-        if peer.is_replica:
-            # redis-server accepts ADDSLOTS on a replica and saves the slots, although no other node learns of
-            # them.
-            peer.claims = 0
+        return self._claimed ^ before
 
     def _move(self, text: str, is_me: bool) -> None:
         slot, dash, rest = text[1:-1].partition("-")

@@ -15,7 +15,7 @@ from starling.cluster.core.settings import (
 )
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.health import DEFAULT_PRIORITY, NodeHealth
-from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, FailFact, MemberFact
+from starling.protocol.gossip.messages import REPLICA_LOADING, Ack, ClaimFact, FailFact, MemberFact, Probe
 
 
 @dataclass(eq=False, slots=True)
@@ -121,6 +121,19 @@ class Peer:
     def lacks(self, capability: Capability) -> bool:
         """Returns whether the member has told us its bus features, and this one is not among them."""
         return self.capabilities is not None and capability not in self.capabilities
+
+    def note_status(self, message: Probe | Ack) -> None:
+        self.replication_offset = message.offset
+        if message.offset >= self.missed_offset:
+            self.missed_ms = 0
+        self.priority, self.link_down = message.priority, message.link_down
+        if self.health != message.health:
+            self.health = NodeHealth(message.health)
+
+    def note_missed(self, primary: Peer) -> None:
+        """Notes how far `primary` has got while this replica was FAIL."""
+        self.missed_ms = max(self.missed_ms, primary.pong_received_ms - self.failed_since_ms)
+        self.missed_offset = primary.replication_offset
 
     def member_fact(self) -> MemberFact:
         """Returns the gossip record with the member's address and SWIM incarnation number."""

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Container
+from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Message
 
@@ -19,17 +20,21 @@ VotedOut = tuple[str, ...]
 _Answer = TypeVar("_Answer")
 
 
+@dataclass(eq=False, repr=False)
 class QuorumRequest(Generic[_Answer]):
-    """The answers to one request, by voter, and when to ask again. VoterSet.is_majority() counts them."""
+    """The answers to one request, by voter, and when to ask again. Voters.is_majority() counts them."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
-        self.answers: Final[dict[str, _Answer]] = {}
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _voters: parts.Voters
+
+    def __post_init__(self) -> None:
+        self.answers: dict[str, _Answer] = {}
         self.due_ms = 0
 
     @property
     def is_due(self) -> bool:
-        return self._state.now_ms >= self.due_ms
+        return self._env.now_ms >= self.due_ms
 
     def record(self, voter_id: str, answer: _Answer) -> None:
         self.answers[voter_id] = answer
@@ -41,20 +46,20 @@ class QuorumRequest(Generic[_Answer]):
         self.answers.clear()
 
     def postpone(self, wait_ms: int) -> None:
-        self.due_ms = self._state.now_ms + wait_ms
+        self.due_ms = self._env.now_ms + wait_ms
 
     def restart(self) -> None:
         """Forgets the answers, which were to an earlier request or from earlier voters."""
         self.answers.clear()
-        self.due_ms = self._state.now_ms
+        self.due_ms = self._env.now_ms
 
     def next_round(self, *, skip: Container[str] = (), repeat_ms: int = REPEAT_MS) -> list[Peer]:
         """Returns the voters to ask now, and schedules the repetition."""
-        self.due_ms = self._state.now_ms + repeat_ms
-        return [voter for voter in self._state.voters.peers if voter.node_id not in skip]
+        self.due_ms = self._env.now_ms + repeat_ms
+        return [voter for voter in self._voters.peers if voter.node_id not in skip]
 
     def send(self, request: Message, *, skip: Container[str], needs: Capability | None = None) -> None:
         """Runs a round in which all voters get the same message, unless their release lacks `needs`."""
         for voter in self.next_round(skip=skip):
             if needs is None or voter.supports(needs):
-                self._state.send(voter, request)
+                self._outbox.send(voter, request)

@@ -176,7 +176,7 @@ def check_slot(server: Server, request: Request) -> Reply:
     missing = 0
     # Shard channels are not migrated one by one; they move with their slot. MIGRATE is always allowed.
     on_channels, migrates = request.any("pubsub"), request.entry.name == "migrate"
-    is_open = slot in core.migrating or slot in core.importing or slot in core.replicated_marks
+    is_open = slot in core.migrating or slot in core.importing or slot in core.slot_map.replicated_marks
     if is_open and not (on_channels or migrates):
         # Remove duplicates, so that a repeated key does not make this a multi-key request.
         keys = list(dict.fromkeys(keys))
@@ -195,7 +195,7 @@ def check_slot(server: Server, request: Request) -> Reply:
     )
     if error is not None:
         return _routing_error(request, error)
-    if core.own_migrations and slotset.contains(core.held_slots, slot):
+    if core.slot_map.own_migrations and slotset.contains(core.slot_map.held_slots, slot):
         # A script cannot wait halfway. It gets here only with a key that it has not declared.
         return HAND_OVER_STUCK if session.address == SCRIPT_ADDRESS else _await_hand_over(server)
     return PASS
@@ -234,7 +234,7 @@ def check_hand_over(server: Server, request: Request) -> Reply:
     keyless = [entry for entry, argv in commands if not keys_of(entry, argv, [])]
     if [1 for entry in keyless if entry.writes]:
         return _await_hand_over(server)
-    if core.held_slots and [1 for entry in keyless if entry.runs_scripts]:
+    if core.slot_map.held_slots and [1 for entry in keyless if entry.runs_scripts]:
         return PASS if server.host.migrations.is_hand_over_overdue else LATER
     return PASS
 
@@ -268,7 +268,7 @@ def check_restart_verified(server: Server, request: Request) -> Reply:
     requests without keys, and reads allowed by `cluster-allow-reads-when-down`. DBSIZE stays available to
     show what was loaded.
     """
-    if server.core is None or not server.core.is_comparing_data or request.entry.name == "dbsize":
+    if server.core is None or not server.core.replication.is_comparing_data or request.entry.name == "dbsize":
         return PASS
     if request.any("write") or request.any("readonly") or request.any("runs_scripts"):
         return ErrorReply(DOWN.encode())

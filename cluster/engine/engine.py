@@ -269,7 +269,7 @@ class Engine:
             return True
         if session.readonly and entry.only_reads:
             return bool(self._core.reading[slot])
-        return entry.implies_asking and self._core.accepts_asking(slot)
+        return entry.implies_asking and self._core.slot_map.accepts_asking(slot)
 
     # The slow path
 

@@ -138,7 +138,7 @@ class Eviction:
 
     def _held_slots(self) -> int:
         core = self._server.core
-        return 0 if core is None else core.held_slots
+        return 0 if core is None else core.slot_map.held_slots
 
     def _awaits_hand_over(self) -> bool:
         """Returns whether the keys to evict may all be in slots that are about to leave this node."""

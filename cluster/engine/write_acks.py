@@ -329,7 +329,7 @@ class WriteAcks:
         self._unconfirmed.parse_up_to(self._written)  # Now, before the backlog drops these writes.
 
     def _update_slot_ownership(self, now_ms: int) -> None:
-        if self._core is not None and self._core.can_be_failed_over():
+        if self._core is not None and self._core.slot_map.can_be_failed_over():
             if self._was_without_slots():
                 self._started_ms = now_ms
             self._owned_ms = now_ms
@@ -349,7 +349,11 @@ class WriteAcks:
 
     def _has_no_successor(self) -> bool:
         """Returns whether no replica could be elected to replace this primary, because it has no slots."""
-        return self._core is not None and not self._core.can_be_failed_over() and self._was_without_slots()
+        return (
+            self._core is not None
+            and not self._core.slot_map.can_be_failed_over()
+            and self._was_without_slots()
+        )
 
     def _agreed(self) -> tuple[str, ...] | None:
         """Returns the node IDs of the replicas that must acknowledge each write, or None if there is no such
@@ -412,12 +416,14 @@ class WriteAcks:
         core = self._core
         assert core is not None
         # The replicas learn of our promotion only after its fsync.
-        if now_ms - self._started_ms > core.settings.node_timeout_ms + core.disk_allowance_ms:
+        if now_ms - self._started_ms > core.settings.node_timeout_ms + core.outbox.disk_allowance_ms:
             return True
         # Some may not have heard of our promotion yet. If we failed, a set without them would elect nobody.
-        shard_id = core.shard_id(core.me)
+        shard_id = core.members.shard_id(core.me)
         return all(
-            each.failed for each in core.members if each.is_replica and core.shard_id(each) == shard_id
+            each.failed
+            for each in core.members.others
+            if each.is_replica and core.members.shard_id(each) == shard_id
         )
 
     def _must_leave(self, node_id: str, now_ms: int) -> bool:
@@ -428,11 +434,11 @@ class WriteAcks:
         """
         core = self._core
         assert core is not None
-        peer = core.member(node_id)
+        peer = core.members.get(node_id)
         if peer is None or self._has_no_successor():
             return True
         is_slot_state_waiting = self._server.slot_state.write_offset > self.confirmed
-        is_handing_over = any(each.phase in HANDED_OVER for each in core.own_migrations.values())
+        is_handing_over = any(each.phase in HANDED_OVER for each in core.slot_map.own_migrations.values())
         if is_slot_state_waiting and is_handing_over and node_id not in self._online():
             return True
         has_exited = node_id in self._progress.disconnected and peer.failing

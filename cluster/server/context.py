@@ -50,7 +50,7 @@ class Context:
         A client of standalone-port that discovers replicas from INFO or ROLE must not be sent to MOVED.
         """
         core, origin = self.server.core, self.client.origin
-        peer = core.member(replica.node_id) if core is not None and origin.is_standalone else None
+        peer = core.members.get(replica.node_id) if core is not None and origin.is_standalone else None
         if peer is None:
             return replica.port
         return peer.standalone_ports.for_reads(by_tls=origin.by_tls) or replica.port

@@ -85,7 +85,9 @@ class MaintenanceNotifications:
             return False
         source, target = core.peers[source_id], core.peers[target_id]
         # A primary that has given away its last slots has already joined the target's shard.
-        return core.shard_id(source) != core.shard_id(target) or (source is core.me and core.was_drained)
+        return core.members.shard_id(source) != core.members.shard_id(target) or (
+            source is core.me and core.was_drained
+        )
 
     def flush(self) -> None:
         """Sends the pushes that are due. Cron calls this too, for delayed moves and for new subscribers."""

@@ -68,7 +68,7 @@ class Publications:
         if 0 < self._options.client_output_buffer_limit["slave"][0] <= len(message):
             return  # It would disconnect every replica, and reach none.
         # An older release would deliver this copy too, and send it to all members again.
-        for peer in core.members:
+        for peer in core.members.others:
             if peer.lacks(Capability.STREAMED_PUBLISH):
                 return
         for replica in replication.replicas:

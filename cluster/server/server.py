@@ -378,7 +378,7 @@ class Server:
             return
         claims = [replica.node_id for replica in replicas]
         for replica in replicas:
-            peer, session = core.member(replica.node_id), self.sessions.get(replica.session_id)
+            peer, session = core.members.get(replica.node_id), self.sessions.get(replica.session_id)
             if session and peer and peer.primary_id == core.me.node_id and claims.count(peer.node_id) == 1:
                 self.authenticate(session, member.user)
 
@@ -580,7 +580,7 @@ class Server:
             self._loading
             or self.scripting.is_suspended
             or self._pauses
-            or (self.core is not None and self.core.is_comparing_data)
+            or (self.core is not None and self.core.replication.is_comparing_data)
             or (self.sharing is not None and self.sharing.is_stale)
             or self.save_failed  # PING must fail too
             or self.aof_buffer.error

@@ -254,7 +254,7 @@ class Run:
             return
         source, target = self._owner(), self._target()
         self._allows_hand_over = True
-        is_held = self.simulation.run_until(lambda: bool(source.node.core.held_slots), 2000)
+        is_held = self.simulation.run_until(lambda: bool(source.node.core.slot_map.held_slots), 2000)
         self._allows_hand_over = False
         held_ms, original = self._handed_over
         if is_held and self.simulation.run_until(lambda: bool(target.node.core.me.owned & 1), 2000):

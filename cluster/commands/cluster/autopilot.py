@@ -89,7 +89,10 @@ def cluster_undrain(ctx: Context, node_id: bytes) -> Reply:
 
 def _known_id(ctx: Context, arg: bytes) -> str:
     core, node_id = _joined(core_of(ctx)), text(arg)
-    if core.member(node_id) is None and node_id not in (core.me.node_id, *core.config.drained):
+    if core.members.get(node_id) is None and node_id not in (
+        core.me.node_id,
+        *core.management.config.drained,
+    ):
         raise CommandError(f"ERR Unknown node {text(arg[:QUOTED_BYTES_MAX])}")
     return node_id
 
@@ -120,7 +123,7 @@ def cluster_autopilot(ctx: Context, *args: bytes) -> Reply:
 
 
 def _managed(core: Core) -> Core:
-    if not core.is_managed:
+    if not core.management.is_managed:
         raise CommandError(_UNMANAGED)
     return core
 

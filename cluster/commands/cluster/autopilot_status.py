@@ -23,7 +23,7 @@ def _encoded(text: str) -> bytes:
 
 def _wanted(core: Core) -> Shape:
     """Until the first shape is agreed, this node's directives are the best answer."""
-    return core.config.shape if core.config.shape.shards else core.settings.shape
+    return core.management.config.shape if core.management.config.shape.shards else core.settings.shape
 
 
 def shape_reply(core: Core) -> Reply:
@@ -33,7 +33,7 @@ def shape_reply(core: Core) -> Reply:
 
 def status_reply(core: Core, origin: ClientOrigin | None = None) -> Reply:
     """Builds the STATUS reply. If the client's `origin` is given, it also lists the members."""
-    autopilot, config = core.autopilot, core.config
+    autopilot, config = core.autopilot, core.management.config
     progress = autopilot.progress or _NO_PROGRESS
     reply: dict[bytes, Reply] = {
         b"state": autopilot.state.encode(),
@@ -41,7 +41,7 @@ def status_reply(core: Core, origin: ClientOrigin | None = None) -> Reply:
         b"step": _step_reply(core, progress.step) if progress.step else None,
         b"warnings": [_encoded(warning) for warning in autopilot.warnings],
         b"shape": shape_reply(core),
-        b"shards": core.size(),
+        b"shards": core.queries.size(),
         b"spares": progress.spares,
         b"draining": progress.draining,
         b"drained": [node_id.encode() for node_id in config.drained],
@@ -50,7 +50,7 @@ def status_reply(core: Core, origin: ClientOrigin | None = None) -> Reply:
         b"term": autopilot.term,
         b"revision": config.revision,
         b"planned-revision": progress.revision,
-        b"cluster-id": core.cluster_id.encode(),
+        b"cluster-id": core.management.cluster_id.encode(),
         b"cluster-state": b"ok" if core.is_ok else b"fail",
         b"myself": core.me.node_id.encode(),
     }
@@ -68,7 +68,7 @@ def _step_reply(core: Core, step: Step) -> Reply:
         b"node": step.node_id.encode(),
         b"peer": step.peer_id.encode(),
         b"reason": _encoded(step.reason),
-        b"text": _encoded(describe(core, step)),
+        b"text": _encoded(describe(core.members, step)),
     }
 
 
@@ -89,7 +89,7 @@ def _members_reply(core: Core, origin: ClientOrigin) -> Reply:
     )
     reports = {each.node_id: each for each in autopilot.members()} if autopilot.is_coordinator else {}
     with_replicas = {peer.primary_id for peer in peers if peer.is_replica}
-    drained, kept = set(core.config.drained), core.config.shape.nodes
+    drained, kept = set(core.management.config.drained), core.management.config.shape.nodes
     rows: list[Reply] = []
     for peer in peers:
         report = reports.get(peer.node_id)
@@ -100,7 +100,7 @@ def _members_reply(core: Core, origin: ClientOrigin) -> Reply:
             b"port": client_addresses.port(settings, peer, origin),
             b"hostname": peer.hostname.encode(),
             b"role": _role(peer, peer.node_id in with_replicas).encode(),
-            b"shard": core.shard_id(peer).encode(),
+            b"shard": core.members.shard_id(peer).encode(),
             b"primary": (peer.primary_id or "").encode(),
             b"slots": peer.owned.bit_count(),
             b"health": _health(peer),
@@ -127,14 +127,14 @@ def _reported(member: Member, primary: Member | None) -> dict[bytes, Reply]:
 
 def autopilot_fields(core: Core) -> dict[str, str | int]:
     """Returns the CLUSTER INFO fields of a managed cluster, and of a list of voters."""
-    if not core.is_managed:
+    if not core.management.is_managed:
         return _voter_fields(core)
     autopilot, shape, me = core.autopilot, _wanted(core), core.me
     progress = autopilot.progress or _NO_PROGRESS
     fields: dict[str, str | int] = {
         "state": autopilot.state,
         "reason": " ".join(autopilot.reason.split()),
-        "step": " ".join(describe(core, progress.step).split()) if progress.step else "",
+        "step": " ".join(describe(core.members, progress.step).split()) if progress.step else "",
         "warnings": len(autopilot.warnings),
         "coordinator": autopilot.coordinator_id,
         "term": autopilot.term,
@@ -142,7 +142,7 @@ def autopilot_fields(core: Core) -> dict[str, str | int]:
         "wanted_replicas": shape.replicas,
         "spares": progress.spares,
         "draining": progress.draining,
-        "role": _role(me, not (me.is_replica or me.owned) and bool(core.replicas_of(me.node_id))),
+        "role": _role(me, not (me.is_replica or me.owned) and bool(core.members.replicas_of(me.node_id))),
     }
     return {f"cluster_autopilot_{name}": value for name, value in fields.items()} | _voter_fields(core)
 

@@ -149,7 +149,7 @@ def cluster_reset(ctx: Context, *args: bytes) -> Reply:
         raise CommandError(SYNTAX)
     was_replica = core.me.is_replica
     # The hidden keys of a slot migration are dropped, unless they may be the only copy.
-    keys = ctx.server.stored_count() if core.undecided_slots else key_count(ctx)
+    keys = ctx.server.stored_count() if core.slot_map.undecided_slots else key_count(ctx)
     reply = run_admin_command(ctx, Reset(mode == b"hard", keys))
     if was_replica:
         # The keys were a copy of the former primary's data, so drop them.

@@ -254,7 +254,7 @@ def _target_id(core: Core, name: bytes) -> str:
         raise CommandError(f"ERR Invalid node name: {text(name[:QUOTED_BYTES_MAX])}")
     if text(name) == core.me.node_id:
         raise CommandError("ERR Target node can not be this node.")
-    if core.member(text(name)) is None:
+    if core.members.get(text(name)) is None:
         raise CommandError(f"ERR Unknown node name: {text(name)}")
     return text(name)
 

@@ -46,7 +46,7 @@ def cluster_myid(ctx: Context) -> Reply:
 def cluster_myshardid(ctx: Context) -> Reply:
     """Returns the ID of this node's shard, which does not change on failover."""
     core = core_of(ctx)
-    return core.shard_id(core.me).encode()
+    return core.members.shard_id(core.me).encode()
 
 
 @command(
@@ -59,7 +59,7 @@ def cluster_myshardid(ctx: Context) -> Reply:
 )
 def cluster_nodes(ctx: Context) -> Reply:
     """Lists the known nodes, one per line."""
-    return Verbatim(core_of(ctx).nodes_text(ctx.session.origin).encode())
+    return Verbatim(core_of(ctx).queries.nodes_text(ctx.session.origin).encode())
 
 
 @command(
@@ -77,8 +77,8 @@ def cluster_replicas(ctx: Context, node_id: bytes) -> Reply:
     if primary.is_replica:
         raise CommandError("ERR The specified node is not a master")
     return [
-        core.node_line(each.node_id, ctx.session.origin).encode()
-        for each in core.replicas_of(primary.node_id)
+        core.queries.node_line(each.node_id, ctx.session.origin).encode()
+        for each in core.members.replicas_of(primary.node_id)
     ]
 
 
@@ -129,26 +129,26 @@ def info_fields(core: Core, host: Host) -> dict[str, str | int]:
     owner = core.peers.get(core.me.primary_id or "", core.me)
     fields: dict[str, str | int] = {
         "cluster_state": "ok" if core.is_ok else "fail",
-        "cluster_slots_assigned": core.slots_assigned(),
-        "cluster_slots_ok": core.slots_ok(),
-        "cluster_slots_pfail": core.slots_pfail(),
-        "cluster_slots_fail": core.slots_fail(),
+        "cluster_slots_assigned": core.queries.slots_assigned(),
+        "cluster_slots_ok": core.queries.slots_ok(),
+        "cluster_slots_pfail": core.queries.slots_pfail(),
+        "cluster_slots_fail": core.queries.slots_fail(),
         "cluster_known_nodes": len(core.peers),
-        "cluster_size": core.size(),
+        "cluster_size": core.queries.size(),
         "cluster_current_epoch": core.current_epoch,
         "cluster_my_epoch": owner.config_epoch,
     }
-    for direction, counts in (("sent", core.messages_sent), ("received", core.messages_received)):
+    for direction, counts in (("sent", core.outbox.messages_sent), ("received", core.messages_received)):
         for kind, count in counts.items():
             fields[f"cluster_stats_messages_{kind}_{direction}"] = count
         fields[f"cluster_stats_messages_{direction}"] = sum(counts.values())
     fields["total_cluster_links_buffer_limit_exceeded"] = core.stats.sendbuf_overflows
     # The remaining fields are Starling's own; Redis does not have them.
-    fields["cluster_nodes_pfail"] = core.members_pfail()
-    fields["cluster_nodes_fail"] = core.members_fail()
-    fields["cluster_nodes_without_udp"] = len(core.by_link)
+    fields["cluster_nodes_pfail"] = core.queries.members_pfail()
+    fields["cluster_nodes_fail"] = core.queries.members_fail()
+    fields["cluster_nodes_without_udp"] = len(core.outbox.by_link)
     fields["cluster_nodes_without_capabilities"] = sum(
-        not core.peers.peek(node_id).supports(ALL_CAPABILITIES) for node_id in core.member_ids
+        not core.peers.peek(node_id).supports(ALL_CAPABILITIES) for node_id in core.members.ids
     )
     fields["cluster_stats_rumors_spread"] = core.stats.rumors
     fields["cluster_stats_rumors_open"] = core.open_rumors
@@ -233,7 +233,7 @@ def _slots(ctx: Context) -> list[Reply]:
     for primary, replicas in _shards(core):
         alive = [primary, *(each for each in replicas if not (each.failed or each.is_loading))]
         nodes = [Repeated(_slots_node(ctx, core, each)) for each in alive]
-        rows += [[start, end, *nodes] for start, end in core.slot_ranges(primary.node_id)]
+        rows += [[start, end, *nodes] for start, end in core.queries.slot_ranges(primary.node_id)]
     rows.sort(key=itemgetter(0))
     return rows
 
@@ -289,9 +289,9 @@ def _shard_list(ctx: Context) -> list[Reply]:
     core = core_of(ctx)
     return [
         {
-            b"slots": [bound for bounds in core.slot_ranges(primary.node_id) for bound in bounds],
+            b"slots": [bound for bounds in core.queries.slot_ranges(primary.node_id) for bound in bounds],
             b"nodes": [_shard_node(ctx, core, each) for each in (primary, *replicas)],
-            b"id": core.shard_id(primary).encode(),
+            b"id": core.members.shard_id(primary).encode(),
         }
         for primary, replicas in _shards(core)
     ]

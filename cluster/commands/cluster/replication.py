@@ -279,7 +279,9 @@ def _busy_status(ctx: Context) -> Reply:
     kill = b"FUNCTION KILL" if running.is_function else b"SCRIPT KILL"
     may_list = user is None or any(each.permits("cluster|nodes") for each in user.selectors)
     nodes = (
-        core.nodes_text(ctx.session.origin) if core is not None and ctx.shows_cluster() and may_list else ""
+        core.queries.nodes_text(ctx.session.origin)
+        if core is not None and ctx.shows_cluster() and may_list
+        else ""
     )
     return [b"SHUTDOWN NOSAVE" if running.has_written else kill, nodes.encode()]
 

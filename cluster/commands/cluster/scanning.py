@@ -139,4 +139,6 @@ def _require_served(ctx: Context, core: Core, slot: int) -> None:
 def _end_of_range(core: Core, slot: int) -> int:
     """Returns the first slot after `slot` that this node's shard does not own."""
     owner = core.me.primary_id or core.me.node_id
-    return next((last + 1 for first, last in core.slot_ranges(owner) if first <= slot <= last), slot + 1)
+    return next(
+        (last + 1 for first, last in core.queries.slot_ranges(owner) if first <= slot <= last), slot + 1
+    )

@@ -36,7 +36,7 @@ _Metric = Callable[[int], int]
 def cluster_slot_stats(ctx: Context, kind: bytes, *args: bytes) -> Reply:
     """Returns the key count, memory, CPU time and traffic of this node's slots, by range or sorted."""
     core = core_of(ctx)
-    ranges = core.slot_ranges(core.me.primary_id or core.me.node_id)
+    ranges = core.queries.slot_ranges(core.me.primary_id or core.me.node_id)
     slots = [slot for first, last in ranges for slot in range(first, last + 1)]
     with_memory = len(args) == 3 and args[2].upper() == b"WITHMEMORY"
     if kind.upper() == b"SLOTSRANGE" and (len(args) == 2 or with_memory):

@@ -149,7 +149,7 @@ def cluster_flushslot(ctx: Context, slot_text: bytes, *mode: bytes) -> Reply:
 def cluster_setslot(ctx: Context, slot_text: bytes, action: bytes, *args: bytes) -> Reply:
     """Marks a slot as importing, migrating or stable, or assigns it to a node."""
     core = sharded_core_of(ctx)
-    if core.was_drained and action.lower() == b"node" and len(args) == 1 and core.member(text(args[0])):
+    if core.was_drained and action.lower() == b"node" and len(args) == 1 and core.members.get(text(args[0])):
         # redis-cli reports each moved slot to all nodes that were primaries when it started, and would stop
         # at an error. This node learns the new owner by gossip.
         slot_number(slot_text)

@@ -105,7 +105,11 @@ def _target(ctx: Context, address: tuple[str, int]) -> tuple[str, int]:
     Resharding tools copy the target from CLUSTER NODES, and that address may work only outside the cluster.
     """
     core = ctx.server.core
-    member = None if core is None else client_addresses.member_at(core, address, ctx.session.origin)
+    member = (
+        None
+        if core is None
+        else client_addresses.member_at(core.settings, core.members, address, ctx.session.origin)
+    )
     if member is None:
         return address
     return member.host, member.port_for(by_tls=ctx.server.options.tls_cluster)

@@ -125,7 +125,7 @@ def _check_pattern_allowed(ctx: Context, option: str, pattern: bytes) -> None:
                 )
             ctx.client.slot = SEVERAL_SLOTS
         if core is not None and (
-            slot in core.migrating or slot in core.importing or slot in core.replicated_marks
+            slot in core.migrating or slot in core.importing or slot in core.slot_map.replicated_marks
         ):
             # A key that is on the other node would count as missing, and the result would be wrong.
             raise CommandError(TRY_AGAIN)

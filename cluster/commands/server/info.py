@@ -387,7 +387,7 @@ def _errorstats(ctx: Context) -> Fields:
 
 def _cluster(ctx: Context) -> Fields:
     core = ctx.server.core if ctx.shows_cluster() else None
-    managed = {"cluster_autopilot_enabled": 1} if core is not None and core.is_managed else {}
+    managed = {"cluster_autopilot_enabled": 1} if core is not None and core.management.is_managed else {}
     stage = ctx.server.import_stage.name
     return {"cluster_enabled": int(core is not None), **managed, **({"import_stage": stage} if stage else {})}
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
 
 from starling.cluster.core.autopilot.changes import ChangeForwarder
@@ -20,7 +20,7 @@ from starling.cluster.core.data.autopilot_io import AutopilotCommand, ChangeConf
 from starling.cluster.core.data.saved_autopilot import SavedAutopilot
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.shared.member import SharedMember
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import autopilot_messages as bus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record, StepKind
 from starling.protocol.gossip.capabilities import Capability
@@ -41,33 +41,46 @@ class DiscoveryStatus(Protocol):
     def warnings(self) -> tuple[str, ...]: ...
 
 
+@dataclass(eq=False, repr=False)
 class Autopilot:
     """One node's part in a self-managing cluster: member and participant, and at times voter or coordinator.
 
     `drop_removed` takes removed members out of the view.
     """
 
-    def __init__(
-        self,
-        state: State,
-        records: SyncRecords,
-        participant: Participant,
-        drop_removed: Callable[[], None],
-        discovery: DiscoveryStatus,
-    ) -> None:
-        self._state = state
-        self._participant = participant
-        self._discovery = discovery
-        self._messenger = Messenger(state)
-        self._witnesses = Witnesses(state, records)
-        self.shared = SharedMember(state, self._messenger, self._witnesses)
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _management: parts.Management
+    _records: SyncRecords
+    _participant: Participant
+    _drop_removed: Callable[[], None]
+    _discovery: DiscoveryStatus
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
+        self._messenger = Messenger(self._outbox, self._members, self._management)
+        self._witnesses = Witnesses(self._members, self._voters, self._records)
+        self.shared = SharedMember(
+            self._env, self._outbox, self._members, self._voters, self._management, self._messenger,
+            self._witnesses,
+        )  # fmt: skip
         self._reporter = Reporter(
-            state, self._messenger, self._witnesses, participant, self.shared, drop_removed
+            self._env, self._members, self._slot_map, self._replication, self._management, self._messenger,
+            self._witnesses, self._participant, self.shared, self._drop_removed,
+        )  # fmt: skip
+        self._election = CoordinatorElection(
+            self._env, self._outbox, self._members, self._voters, self._management, self._messenger,
+            self._witnesses, self._reporter,
+        )  # fmt: skip
+        self._changes = ChangeForwarder(
+            self._env, self._outbox, self._management, self._messenger, self._reporter
         )
-        self._election = CoordinatorElection(state, self._messenger, self._witnesses, self._reporter)
-        self._changes = ChangeForwarder(state, self._messenger, self._reporter)
-        self._log = CoordinatorLog(state)
-        self._limit = CounterLimit(state)
+        self._log = CoordinatorLog(self._env, self._outbox, self._members)
+        self._limit = CounterLimit(self._management)
         self._coordinator: Coordinator | None = None
         self._seen_view = (0, 0)
         self._seen_own: tuple[object, ...] = ()
@@ -75,32 +88,32 @@ class Autopilot:
     # Inputs
 
     def restore(self, saved: SavedAutopilot) -> None:
-        self._state.autopilot_saved = saved
-        self._state.removed = frozenset(saved.config.removed)
+        self._management.restore_autopilot(saved)
         self._election.restarted()
-        self.shared.catch_up.begin(is_new=not self._state.cluster_id)
+        self.shared.catch_up.begin(is_new=not self._management.cluster_id)
 
     def reset(self) -> None:
         """Forgets the cluster, for CLUSTER RESET."""
         self._participant.reset()
         self._election.stop()
-        self._coordinator = self._reporter.poll = None
-        self._messenger.local.clear()
+        self._coordinator = None
+        self._reporter.forget_poll()
+        self._messenger.drop_local()
         self.restore(SavedAutopilot())
         self.shared.reset()
 
     def execute(self, command: AutopilotCommand) -> None:
         match command:
             case NodeStatus():
-                self._participant.status = command
+                self._participant.status_reported(command)
             case MoveEnded():
                 self._participant.move_ended(command)
             case ChangeConfig():
                 self._changes.request(command)
 
     def receive(self, message: bus.AutopilotMessage) -> None:
-        saved, coordinator = self._state.autopilot_saved, self._coordinator
-        if self._state.is_founding or not self._limit.admits(message):
+        saved, coordinator = self._management.saved, self._coordinator
+        if self._management.is_founding or not self._limit.admits(message):
             return
         match message:
             case bus.Poll():
@@ -114,7 +127,7 @@ class Autopilot:
             case bus.ChangeReply():
                 self._changes.receive(message)
             case bus.Report() if message.term > saved.term:
-                saved.term = message.term
+                self._management.see_term(message.term)
             case bus.Report() if coordinator is not None:
                 coordinator.receive_report(message)
             case bus.ChangeRequest() if coordinator is not None:
@@ -136,8 +149,13 @@ class Autopilot:
 
     def update(self) -> None:
         """Does whatever is due. Called after every message, command and timer."""
-        state, local, edits = self._state, self._messenger.local, self.shared.forwarder
-        if not (state.autopilot_saved.term or state.is_managed or self._changes.pending or edits.pending):
+        local, edits = self._messenger.local, self.shared.forwarder
+        if not (
+            self._management.saved.term
+            or self._management.is_managed
+            or self._changes.pending
+            or edits.pending
+        ):
             return
         while True:
             self._participant.update()
@@ -149,7 +167,7 @@ class Autopilot:
             if not local:
                 return
             while local:
-                self.receive(local.popleft())
+                self.receive(self._messenger.next_local())
 
     def deadline_ms(self) -> int | None:
         if self._coordinator is not None:
@@ -157,29 +175,32 @@ class Autopilot:
         elif self._may_coordinate() and self._reporter.coordinator_id:
             due_ms = self._reporter.expires_ms
         else:
-            due_ms = self._election.due_ms if self._state.is_managed else None
+            due_ms = self._election.due_ms if self._management.is_managed else None
         change_ms = self._changes.deadline_ms()
         return change_ms if due_ms is None or (change_ms is not None and change_ms < due_ms) else due_ms
 
     def _notice_changes(self) -> None:
         """Reports and decides without waiting for a timer. Most inputs change nothing, and cost one check."""
-        state = self._state
-        view = state.view_hash, state.changes
+        view = self._members.view_hash, self._members.changes
         if view != self._seen_view and self._coordinator is not None:
             self._coordinator.wake()
-        own = state.migrations_version, self._participant.inputs(), self.shared.store.status
+        own = self._slot_map.migrations_version, self._participant.inputs(), self.shared.store.status
         if (view, own) != (self._seen_view, self._seen_own):
             self._seen_view, self._seen_own = view, own
             self._reporter.report_change()
 
     def _may_coordinate(self) -> bool:
-        state = self._state
-        if not state.me.owned or not state.is_managed or state.is_founding or state.is_comparing_data:
+        if (
+            not self._me.owned
+            or not self._management.is_managed
+            or self._management.is_founding
+            or self._replication.is_comparing_data
+        ):
             return False
-        return state.voters.can_reach_majority()
+        return self._voters.can_reach_majority()
 
     def _coordinate(self) -> None:
-        state, coordinator = self._state, self._coordinator
+        coordinator = self._coordinator
         if coordinator is None:
             if not self._may_coordinate() or self._reporter.coordinator_id:
                 self._election.stop()
@@ -188,33 +209,34 @@ class Autopilot:
             if record is None:
                 return
             coordinator = Coordinator(
-                state, self._messenger, self._witnesses, self._reporter, self._log, self.shared, record
-            )
+                self._env, self._outbox, self._members, self._voters, self._management, self._messenger,
+                self._witnesses, self._reporter, self._log, self.shared, record,
+            )  # fmt: skip
             self._coordinator = coordinator
-        if not state.me.owned or coordinator.polling.term != state.autopilot_saved.term:
+        if not self._me.owned or coordinator.polling.term != self._management.saved.term:
             self._resign("its role has changed")
-        elif state.now_ms >= coordinator.due_ms:
+        elif self._env.now_ms >= coordinator.due_ms:
             coordinator.run()
-            if coordinator.polling.has_lost_majority or not self._state.voters.can_reach_majority():
-                self._resign(f"a majority of the {state.voters.noun} does not answer")
+            if coordinator.polling.has_lost_majority or not self._voters.can_reach_majority():
+                self._resign(f"a majority of the {self._voters.noun} does not answer")
             elif not coordinator.is_needed:
                 self._resign("the autopilot is off")
 
     def _resign(self, reason: str) -> None:
-        self._state.trace("notice", f"This node is no longer the coordinator: {reason}")
+        self._outbox.trace("notice", f"This node is no longer the coordinator: {reason}")
         self._coordinator = None
-        self._messenger.local.clear()
-        if self._reporter.poll is not None and self._reporter.poll.sender == self._state.me.node_id:
-            self._reporter.poll = None
+        self._messenger.drop_local()
+        if self._reporter.poll is not None and self._reporter.poll.sender == self._me.node_id:
+            self._reporter.forget_poll()
 
     # Queries
 
     @property
     def state(self) -> str:
         """One of off, founding, no-coordinator, stable, working, waiting and paused."""
-        if self._state.is_founding or self._discovery.reason:
+        if self._management.is_founding or self._discovery.reason:
             return "founding"
-        if not self._state.is_managed:
+        if not self._management.is_managed:
             return "off"
         progress = self.progress
         return "no-coordinator" if progress is None else progress.activity.name.lower()
@@ -222,21 +244,24 @@ class Autopilot:
     @property
     def reason(self) -> str:
         """What the node or the cluster waits for, or ""."""
-        state = self._state
-        if (reason := self._discovery.reason) or state.is_founding or not state.is_managed:
+        if (
+            (reason := self._discovery.reason)
+            or self._management.is_founding
+            or not self._management.is_managed
+        ):
             return reason
-        if (progress := self.progress) is not None and state.config.shape.shards:
+        if (progress := self.progress) is not None and self._management.config.shape.shards:
             return progress.reason
-        for peer in state.members:
+        for peer in self._members.others:
             if peer.lacks(Capability.AUTOPILOT) and not peer.failed:
                 return f"{peer.client_address} runs a release without the autopilot"
         if progress is not None:
             return progress.reason
-        if not state.primary_ids:
+        if not self._members.primary_ids:
             return "no node has slots"
-        if not self._state.voters.can_reach_majority():
-            return f"a majority of the {state.voters.noun} is not reachable"
-        return f"the {state.voters.noun} are electing a coordinator"
+        if not self._voters.can_reach_majority():
+            return f"a majority of the {self._voters.noun} is not reachable"
+        return f"the {self._voters.noun} are electing a coordinator"
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -246,7 +271,7 @@ class Autopilot:
     @property
     def coordinator_id(self) -> str:
         """The id of the current coordinator, or "" if this node knows of none."""
-        return self._state.me.node_id if self.is_coordinator else self._reporter.coordinator_id
+        return self._me.node_id if self.is_coordinator else self._reporter.coordinator_id
 
     @property
     def is_coordinator(self) -> bool:
@@ -254,12 +279,12 @@ class Autopilot:
 
     @property
     def term(self) -> int:
-        return self._state.autopilot_saved.term
+        return self._management.saved.term
 
     @property
     def record(self) -> Record:
         """The newest record that this node has stored as a voter."""
-        return self._state.autopilot_saved.record
+        return self._management.saved.record
 
     @property
     def agreed_record(self) -> Record:
@@ -298,18 +323,22 @@ class Autopilot:
         """Whether an unsharded cluster is about to make this node a voter: it is a replica, it was started in
         place of a voter, or a voter is missing.
         """
-        state, voters = self._state, self._state.voters
-        if voters.listed is None or voters.include_me or not self._may_be_attached():
+        voters = self._voters
+        if not voters.include_replicas or voters.include_me or not self._may_be_attached():
             return False
         machines = [each.machine for each in voters.peers]
-        return state.me.is_replica or state.me.machine in machines or len(machines) < state.config.shape.size
+        return (
+            self._me.is_replica
+            or self._me.machine in machines
+            or len(machines) < self._management.config.shape.size
+        )
 
     def _may_be_attached(self) -> bool:
-        state, config = self._state, self._state.config
+        config = self._management.config
         return not (
             config.is_paused
-            or state.me.node_id in config.drained
-            or 0 < config.shape.nodes <= state.settings.ordinal
+            or self._me.node_id in config.drained
+            or 0 < config.shape.nodes <= self._env.settings.ordinal
         )
 
     @property
@@ -317,16 +346,21 @@ class Autopilot:
         """Whether this node is a spare that the coordinator is about to attach to a shard: the shard has no
         working replica, or this node was started in place of one of its members.
         """
-        state, me, config = self._state, self._state.me, self._state.config
-        if not state.is_managed or me.is_replica or me.owned or state.replica_index.of(me.node_id):
+        me, config = self._me, self._management.config
+        if (
+            not self._management.is_managed
+            or me.is_replica
+            or me.owned
+            or self._members.replica_index.of(me.node_id)
+        ):
             return False
         if not config.shape.shards:
-            return bool(state.cluster_id) and self.progress is None
+            return bool(self._management.cluster_id) and self.progress is None
         if not self._may_be_attached():
             return False
-        former = [each for each in state.members if each.machine == me.machine and not each.failed]
-        for primary in state.primaries:
-            replicas = [state.peers[each] for each in state.replica_index.of(primary.node_id)]
+        former = [each for each in self._members.others if each.machine == me.machine and not each.failed]
+        for primary in self._members.primaries:
+            replicas = [self._members.peers[each] for each in self._members.replica_index.of(primary.node_id)]
             if config.shape.replicas and all(each.failed for each in replicas):
                 return True
             # More than one match means that the nodes merely announce a common hostname.

@@ -10,7 +10,7 @@ from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.coordination.timing import REPEAT_MS
 from starling.cluster.core.coordination.voters import Messenger
 from starling.cluster.core.data.autopilot_io import ChangeAnswered, ChangeConfig
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest
 
 TIMEOUT_MS = 5000
@@ -29,28 +29,33 @@ class _Pending:
     revision: int
 
 
+@dataclass(eq=False, repr=False)
 class ChangeForwarder:
-    def __init__(self, state: State, messenger: Messenger, reporter: Reporter) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._reporter = reporter
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _management: parts.Management
+    _messenger: Messenger
+    _reporter: Reporter
+
+    def __post_init__(self) -> None:
         self.pending: dict[int, _Pending] = {}
         """By a random id, which a reply to an earlier run of this node cannot match."""
 
     def request(self, command: ChangeConfig) -> None:
         """Raises CommandRefused, or answers later with a ChangeAnswered effect."""
-        state = self._state
-        if not state.is_managed:
+        if not self._management.is_managed:
             raise CommandRefused(NOT_MANAGED)
         if len(self.pending) >= PENDING_MAX:
             raise CommandRefused("TRYAGAIN Too many changes are waiting for the coordinator")
-        pending = _Pending(command, state.now_ms, state.now_ms + TIMEOUT_MS, state.config.revision)
-        self.pending[state.rng.getrandbits(63)] = pending
+        pending = _Pending(
+            command, self._env.now_ms, self._env.now_ms + TIMEOUT_MS, self._management.config.revision
+        )
+        self.pending[self._env.rng.getrandbits(63)] = pending
 
     def receive(self, reply: ChangeReply) -> None:
         # Until the change has reached this node, the request is repeated. The client can then read it here.
         if reply.request_id in self.pending and (
-            reply.error or reply.revision <= self._state.config.revision
+            reply.error or reply.revision <= self._management.config.revision
         ):
             self._answer(reply.request_id, reply.error and f"ERR {reply.error}", reply.revision)
 
@@ -58,12 +63,11 @@ class ChangeForwarder:
         return min(each.due_ms for each in self.pending.values()) if self.pending else None
 
     def update(self) -> None:
-        state = self._state
         for request_id, pending in list(self.pending.items()):
-            if state.now_ms >= pending.expires_ms or self._may_be_overridden(pending):
+            if self._env.now_ms >= pending.expires_ms or self._may_be_overridden(pending):
                 self._answer(request_id, _NO_ANSWER, 0)
-            elif state.now_ms >= pending.due_ms:
-                pending.due_ms = state.now_ms + REPEAT_MS
+            elif self._env.now_ms >= pending.due_ms:
+                pending.due_ms = self._env.now_ms + REPEAT_MS
                 change, revision = pending.command.change, pending.revision
                 request = ChangeRequest(*self._messenger.header(), request_id, revision, change)
                 self._messenger.send(self._reporter.coordinator_id, request)
@@ -74,7 +78,7 @@ class ChangeForwarder:
 
         The request moves on to a revision without the change only if it has skipped none.
         """
-        config = self._state.config
+        config = self._management.config
         if config.revision == pending.revision:
             return False
         if with_change(config, completed(pending.command.change, config), ()) == config:
@@ -83,4 +87,4 @@ class ChangeForwarder:
         return config.revision != pending.revision
 
     def _answer(self, request_id: int, error: str, revision: int) -> None:
-        self._state.emit(ChangeAnswered(self.pending.pop(request_id).command.request_id, error, revision))
+        self._outbox.emit(ChangeAnswered(self.pending.pop(request_id).command.request_id, error, revision))

@@ -7,7 +7,7 @@ step there, and needs nothing else from this node.
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from starling.cluster.core.autopilot import config_rules
 from starling.cluster.core.autopilot.changes import PENDING_MAX
@@ -23,7 +23,7 @@ from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.peers import make_node_id
 from starling.cluster.core.shared.editor import Editor
 from starling.cluster.core.shared.member import SharedMember
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest, Report
 from starling.protocol.gossip.autopilot_state import (
     WARNINGS_MAX,
@@ -43,39 +43,45 @@ MEMBERS_PER_MS = 10
 """Planning reads every member, so the pause between two runs grows by 1 ms for this many of them."""
 
 
+@dataclass(eq=False, repr=False)
 class Coordinator:
     """run() must be called at `due_ms`."""
 
-    def __init__(
-        self,
-        state: State,
-        messenger: Messenger,
-        witnesses: Witnesses,
-        reporter: Reporter,
-        log: CoordinatorLog,
-        shared: SharedMember,
-        record: Record,
-    ) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._reporter = reporter
-        self._log = log
-        self.polling = Polling(state, messenger, witnesses, record)
-        self.observer = Observer(state, self.polling)
-        self._editor = Editor(state, messenger, witnesses, self.polling, shared)
-        self._elected_ms = self.due_ms = self._decide_ms = state.now_ms
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _management: parts.Management
+    _messenger: Messenger
+    _witnesses: Witnesses
+    _reporter: Reporter
+    _log: CoordinatorLog
+    _shared: SharedMember
+    _record: Record
+
+    def __post_init__(self) -> None:
+        self.polling = Polling(
+            self._env, self._members, self._voters, self._management, self._messenger, self._witnesses,
+            self._record,
+        )  # fmt: skip
+        self.observer = Observer(self._env, self._members, self._voters, self._management, self.polling)
+        self._editor = Editor(
+            self._env, self._outbox, self._members, self._management, self._messenger, self._witnesses,
+            self.polling, self._shared,
+        )  # fmt: skip
+        self._elected_ms = self.due_ms = self._decide_ms = self._env.now_ms
         self._open: OpenStep | None = None
         self._closed_with = ""
         """The error of the step that the pending record closes."""
-        self._reports_due_ms = state.now_ms + POLL_MS
+        self._reports_due_ms = self._env.now_ms + POLL_MS
         self._requests: dict[tuple[str, int], ChangeRequest] = {}
-        log.elected(self.polling.term)
+        self._log.elected(self.polling.term)
 
     @property
     def is_needed(self) -> bool:
         """False once the autopilot is off and every live member knows that."""
         polling = self.polling
-        if self._state.is_managed or not polling.is_agreed:
+        if self._management.is_managed or not polling.is_agreed:
             return True
         reports = map(polling.recent_report, self.observer.directives())
         return any(each and each.condition.revision < polling.agreed.config.revision for each in reports)
@@ -95,12 +101,12 @@ class Coordinator:
 
     def wake(self) -> None:
         """Schedules a decision soon, because something has changed."""
-        soon_ms = self._state.now_ms + 1 + len(self._state.member_ids) // MEMBERS_PER_MS
+        soon_ms = self._env.now_ms + 1 + len(self._members.ids) // MEMBERS_PER_MS
         self._decide_ms = min(self._decide_ms, soon_ms)
         self.due_ms = min(self.due_ms, soon_ms)
 
     def run(self) -> None:
-        now_ms, polling = self._state.now_ms, self.polling
+        now_ms, polling = self._env.now_ms, self.polling
         if now_ms >= self._decide_ms:
             before = polling.agreed
             if polling.check_agreement():
@@ -113,19 +119,19 @@ class Coordinator:
         self.due_ms = min(self._decide_ms, polling.send_polls())
 
     def _agreed(self, before: Record, record: Record) -> None:
-        state = self._state
         if self._open is not None and record.step is None:
             self._log.step_ended(self._open.step, self._closed_with)
             self._open = None
-            self.observer.current_from, self._reports_due_ms = record.number, state.now_ms + POLL_MS
+            self.observer.current_from, self._reports_due_ms = record.number, self._env.now_ms + POLL_MS
         if before.term:
             self._log.config_changed(before.config, record.config)
         self._reporter.apply(record.config)
         is_inherited = record.step is not None and not before.term
         if record.step is not None and self._open is None:
             self._open = OpenStep(
-                state, self._messenger, self.polling, self.observer, record.step, self._elected_ms
-            )
+                self._env, self._members, self._messenger, self.polling, self.observer, record.step,
+                self._elected_ms,
+            )  # fmt: skip
             self._log.step_started(record.step, is_inherited=is_inherited)
         if is_inherited or record.step != self.polling.progress.step:
             self.polling.publish(
@@ -138,7 +144,7 @@ class Coordinator:
             self.polling.propose(replace(record, shared=shared))
             return
         snapshot = self.observer.snapshot()
-        has_reports = self._state.now_ms >= self._reports_due_ms or not self.observer.awaits_reports()
+        has_reports = self._env.now_ms >= self._reports_due_ms or not self.observer.awaits_reports()
         config, problem = self._next_config(snapshot, has_reports=has_reports)
         if config != record.config or self.polling.highest_revision > config.revision:
             self._propose_config(record, config)
@@ -187,7 +193,7 @@ class Coordinator:
             activity=activity,
             reason=plan.reason if plan.step is None else "",
             warnings=plan.warnings[:WARNINGS_MAX],
-            shards=len(self._state.primary_ids),
+            shards=len(self._members.primary_ids),
             spares=plan.spares,
             draining=plan.draining,
         )
@@ -201,14 +207,14 @@ class Coordinator:
         config = replace(
             config,
             revision=max(before.revision, self.polling.highest_revision) + 1,
-            cluster_id=before.cluster_id or self._state.cluster_id or make_node_id(self._state.rng),
+            cluster_id=before.cluster_id or self._management.cluster_id or make_node_id(self._env.rng),
         )
         # The open step was planned for the old settings. The planner repeats it if it is still wanted.
         is_outdated = self._open is not None and bool(config_rules.describe_change(before, config))
         if self._open is not None and is_outdated:
             self._open.interrupt("the cluster's settings have changed")
         # A hand-made cluster that already has the wanted shards is not evened out unless it is far from even.
-        is_reshaped = config.shape.shards not in (before.shape.shards or len(self._state.primary_ids), 0)
+        is_reshaped = config.shape.shards not in (before.shape.shards or len(self._members.primary_ids), 0)
         self.observer.forget_failures()
         self.polling.propose(
             replace(
@@ -230,7 +236,7 @@ class Coordinator:
             and (changed := self._apply_requests(snapshot, shapes)) != config
         ):
             return changed, ""
-        is_new = not config.revision and bool(self._state.cluster_id)
+        is_new = not config.revision and bool(self._management.cluster_id)
         if not has_reports or (len(shapes) < len(reported) and not is_new):
             return config, ""
         wanted = config_rules.with_directives(config, shapes, is_new=is_new)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import autopilot_messages as bus
 from starling.protocol.gossip.autopilot_state import Record
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Vote
@@ -12,11 +13,13 @@ from starling.protocol.gossip.shared_messages import Chunk
 from starling.protocol.gossip.voter_messages import VoterState
 
 
+@dataclass(eq=False, repr=False)
 class CounterLimit:
     """As with epochs, counters above COUNTER_MAX are accepted only in limited steps."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _management: parts.Management
+
+    def __post_init__(self) -> None:
         self._limit = COUNTER_MAX
 
     def admits(self, message: bus.AutopilotMessage | Vote | VoterState) -> bool:
@@ -24,7 +27,7 @@ class CounterLimit:
         if highest <= self._limit:
             return True
         # Each refusal raises the limit, so this node catches up with others that were pushed beyond it.
-        saved = self._state.autopilot_saved
+        saved = self._management.saved
         own = max(self._limit, saved.term, saved.config.revision, saved.last_step, *_in_record(saved.record))
         self._limit = own + EPOCH_STEP_MAX
         return highest <= self._limit

@@ -8,10 +8,12 @@ affect who owns a slot.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS, POLL_MS, REPEAT_MS
 from starling.cluster.core.coordination.voters import Messenger, Witnesses
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import TermReply, TermRequest, Witness
 from starling.protocol.gossip.autopilot_state import Record
 
@@ -21,14 +23,20 @@ RANK_MAX = 10
 CAMPAIGN_MS = 1000
 
 
+@dataclass(eq=False, repr=False)
 class CoordinatorElection:
     """Both the candidate's and the voter's side."""
 
-    def __init__(self, state: State, messenger: Messenger, witnesses: Witnesses, reporter: Reporter) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._witnesses = witnesses
-        self._reporter = reporter
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _management: parts.Management
+    _messenger: Messenger
+    _witnesses: Witnesses
+    _reporter: Reporter
+
+    def __post_init__(self) -> None:
         self._promised = (0, "")
         """The term that this node last promised, and to whom."""
         self._earliest_ms = 0
@@ -41,7 +49,7 @@ class CoordinatorElection:
 
     def restarted(self) -> None:
         """Gives a coordinator time to poll this node before it campaigns."""
-        self._earliest_ms = self._state.now_ms + POLL_MS
+        self._earliest_ms = self._env.now_ms + POLL_MS
 
     # The candidate
 
@@ -50,34 +58,32 @@ class CoordinatorElection:
 
     def campaign(self) -> Record | None:
         """Asks for a term when this node's turn has come. Once it is elected, returns the newest record."""
-        state = self._state
         if self._term and (won := self._count()) is not None:
             return won
-        if self._term and state.now_ms >= self._ends_ms:
+        if self._term and self._env.now_ms >= self._ends_ms:
             self.stop()
         if self.due_ms is None:
-            self.due_ms = max(state.now_ms, self._earliest_ms) + self._delay_ms()
-        if state.now_ms < self.due_ms:
+            self.due_ms = max(self._env.now_ms, self._earliest_ms) + self._delay_ms()
+        if self._env.now_ms < self.due_ms:
             return None
-        self.due_ms = state.now_ms + REPEAT_MS
+        self.due_ms = self._env.now_ms + REPEAT_MS
         if not self._term:
-            self._term = max(state.autopilot_saved.term, self._highest_term) + 1
+            self._term = max(self._management.saved.term, self._highest_term) + 1
             self._replies.clear()
-            self._ends_ms = state.now_ms + CAMPAIGN_MS + state.disk_allowance_ms
-            self._earliest_ms = self._ends_ms + state.rng.randint(0, CAMPAIGN_MS)
-        request = TermRequest(state.me.node_id, state.current_epoch, self._term)
-        for node_id in state.voters.ids:
-            if node_id != state.me.node_id:
+            self._ends_ms = self._env.now_ms + CAMPAIGN_MS + self._outbox.disk_allowance_ms
+            self._earliest_ms = self._ends_ms + self._env.rng.randint(0, CAMPAIGN_MS)
+        request = TermRequest(*self._outbox.header(), self._term)
+        for node_id in self._voters.ids:
+            if node_id != self._members.me.node_id:
                 self._messenger.send(node_id, request)
         return self._count()
 
     def _delay_ms(self) -> int:
-        state = self._state
-        failing_ahead = sum(node_id < state.me.node_id for node_id in state.failing_primaries)
-        rank = (state.primary_index(state.me.node_id) or 0) - failing_ahead
+        failing_ahead = sum(node_id < self._members.me.node_id for node_id in self._members.failing_primaries)
+        rank = (self._members.primary_index(self._members.me.node_id) or 0) - failing_ahead
         if rank <= RANK_MAX:
             return rank * RANK_DELAY_MS
-        return RANK_MAX * RANK_DELAY_MS + state.rng.randint(0, rank * RANK_DELAY_MS)
+        return RANK_MAX * RANK_DELAY_MS + self._env.rng.randint(0, rank * RANK_DELAY_MS)
 
     def receive_reply(self, reply: TermReply) -> None:
         if reply.record is None:
@@ -89,29 +95,32 @@ class CoordinatorElection:
         """Returns the newest record if the campaign is won. This node promises the term to itself last, so
         that a campaign which finds no support does not depose a working coordinator.
         """
-        state, saved, term = self._state, self._state.autopilot_saved, self._term
+        saved, term = self._management.saved, self._term
         answers = {node_id: witness for node_id, (witness, _) in self._replies.items()}
-        if term <= saved.term or state.now_ms >= self._ends_ms or not self._witnesses.is_majority(answers):
+        if (
+            term <= saved.term
+            or self._env.now_ms >= self._ends_ms
+            or not self._witnesses.is_majority(answers)
+        ):
             return None
         self.stop()
         self._earliest_ms = 0
-        saved.term = term
-        state.save(durable=True)
+        self._management.promise_term(term)
         records = (saved.record, *(record for _, record in self._replies.values()))
         return max(records, key=lambda record: record.version)
 
     # The voter
 
     def receive_request(self, request: TermRequest) -> None:
-        state, saved = self._state, self._state.autopilot_saved
+        saved = self._management.saved
         # A primary that merely cannot hear the coordinator must not take its place.
-        if not state.voters.include_me or self._reporter.coordinator_id not in ("", request.sender):
+        if not self._voters.include_me or self._reporter.coordinator_id not in ("", request.sender):
             return
         if request.term > saved.term:
-            saved.term, self._promised = request.term, (request.term, request.sender)
-            state.save(durable=True)
+            self._management.promise_term(request.term)
+            self._promised = request.term, request.sender
             self.stop()
-            self._earliest_ms = state.now_ms + COORDINATOR_LEASE_MS // 2
+            self._earliest_ms = self._env.now_ms + COORDINATOR_LEASE_MS // 2
         is_promised = self._promised == (saved.term, request.sender) and request.term == saved.term
         record = saved.record if is_promised else None
         self._messenger.send(

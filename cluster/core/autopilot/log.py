@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from dataclasses import dataclass
 
 from starling.cluster.core.autopilot import config_rules
 from starling.cluster.core.autopilot.steps import describe
 from starling.cluster.core.effects import ClusterEvent, EventKind
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import Activity, ClusterConfig, Progress, Step, StepKind
 
 WAIT_LOGGED_MS = 2000
@@ -16,11 +17,15 @@ WAIT_LOGGED_MS = 2000
 _NUMBERS = re.compile(r"(?<= )\d+(?=[ %])")
 
 
+@dataclass(eq=False, repr=False)
 class CoordinatorLog:
     """`done` and `failed` count the steps that this node has closed as the coordinator, by kind."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+
+    def __post_init__(self) -> None:
         self.done: Counter[StepKind] = Counter()
         self.failed: Counter[StepKind] = Counter()
         self._situation = self._logged = ""
@@ -28,7 +33,7 @@ class CoordinatorLog:
 
     def elected(self, term: int) -> None:
         self._situation = self._logged = ""
-        me = self._state.me
+        me = self._members.me
         self._emit(
             "notice", f"{me.client_address} is the coordinator for term {term}", "coordinator", me.node_id
         )
@@ -40,7 +45,7 @@ class CoordinatorLog:
     def step_started(self, step: Step, *, is_inherited: bool) -> None:
         self._situation = self._logged = ""
         verb = "Continuing" if is_inherited else "Starting"
-        text = f"{verb} step {step.number}: {describe(self._state, step)}"
+        text = f"{verb} step {step.number}: {describe(self._members, step)}"
         self._emit("notice", text, "step", step.node_id, step.peer_id)
 
     def step_ended(self, step: Step, error: str) -> None:
@@ -53,7 +58,7 @@ class CoordinatorLog:
 
     def progressed(self, progress: Progress) -> None:
         """Logs that the cluster has become stable, or what it waits for. A countdown is logged only once."""
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         situation = f"{progress.activity.name} {_NUMBERS.sub('', progress.reason)}"
         if situation != self._situation:
             self._situation, self._since_ms = situation, now_ms
@@ -69,4 +74,4 @@ class CoordinatorLog:
             self._emit("notice", f"The autopilot is {text}", "waiting")
 
     def _emit(self, level: str, text: str, kind: EventKind, node_id: str = "", other_id: str = "") -> None:
-        self._state.emit(ClusterEvent(level, text, kind, node_id, other_id))
+        self._outbox.emit(ClusterEvent(level, text, kind, node_id, other_id))

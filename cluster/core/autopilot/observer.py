@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from starling.cluster.core.autopilot.snapshot import Failure, Liveness, Member, Policy, Snapshot
 from starling.cluster.core.coordination.polling import Polling
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import Shape, Step
 from starling.protocol.gossip.health import NodeHealth
 
@@ -17,15 +17,20 @@ BACKOFF_MS = 1000
 BACKOFF_MAX_MS = 60_000
 
 
+@dataclass(eq=False, repr=False)
 class Observer:
     """Lives for one term. Reports count as current from the record numbered `current_from` on."""
 
-    def __init__(self, state: State, polling: Polling) -> None:
-        self._state = state
-        self._polling = polling
+    _env: parts.Environment
+    _members: parts.Members
+    _voters: parts.Voters
+    _management: parts.Management
+    _polling: Polling
+
+    def __post_init__(self) -> None:
         self.current_from = 0
         self._is_down: dict[str, bool] = {}
-        self._changed_ms = state.now_ms
+        self._changed_ms = self._env.now_ms
         self._failures: dict[str, tuple[Failure, int, int]] = {}
         """By node id, the last failure, its time and the length of the backoff."""
 
@@ -33,26 +38,26 @@ class Observer:
         last = self._failures.pop(step.node_id, None)
         if error:
             backoff_ms = BACKOFF_MS if last is None else min(2 * last[2], BACKOFF_MAX_MS)
-            self._failures[step.node_id] = Failure(step, error), self._state.now_ms, backoff_ms
+            self._failures[step.node_id] = Failure(step, error), self._env.now_ms, backoff_ms
 
     def forget_failures(self) -> None:
         self._failures.clear()
 
     def snapshot(self) -> Snapshot:
-        state, settings, record = self._state, self._state.settings, self._polling.record
+        settings, record = self._env.settings, self._polling.record
         members = self.members()
         is_down = {each.node_id: each.liveness is Liveness.DOWN for each in members}
         # A removal is the coordinator's own doing, and does not unsettle the cluster.
         if not is_down.items() <= self._is_down.items():
-            self._changed_ms = state.now_ms
+            self._changed_ms = self._env.now_ms
         self._is_down = is_down
         self._failures = {key: each for key, each in self._failures.items() if key in is_down}
         failures = {
             node_id: failure
             for node_id, (failure, at_ms, backoff_ms) in self._failures.items()
-            if state.now_ms < at_ms + backoff_ms
+            if self._env.now_ms < at_ms + backoff_ms
         }
-        is_settled = state.now_ms - self._changed_ms >= settings.settle_ms and not self.is_failing_over()
+        is_settled = self._env.now_ms - self._changed_ms >= settings.settle_ms and not self.is_failing_over()
         policy = Policy(settings.balance, settings.replace_after_ms, settings.write_acks, settings.unsharded)
         return Snapshot(members, record.config, policy, is_settled, record.balancing, failures)
 
@@ -60,29 +65,28 @@ class Observer:
         """Returns whether some voter has voted to replace a node that we still take for a primary, or a
         former primary has yet to hand over its vote.
         """
-        if self._state.voter_list.agreed.ids not in ((), self._state.primary_ids):
+        if self._voters.lag_behind_owners():
             return True
         voted_out = {
             node_id for report in self._polling.voter_reports() for node_id in report.witness.voted_out
         }
-        return not voted_out.isdisjoint(self._state.primary_ids)
+        return not voted_out.isdisjoint(self._members.primary_ids)
 
     def members(self) -> tuple[Member, ...]:
-        peers = list(map(self._state.peers.peek, self._state.member_ids))
+        peers = list(map(self._members.peers.peek, self._members.ids))
         alive = Counter(peer.machine for peer in peers if not peer.failed)
         return tuple(self._member(peer, peer.machine if alive[peer.machine] <= 1 else "") for peer in peers)
 
     def awaits_reports(self) -> bool:
         """Returns whether a member that seems alive has not reported its current state."""
-        peers = map(self._state.peers.peek, self._state.member_ids)
+        peers = map(self._members.peers.peek, self._members.ids)
         return any(not peer.failing and not self._is_current(peer) for peer in peers)
 
     def directives(self) -> dict[str, Shape | None]:
         """Returns the shape that each member's directives ask for, or None if it has not reported lately.
         Members that are FAIL are left out.
         """
-        state = self._state
-        alive = (node_id for node_id in state.member_ids if not state.peers.peek(node_id).failed)
+        alive = (node_id for node_id in self._members.ids if not self._members.peers.peek(node_id).failed)
         reports = {node_id: self._polling.recent_report(node_id) for node_id in alive}
         return {key: None if each is None else each.condition.shape for key, each in reports.items()}
 
@@ -93,20 +97,20 @@ class Observer:
         return report.condition.claim_version == peer.claim_version
 
     def _member(self, peer: Peer, machine: str) -> Member:
-        state, report = self._state, self._polling.last_report(peer.node_id)
+        report = self._polling.last_report(peer.node_id)
         member = Member(
             peer.node_id,
             address=peer.client_address,
             machine=machine,
-            shard_id=state.shard_id(peer),
+            shard_id=self._members.shard_id(peer),
             primary_id=(peer.primary_id or "") if peer.is_replica else "",
             slots=peer.owned.bit_count(),
             owned=peer.owned,
             no_failover=peer.no_failover or peer.health is not NodeHealth.OK,
             priority=peer.priority,
-            is_seed=peer.node_id in state.seed_ids,
+            is_seed=peer.node_id in self._management.seed_ids,
             liveness=Liveness.DOWN if peer.failed else Liveness.UNSURE,
-            down_ms=state.now_ms - peer.failed_since_ms if peer.failed else 0,
+            down_ms=self._env.now_ms - peer.failed_since_ms if peer.failed else 0,
         )
         if report is None:
             return member

@@ -7,6 +7,8 @@ would.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS
 from starling.cluster.core.data.autopilot_io import CancelMove, DeleteData, MoveEnded, MoveSlots, NodeStatus
@@ -16,32 +18,31 @@ from starling.cluster.core.failover.manual_status import ManualFailoverStatus
 from starling.cluster.core.failover.voter_changes import VoterChanges
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer, make_node_id
-from starling.cluster.core.state import shards
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Outcome, Poll, Request, StepCommand, StepResult
 from starling.protocol.gossip.autopilot_state import Step, StepKind
 
 CANCELLED = "it was cancelled"
 
 
+@dataclass(eq=False, repr=False)
 class Participant:
     """Runs or approves one step at a time. `result` says how far it has come."""
 
-    def __init__(
-        self,
-        state: State,
-        roles: Roles,
-        manual: ManualFailover,
-        manual_status: ManualFailoverStatus,
-        in_sync: InSyncSets,
-        voter_changes: VoterChanges,
-    ) -> None:
-        self._state = state
-        self._roles = roles
-        self._manual = manual
-        self._manual_status = manual_status
-        self._in_sync = in_sync
-        self._voter_changes = voter_changes
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _management: parts.Management
+    _roles: Roles
+    _manual: ManualFailover
+    _manual_status: ManualFailoverStatus
+    _in_sync: InSyncSets
+    _voter_changes: VoterChanges
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self.status = NodeStatus()
         self._result = StepResult()
         self._step: Step | None = None
@@ -50,7 +51,7 @@ class Participant:
 
     @property
     def result(self) -> StepResult:
-        number = self._state.autopilot_saved.last_step
+        number = self._management.saved.last_step
         if self._result.number != number:
             self._result = StepResult(number, Outcome.FAILED, "the node has restarted")
         return self._result
@@ -59,7 +60,7 @@ class Participant:
     def leaving_replica(self) -> str:
         """The id of the replica that this primary has been asked to do without, or ""."""
         step = self._step
-        return step.node_id if step is not None and step.node_id != self._state.me.node_id else ""
+        return step.node_id if step is not None and step.node_id != self._me.node_id else ""
 
     def inputs(self) -> tuple[object, ...]:
         """Returns a cheap value that changes whenever the results of this class may have."""
@@ -67,11 +68,11 @@ class Participant:
 
     def in_sync(self) -> tuple[str, ...]:
         """Returns the ids of the replicas that have all of this primary's data and could replace it."""
-        state, me = self._state, self._state.me
-        needs_agreement = state.settings.write_acks and state.can_be_failed_over()
+        me = self._me
+        needs_agreement = self._env.settings.write_acks and self._slot_map.can_be_failed_over()
         return tuple(
             peer.node_id
-            for peer in map(state.member, self.status.synced_replicas)
+            for peer in map(self._members.get, self.status.synced_replicas)
             if peer is not None and peer.primary_id == me.node_id and not (peer.failing or peer.is_loading)
             if not needs_agreement or peer.node_id in (self._in_sync.agreed or ())
         )
@@ -79,7 +80,7 @@ class Participant:
     # Inputs
 
     def receive(self, command: StepCommand) -> None:
-        state, saved, step = self._state, self._state.autopilot_saved, command.step
+        saved, step = self._management.saved, command.step
         if command.term < saved.term:
             return
         if step.number <= saved.last_step:
@@ -90,18 +91,20 @@ class Participant:
         # node was suspended, may belong to a step that has been closed since.
         if (
             command.request is not Request.CANCEL
-            and not 0 <= state.now_ms - command.clock_ms <= COORDINATOR_LEASE_MS
+            and not 0 <= self._env.now_ms - command.clock_ms <= COORDINATOR_LEASE_MS
         ):
             return
         self._cancel()
-        saved.last_step = step.number
-        state.save(durable=True)
+        self._management.start_step(step.number)
         self._step, self._is_cancelled = step, False
         self._result = StepResult(step.number, Outcome.RUNNING)
         try:
             self._start(step, command.request)
         except CommandRefused as refusal:
             self._end(str(refusal).removeprefix("ERR "))
+
+    def status_reported(self, status: NodeStatus) -> None:
+        self.status = status
 
     def polled(self, poll: Poll) -> None:
         """Stops a step that the coordinator has closed."""
@@ -119,16 +122,17 @@ class Participant:
 
     def update(self) -> None:
         """Notices the end of a step. Called after every input."""
-        state, saved, step = self._state, self._state.autopilot_saved, self._step
-        if saved.is_released and (state.me.is_replica or state.importing or state.can_be_failed_over()):
-            saved.is_released = False
-            state.save(durable=True)
+        saved, step = self._management.saved, self._step
+        if saved.is_released and (
+            self._me.is_replica or self._slot_map.importing or self._slot_map.can_be_failed_over()
+        ):
+            self._management.set_released(is_released=False)
         if step is None:
             return
         if self.leaving_replica:
             self._check_approval(step)
         elif step.kind is StepKind.FAILOVER and not self._manual_status.is_pending:
-            self._end("the failover did not succeed" if state.me.is_replica else "")
+            self._end("the failover did not succeed" if self._me.is_replica else "")
 
     def reset(self) -> None:
         self._cancel()
@@ -147,15 +151,14 @@ class Participant:
         if self.leaving_replica:
             self._end(CANCELLED)
         elif step.kind is StepKind.MOVE:
-            self._state.emit(CancelMove(step.number))
+            self._outbox.emit(CancelMove(step.number))
 
     # The kinds of step
 
     def _start(self, step: Step, request: Request) -> None:
-        state = self._state
         if request is Request.CANCEL:
             raise CommandRefused(CANCELLED)
-        if state.me.node_id != (step.peer_id if request is Request.APPROVE else step.node_id):
+        if self._me.node_id != (step.peer_id if request is Request.APPROVE else step.node_id):
             raise CommandRefused("the step is for another node")
         if request is Request.APPROVE:
             return
@@ -168,58 +171,68 @@ class Participant:
                 self._release(step, is_approved=request is Request.RUN_APPROVED)
             case StepKind.FAILOVER:
                 self._require_replica_of(step.peer_id)
-                if state.me.health.is_sick:
-                    raise CommandRefused(f"the node is sick ({state.me.health.label})")
+                if self._me.health.is_sick:
+                    raise CommandRefused(f"the node is sick ({self._me.health.label})")
                 self._manual.start("")
             case StepKind.MOVE:
                 self._primary(step.peer_id)
-                state.emit(MoveSlots(step))
+                self._outbox.emit(MoveSlots(step))
             case StepKind.REMOVE:
                 raise CommandRefused("the node is alive")
 
     def _primary(self, node_id: str) -> Peer:
-        peer = self._state.member(node_id)
+        peer = self._members.get(node_id)
         if peer is None or peer.is_replica or peer.failed:
             raise CommandRefused("the other node is not a working primary")
         return peer
 
     def _require_replica_of(self, primary_id: str) -> None:
-        me = self._state.me
+        me = self._me
         if not me.is_replica or primary_id not in ("", me.primary_id):
             raise CommandRefused("the node's role has changed")
 
     def _attach(self, step: Step) -> None:
-        state, me = self._state, self._state.me
+        me = self._me
         primary = self._primary(step.peer_id)
-        shard = state.primary() or me
+        shard = self._members.my_primary() or me
         if shard is primary and primary.owned:
             # The coordinator saw the middle of a failover, after which this node found its new primary
             # itself.
             self._end("")
             return
-        if shard.owned or me.claims or state.importing or state.migrations or state.replicated_marks:
+        if (
+            shard.owned
+            or me.claims
+            or self._slot_map.importing
+            or self._slot_map.migrations
+            or self._slot_map.replicated_marks
+        ):
             raise CommandRefused("the node is not a spare")
-        if primary.owned and shards.same_shard(state, me, primary):
+        if primary.owned and self._members.same_shard(me, primary):
             # This node has missed a failover of its shard.
             self._roles.replicate_successor(primary)
         elif self.status.usage.keys:
             raise CommandRefused("the node has keys")
         else:
-            state.autopilot_saved.attached_step = step.number
+            self._management.attached(step.number)
             self._roles.replicate(primary)
         self._end("")
 
     def _release(self, step: Step, *, is_approved: bool) -> None:
-        state, primary = self._state, self._state.primary()
+        primary = self._members.my_primary()
         self._require_replica_of(step.peer_id)
         if primary is not None and primary.owned and (primary.failing or not is_approved):
             raise CommandRefused("its shard may need its data")
-        if state.replicated_migrations or state.replicated_marks or self._manual_status.is_pending:
+        if (
+            self._slot_map.replicated_migrations
+            or self._slot_map.replicated_marks
+            or self._manual_status.is_pending
+        ):
             raise CommandRefused("its shard is in a slot migration or a failover")
-        state.autopilot_saved.is_released = True
+        self._management.set_released(is_released=True)
         # A new shard id keeps other nodes from taking this node for its primary's successor.
-        self._roles.become_spare(make_node_id(state.rng))
-        state.emit(DeleteData())
+        self._roles.become_spare(make_node_id(self._env.rng))
+        self._outbox.emit(DeleteData())
         self._end("")
 
     def _check_approval(self, step: Step) -> None:
@@ -228,12 +241,11 @@ class Participant:
 
         In an unsharded cluster the member must also have lost its vote, since it is about to be stopped.
         """
-        state = self._state
         others = sum(each != step.node_id for each in self.in_sync())
         listed = *(self._in_sync.agreed or ()), *(self._in_sync.proposed or ())
-        if not state.me.owned or state.is_comparing_data:
+        if not self._me.owned or self._replication.is_comparing_data:
             self._end("the primary has changed")
-        elif others < max(state.config.shape.replicas, state.settings.write_acks):
+        elif others < max(self._management.config.shape.replicas, self._env.settings.write_acks):
             self._end("too few other replicas are in sync")
         elif step.kind is StepKind.REMOVE and step.node_id in self.status.synced_replicas:
             self._end("the node is alive")

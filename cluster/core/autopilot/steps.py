@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.autopilot.observer import Observer
 from starling.cluster.core.autopilot.participant import CANCELLED
 from starling.cluster.core.coordination.polling import Polling
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS, REPEAT_MS
 from starling.cluster.core.coordination.voters import Messenger
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Outcome, Request, StepCommand, StepResult
 from starling.protocol.gossip.autopilot_state import Step, StepKind
 
@@ -24,17 +26,18 @@ _DESCRIPTIONS = {
 }
 
 
-def describe(state: State, step: Step) -> str:
+def describe(members: parts.Members, step: Step) -> str:
     """Returns a line such as "remove 10.0.0.4:7000 (down for 300 s)"."""
 
     def name(node_id: str) -> str:
-        peer = state.peers.get(node_id)
+        peer = members.peers.get(node_id)
         return node_id if peer is None else peer.client_address
 
     text = _DESCRIPTIONS[step.kind].format(node=name(step.node_id), peer=name(step.peer_id))
     return f"{text} ({step.reason})" if step.reason else text
 
 
+@dataclass(eq=False, repr=False)
 class OpenStep:
     """Drives one agreed step. `cancel_reason` is set once the step should be cancelled.
 
@@ -42,28 +45,23 @@ class OpenStep:
     has only that approval, and takes effect with the record that closes it.
     """
 
-    def __init__(
-        self,
-        state: State,
-        messenger: Messenger,
-        polling: Polling,
-        observer: Observer,
-        step: Step,
-        elected_ms: int,
-    ) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._polling = polling
-        self._observer = observer
-        self.step = step
+    _env: parts.Environment
+    _members: parts.Members
+    _messenger: Messenger
+    _polling: Polling
+    _observer: Observer
+    step: Step
+    _elected_ms: int
+
+    def __post_init__(self) -> None:
         self.cancel_reason = ""
         self.is_interrupted = False
-        self._opened_ms = state.now_ms
+        self._opened_ms = self._env.now_ms
         self._cancelled_ms = 0
         self._sent: tuple[Request, int] | None = None
         # An earlier coordinator may send commands for one coordinator lease after our election, and each is
         # valid for one.
-        self._may_start_until_ms = elected_ms + 2 * _COORDINATOR_LEASE_WITH_DRIFT_MS
+        self._may_start_until_ms = self._elected_ms + 2 * _COORDINATOR_LEASE_WITH_DRIFT_MS
 
     def interrupt(self, reason: str) -> None:
         """Asks for a cancellation that is not the step's fault, so that it can be planned again at once."""
@@ -85,7 +83,7 @@ class OpenStep:
         return None
 
     def _advance_removal(self, *, is_cancelled: bool) -> str | None:
-        peer = self._state.member(self.step.node_id)
+        peer = self._members.get(self.step.node_id)
         if peer is None:
             return ""
         if not peer.failed or peer.owned:
@@ -104,14 +102,14 @@ class OpenStep:
         """
         node_id = self.step.node_id
         self._send(node_id, Request.CANCEL)
-        self._cancelled_ms = self._cancelled_ms or self._state.now_ms
+        self._cancelled_ms = self._cancelled_ms or self._env.now_ms
         if has_started and self.step.kind is StepKind.MOVE:
             # A committed migration waits for its target however long that takes, and must not hold up
             # repairs. The source reports that it is migrating, which keeps all other steps from starting.
-            is_overdue = self._state.now_ms - self._cancelled_ms > COORDINATOR_LEASE_MS
+            is_overdue = self._env.now_ms - self._cancelled_ms > COORDINATOR_LEASE_MS
             return (self.cancel_reason or CANCELLED) if is_overdue else None
         is_silent = self._is_gone(node_id) or self._polling.recent_report(node_id) is None
-        if is_silent and self._state.now_ms > self._may_start_until_ms:
+        if is_silent and self._env.now_ms > self._may_start_until_ms:
             return self.cancel_reason or "the node does not answer"
         return None
 
@@ -126,15 +124,15 @@ class OpenStep:
         approval = self._result(step.peer_id)
         if approval is not None and approval.outcome is Outcome.FAILED:
             return approval.error
-        is_overdue = self._state.now_ms - self._opened_ms > START_TIMEOUT_MS
+        is_overdue = self._env.now_ms - self._opened_ms > START_TIMEOUT_MS
         return "it did not start in time" if is_overdue and not has_started else ""
 
     def _is_gone(self, node_id: str) -> bool:
-        peer = self._state.peers.get(node_id)
+        peer = self._members.peers.get(node_id)
         return peer is None or peer.failed
 
     def _needs_approval(self) -> bool:
-        primary = self._state.peers.get(self.step.peer_id)
+        primary = self._members.peers.get(self.step.peer_id)
         return (
             self.step.kind in (StepKind.RELEASE, StepKind.REMOVE)
             and primary is not None
@@ -160,7 +158,7 @@ class OpenStep:
         return report.condition.step
 
     def _send(self, node_id: str, request: Request) -> None:
-        now_ms, report = self._state.now_ms, self._polling.recent_report(node_id)
+        now_ms, report = self._env.now_ms, self._polling.recent_report(node_id)
         # The participant checks the step against the shape, so it must have the current one.
         if report is None or report.condition.revision < self._polling.agreed.config.revision:
             return

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS, POLL_MS, REPEAT_MS
 from starling.cluster.core.coordination.voters import Messenger, Witnesses
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Poll, Report, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, NO_STAMP, Progress, Record, Stamp
 from starling.protocol.gossip.capabilities import Capability
@@ -27,29 +27,35 @@ class _Contact:
     expected_until_ms: int = 0
 
 
+@dataclass(eq=False, repr=False)
 class Polling:
     """Lives for one term. `record` is the latest proposal, and `agreed` the latest one that a majority of the
     primaries has stored in this term. There is at most one proposal beyond `agreed`.
     """
 
-    def __init__(self, state: State, messenger: Messenger, witnesses: Witnesses, inherited: Record) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._witnesses = witnesses
-        self.term = state.autopilot_saved.term
+    _env: parts.Environment
+    _members: parts.Members
+    _voters: parts.Voters
+    _management: parts.Management
+    _messenger: Messenger
+    _witnesses: Witnesses
+    _inherited: Record
+
+    def __post_init__(self) -> None:
+        self.term = self._management.saved.term
         self.agreed = NO_RECORD
         self._contacts: dict[str, _Contact] = {}
-        self._progress = Progress(reason="the coordinator has just been elected", step=inherited.step)
+        self._progress = Progress(reason="the coordinator has just been elected", step=self._inherited.step)
         self._shared = self._staged = NO_STAMP
         self._version = 0
         """Counts the changes that members must hear of before their next regular poll."""
-        self._confirmed_ms = state.now_ms
+        self._confirmed_ms = self._env.now_ms
         # CLUSTER FAILOVER TAKEOVER makes voters that lack the latest record. The members still have its
         # settings, and ignore the revisions and step numbers that they have seen.
         self.highest_revision = self._highest_step = 0
-        config = max(inherited.config, state.config, key=lambda each: each.revision)
+        config = max(self._inherited.config, self._management.config, key=lambda each: each.revision)
         # The inherited record may not have reached a majority, so it is written again in this term.
-        self._store(replace(inherited, term=self.term, config=config))
+        self._store(replace(self._inherited, term=self.term, config=config))
 
     # The record
 
@@ -62,8 +68,8 @@ class Polling:
         self._store(replace(record, number=number, step=step))
 
     def _store(self, record: Record) -> None:
-        self.record = self._state.autopilot_saved.record = record
-        self._state.save(durable=True)
+        self.record = record
+        self._management.store_record(record)
         self._version += 1
 
     @property
@@ -90,28 +96,28 @@ class Polling:
         """Returns whether a majority has answered a poll that was sent within the last COORDINATOR_LEASE_MS.
         No other coordinator can have been elected before that poll.
         """
-        since_ms = self._state.now_ms - COORDINATOR_LEASE_MS
+        since_ms = self._env.now_ms - COORDINATOR_LEASE_MS
         recent = {each.sender: each.witness for each in self.voter_reports() if each.poll_ms > since_ms}
         if not self._witnesses.is_majority(recent):
             return False
-        self._confirmed_ms = self._state.now_ms
+        self._confirmed_ms = self._env.now_ms
         return True
 
     @property
     def has_lost_majority(self) -> bool:
-        return self._state.now_ms - self._confirmed_ms > COORDINATOR_LEASE_MS
+        return self._env.now_ms - self._confirmed_ms > COORDINATOR_LEASE_MS
 
     # Reports
 
     def receive(self, report: Report) -> bool:
         """Stores a report of this term. Returns whether it says more than that the member is still there."""
         contact = self._contacts.get(report.sender)
-        if contact is None or report.term != self.term or report.poll_ms > self._state.now_ms:
+        if contact is None or report.term != self.term or report.poll_ms > self._env.now_ms:
             return False
         before = contact.report
         if before is not None and (report.poll_ms, report.clock_ms) < (before.poll_ms, before.clock_ms):
             return False
-        contact.report, contact.received_ms = report, self._state.now_ms
+        contact.report, contact.received_ms = report, self._env.now_ms
         self.highest_revision = max(self.highest_revision, report.condition.revision)
         self._highest_step = max(self._highest_step, report.condition.step.number)
         return before is None or (
@@ -126,27 +132,29 @@ class Polling:
 
     def recent_report(self, node_id: str) -> Report | None:
         contact = self._contacts.get(node_id)
-        is_recent = contact is not None and self._state.now_ms - contact.received_ms <= COORDINATOR_LEASE_MS
+        is_recent = contact is not None and self._env.now_ms - contact.received_ms <= COORDINATOR_LEASE_MS
         return contact.report if contact is not None and is_recent else None
 
     def expect(self, node_id: str) -> _Contact:
         """Notes that a member is new or has just returned, so that it should report soon."""
         contact = self._contacts.setdefault(node_id, _Contact())
-        contact.expected_until_ms = self._state.now_ms + COORDINATOR_LEASE_MS
+        contact.expected_until_ms = self._env.now_ms + COORDINATOR_LEASE_MS
         return contact
 
     def expects_report(self, node_id: str) -> bool:
-        state, contact = self._state, self._contacts.get(node_id)
+        contact = self._contacts.get(node_id)
         if (
             contact is not None
-            and state.now_ms < contact.expected_until_ms
+            and self._env.now_ms < contact.expected_until_ms
             and not self.recent_report(node_id)
         ):
             return True
-        return node_id not in state.failing and (contact is None or self.recent_report(node_id) is not None)
+        return node_id not in self._members.failing and (
+            contact is None or self.recent_report(node_id) is not None
+        )
 
     def voter_reports(self) -> Iterator[Report]:
-        return filter(None, map(self.recent_report, self._state.voters.ids))
+        return filter(None, map(self.recent_report, self._voters.ids))
 
     # Polls
 
@@ -166,25 +174,24 @@ class Polling:
 
     def send_polls(self) -> int:
         """Polls the members that are due, and returns when the next one is."""
-        state = self._state
-        if len(self._contacts) > len(state.member_ids):
-            self._contacts = {key: each for key, each in self._contacts.items() if key in state.peers}
+        if len(self._contacts) > len(self._members.ids):
+            self._contacts = {key: each for key, each in self._contacts.items() if key in self._members.peers}
         due = []
-        for node_id in state.member_ids:
-            if node_id not in state.failing or not state.failing[node_id].failed:
+        for node_id in self._members.ids:
+            if node_id not in self._members.failing or not self._members.failing[node_id].failed:
                 contact = self._contacts.get(node_id) or self.expect(node_id)
                 due.append((self._due_ms(node_id, contact), contact.sent_ms or 0, node_id))
-        overdue = sorted((sent_ms, node_id) for due_ms, sent_ms, node_id in due if due_ms <= state.now_ms)
+        overdue = sorted((sent_ms, node_id) for due_ms, sent_ms, node_id in due if due_ms <= self._env.now_ms)
         for _, node_id in overdue[:BATCH]:
             self._poll(node_id, self._contacts[node_id])
         if len(overdue) > BATCH:
-            return state.now_ms + BATCH_PERIOD_MS
-        later = [due_ms for due_ms, _, _ in due if due_ms > state.now_ms]
+            return self._env.now_ms + BATCH_PERIOD_MS
+        later = [due_ms for due_ms, _, _ in due if due_ms > self._env.now_ms]
         return min([*later, *(self._due_ms(node_id, self._contacts[node_id]) for _, node_id in overdue)])
 
     def _due_ms(self, node_id: str, contact: _Contact) -> int:
         if contact.sent_ms is None or contact.sent_version != self._version:
-            return self._state.now_ms
+            return self._env.now_ms
         report = contact.report
         is_behind = (
             report is None
@@ -199,10 +206,10 @@ class Polling:
         is_current = self._shared == NO_STAMP or (status.agreed >= self._shared and status.is_applied)
         if is_current and self._staged in (NO_STAMP, status.staged):
             return False
-        return self._state.peers[node_id].supports(Capability.SHARED_STATE)
+        return self._members.peers[node_id].supports(Capability.SHARED_STATE)
 
     def _lacks_record(self, node_id: str, report: Report | None) -> bool:
-        if node_id not in self._state.voters:
+        if node_id not in self._voters:
             return False
         return (
             report is None
@@ -211,7 +218,7 @@ class Polling:
 
     def _poll(self, node_id: str, contact: _Contact) -> None:
         report, config = contact.report, self.agreed.config
-        contact.sent_ms, contact.sent_version = self._state.now_ms, self._version
+        contact.sent_ms, contact.sent_version = self._env.now_ms, self._version
         has_config = (report.condition.revision if report is not None else 0) >= config.revision
         record = self.record if self._lacks_record(node_id, report) else None
         header, number = self._messenger.header(), self.record.number

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.failover.sync_records import SyncRecords
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage, Witness
 from starling.protocol.gossip.capabilities import Capability
 
 
+@dataclass(eq=False, repr=False)
 class Witnesses:
     """The voters are the primaries that own slots, as in a failover. That set changes in two ways:
 
@@ -25,57 +27,66 @@ class Witnesses:
     (failover/voter_changes.py).
     """
 
-    def __init__(self, state: State, records: SyncRecords) -> None:
-        self._state = state
-        self._records = records
+    _members: parts.Members
+    _voters: parts.Voters
+    _records: SyncRecords
+
+    def __post_init__(self) -> None:
         self._hashed_ids: tuple[str, ...] = ()
         self._hash = 0
 
     def witness(self) -> Witness:
         """Returns what this node adds to its answers."""
-        state = self._state
         # The primary of an unsharded cluster may have been elected before it was listed.
-        if not (state.voters.include_me or state.me.owned):
+        if not (self._voters.include_me or self._members.me.owned):
             return Witness()
-        if state.voters.ids is not self._hashed_ids:
-            self._hashed_ids, self._hash = state.voters.ids, digest("".join(state.voters.ids))
-        return Witness(self._hash ^ state.voter_list.stated_version, self._records.voted_out())
+        if self._voters.ids is not self._hashed_ids:
+            self._hashed_ids, self._hash = self._voters.ids, digest("".join(self._voters.ids))
+        return Witness(self._hash ^ self._voters.stated_version, self._records.voted_out())
 
     def is_majority(self, answers: Mapping[str, Witness], *, implies_self: bool = True) -> bool:
         """Returns whether these members, by id, are a majority, by default together with this node."""
-        state, own = self._state, self.witness()
+        own = self.witness()
         if implies_self:
-            answers = {**answers, state.me.node_id: own}
+            answers = {**answers, self._members.me.node_id: own}
         voted_out = {
             node_id: witness.voted_out for node_id, witness in answers.items() if witness.voters == own.voters
         }
-        return bool(state.me.owned) and state.voters.is_majority(voted_out)
+        return bool(self._members.me.owned) and self._voters.is_majority(voted_out)
 
 
+@dataclass(eq=False, repr=False)
 class Messenger:
     """Sends messages to members by id. The coordinator is a member too, and its messages to itself wait in
     `local`.
     """
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _management: parts.Management
+
+    def __post_init__(self) -> None:
         self.local: deque[AutopilotMessage] = deque()
 
     def header(self) -> tuple[str, int, int]:
         """Returns the first three fields of a message: the sender, its epoch and its term."""
-        state = self._state
-        return state.me.node_id, state.current_epoch, state.autopilot_saved.term
+        return *self._outbox.header(), self._management.saved.term
 
     def answer(self, node_id: str, message: AutopilotMessage) -> None:
         """Sends to a member whose own message has shown its capabilities, which may not be stored yet."""
-        if (peer := self._state.member(node_id)) is not None:
-            self._state.answer(peer, message)
+        if (peer := self._members.get(node_id)) is not None:
+            self._outbox.answer(peer, message)
         else:
             self.send(node_id, message)
 
     def send(self, node_id: str, message: AutopilotMessage) -> None:
-        state = self._state
-        if node_id == state.me.node_id:
+        if node_id == self._members.me.node_id:
             self.local.append(message)
-        elif (peer := state.member(node_id)) is not None and peer.supports(Capability.AUTOPILOT):
-            state.send(peer, message)
+        elif (peer := self._members.get(node_id)) is not None and peer.supports(Capability.AUTOPILOT):
+            self._outbox.send(peer, message)
+
+    def next_local(self) -> AutopilotMessage:
+        return self.local.popleft()
+
+    def drop_local(self) -> None:
+        self.local.clear()

@@ -66,7 +66,7 @@ class SlotsTrimmed:
 @value
 class MigrationsDurable:
     """Reports that any successor of this primary will have the migration records as they were at this
-    `State.migrations_version`, and all earlier writes.
+    `SlotMap.migrations_version`, and all earlier writes.
     """
 
     version: int

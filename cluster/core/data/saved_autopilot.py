@@ -39,14 +39,6 @@ class SavedAutopilot:
     attached_step: int = 0
     is_released: bool = False
 
-    def inherit(self, term: int, record: Record | None) -> bool:
-        """Takes over another voter's term and record where they are newer. Returns whether any was."""
-        before = self.term, self.record.version
-        self.term = max(self.term, term, record.term if record is not None else 0)
-        if record is not None and record.version > self.record.version:
-            self.record = record
-        return before != (self.term, self.record.version)
-
     def is_being_removed(self, node_id: str) -> bool:
         """Returns whether the stored record removes this member, which then must not win a failover."""
         step = self.record.step

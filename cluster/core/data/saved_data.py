@@ -25,7 +25,9 @@ class Coverage(StrEnum):
 
 @value
 class SavedData:
-    """`source` is `State.data_source` for the data in the files, which can be older than that in memory."""
+    """`source` is `Replication.data_source` for the data in the files, which can be older than that in
+    memory.
+    """
 
     coverage: Coverage
     position: Position

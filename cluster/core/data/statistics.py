@@ -35,6 +35,9 @@ class GossipStats:
     mismatch_since_ms: int | None = None
     differs_long: bool = False
 
+    def note_duplicates(self, count: int) -> None:
+        self.duplicates += count
+
     def compared(self, now_ms: int, *, equal: bool) -> None:
         """Records whether a member's view hash equals ours, to measure how long views differ."""
         if not equal:

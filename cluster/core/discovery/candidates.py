@@ -12,7 +12,7 @@ from starling.cluster.core.membership.addresses import is_loopback
 from starling.cluster.core.membership.password_check import PasswordCheck
 from starling.cluster.core.membership.standing import difference, standing_of
 from starling.cluster.core.peers import make_node_id
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.discovery import FOUNDING_NODES_MAX, FirstLayout, Hello, HelloAck, Phase
 
 PRESENT_MS = 3000
@@ -35,13 +35,18 @@ class _Candidate:
     heard_ms: int
 
 
+@dataclass(eq=False, repr=False)
 class Candidates:
     """The blank nodes that could found a cluster with this one. Only a seed hears from any."""
 
-    def __init__(self, state: State, seeds: Seeds, password_check: PasswordCheck) -> None:
-        self._state = state
-        self._seeds = seeds
-        self._password_check = password_check
+    _env: parts.Environment
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _management: parts.Management
+    _seeds: Seeds
+    _password_check: PasswordCheck
+
+    def __post_init__(self) -> None:
         self._candidates: dict[str, _Candidate] = {}
         self._own_host = ""
         self._changed_ms = 0
@@ -53,8 +58,7 @@ class Candidates:
 
     def record(self, source: Address, hello: Hello) -> None:
         """Notes the Hello that this blank node has received."""
-        state = self._state
-        ours = standing_of(state, self._seeds.hash)
+        ours = standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash)
         is_fit = hello.standing.phase is Phase.BLANK and not difference(ours, hello.standing)
         if not (is_fit and self._password_check.admits(source, hello)):
             self._candidates.pop(hello.sender, None)
@@ -63,34 +67,33 @@ class Candidates:
         if known is None:
             if len(self._candidates) >= FOUNDING_NODES_MAX:
                 return
-            self._changed_ms = state.now_ms
+            self._changed_ms = self._env.now_ms
         elif known.hello.number == hello.number and ":" in source.host:
             return  # The node has tried both address families, and IPv4 is preferred.
         # A TCP connection may come from a proxy, so the source of an earlier datagram is kept.
         host = known.host if known is not None and source.by_link else source.host
-        self._candidates[hello.sender] = _Candidate(hello, host, state.now_ms)
-        if hello.sender != state.me.node_id:
+        self._candidates[hello.sender] = _Candidate(hello, host, self._env.now_ms)
+        if hello.sender != self._members.me.node_id:
             self._own_host = min(hello.target_host, self._own_host or hello.target_host, key=_host_rank)
 
     def reason_to_wait(self) -> str:
         """Returns why this node does not start a founding attempt now, or "" if it does."""
-        state = self._state
         self._drop_absent()
         reason = self._obstacle()
         if reason:
             self._enough_ms = None
             return reason
         if self._enough_ms is None:
-            self._enough_ms = state.now_ms
-        settle_ms = state.settings.settle_ms
+            self._enough_ms = self._env.now_ms
+        settle_ms = self._env.settings.settle_ms
         quiet_ms = max(self._changed_ms, self._enough_ms) + settle_ms
-        if state.now_ms < min(quiet_ms, self._enough_ms + SETTLE_PERIODS_MAX * settle_ms):
+        if self._env.now_ms < min(quiet_ms, self._enough_ms + SETTLE_PERIODS_MAX * settle_ms):
             return f"has enough nodes, and waits {settle_ms} ms for more (cluster-settle-ms)"
         return ""
 
     def _drop_absent(self) -> None:
         """Drops the nodes that have gone silent, or whose address a node with another id has taken."""
-        since_ms = self._state.now_ms - PRESENT_MS
+        since_ms = self._env.now_ms - PRESENT_MS
         by_address = {
             (each.hello.profile.host or each.host, each.hello.profile.bus_port): each
             for each in sorted(self._candidates.values(), key=lambda each: each.heard_ms)
@@ -98,10 +101,10 @@ class Candidates:
         }
         if len(by_address) < len(self._candidates):
             self._candidates = {each.hello.sender: each for each in by_address.values()}
-            self._changed_ms = self._state.now_ms
+            self._changed_ms = self._env.now_ms
 
     def _obstacle(self) -> str:
-        state, settings = self._state, self._state.settings
+        settings = self._env.settings
         answers = sorted(self._seeds.answers(), key=lambda answer: answer.standing.phase is not Phase.MEMBER)
         if answers and answers[0].standing.phase is Phase.MEMBER:
             return self._unfit(answers[0])
@@ -112,7 +115,7 @@ class Candidates:
         if reason := next(filter(None, map(self._unfit, seeds.values())), "") or self._seeds.problem():
             return reason
         founder = seeds[min(seeds)]
-        if founder.sender != state.me.node_id:
+        if founder.sender != self._members.me.node_id:
             return founder.reason or f"waits for seed {founder.seed} to found the cluster"
         for node_id, answer in seeds.items():
             if node_id not in self._candidates:
@@ -123,7 +126,8 @@ class Candidates:
 
     def _unfit(self, answer: HelloAck) -> str:
         """Returns why a seed cannot found a cluster with this node, or ""."""
-        ours, theirs = standing_of(self._state, self._seeds.hash), answer.standing
+        ours = standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash)
+        theirs = answer.standing
         if theirs.phase is not Phase.BLANK and theirs.cluster_name == ours.cluster_name:
             text = _NOT_BLANK[theirs.phase]
         else:
@@ -132,8 +136,7 @@ class Candidates:
 
     def layout(self) -> FirstLayout:
         """Returns a new founding attempt with all present nodes. reason_to_wait() must have returned ""."""
-        state = self._state
-        my_id = state.me.node_id
+        my_id = self._members.me.node_id
         seeds = self._seeds.founding_seeds()
         hosts = {node_id: answer.target_host for node_id, answer in seeds.items()}
         hosts[my_id] = self._own_host or hosts[my_id]
@@ -147,8 +150,10 @@ class Candidates:
             members.append(
                 Member(node_id, address, no_failover=profile.no_failover, zone=hello.zone, ordinal=ordinal)
             )
-        shards = first_layout(members, state.settings.shape)
-        return FirstLayout(my_id, 0, make_node_id(state.rng), tuple(sorted(seeds)), tuple(profiles), shards)
+        shards = first_layout(members, self._env.settings.shape)
+        return FirstLayout(
+            my_id, 0, make_node_id(self._env.rng), tuple(sorted(seeds)), tuple(profiles), shards
+        )
 
 
 def _host_rank(host: str) -> tuple[bool, bool]:

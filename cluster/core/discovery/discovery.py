@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from itertools import islice
 
 from starling.cluster.core.discovery.candidates import Candidates
@@ -25,7 +26,7 @@ from starling.cluster.core.membership.standing import (
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.server_reports import DataSetAside, SeedResolved
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import WARNINGS_MAX
 from starling.protocol.gossip.discovery import (
     FirstLayout,
@@ -48,27 +49,38 @@ _SEEDS_DIFFER = "waits for all seeds to have the same password"
 _MESSAGES = frozenset((Hello, HelloAck, FirstLayout, MeetRefused, Removed, PasswordRequest, PasswordProof))
 
 
+@dataclass(eq=False, repr=False)
 class Discovery:
     """Gets this node into a cluster. `start_over` drops the members and slots and takes a new node id."""
 
-    def __init__(
-        self,
-        state: State,
-        membership: Membership,
-        addresses: Addresses,
-        announcer: Announcer,
-        roles: Roles,
-        start_over: Callable[[], None],
-    ) -> None:
-        self._state = state
-        self._membership = membership
-        self._password_check = membership.password_check
-        self._addresses = addresses
-        self._seeds = Seeds(state, self._greet)
-        self._candidates = Candidates(state, self._seeds, self._password_check)
-        self._founding = Founding(state, self._seeds, announcer, roles, start_over)
-        self._removal = Removal(state, start_over)
-        self._round_ms = state.now_ms
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _management: parts.Management
+    _membership: Membership
+    _addresses: Addresses
+    _announcer: Announcer
+    _roles: Roles
+    _start_over: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
+        self._password_check = self._membership.password_check
+        self._seeds = Seeds(
+            self._env, self._outbox, self._members, self._slot_map, self._management, self._greet
+        )
+        self._candidates = Candidates(
+            self._env, self._members, self._slot_map, self._management, self._seeds, self._password_check
+        )
+        self._founding = Founding(
+            self._env, self._outbox, self._members, self._voters, self._slot_map, self._replication,
+            self._management, self._seeds, self._announcer, self._roles, self._start_over,
+        )  # fmt: skip
+        self._removal = Removal(self._env, self._outbox, self._members, self._management, self._start_over)
+        self._round_ms = self._env.now_ms
         self._reported: tuple[bool, ...] = ()
         self._reason = self._logged = ""
         self._warnings: dict[str, int] = {}
@@ -87,21 +99,28 @@ class Discovery:
     @property
     def warnings(self) -> tuple[str, ...]:
         """The recent contacts with other clusters."""
-        return tuple(text for text, until_ms in self._warnings.items() if until_ms > self._state.now_ms)
+        return tuple(text for text, until_ms in self._warnings.items() if until_ms > self._env.now_ms)
 
     def _is_active(self) -> bool:
-        state = self._state
-        return bool(state.settings.seeds or state.is_founding or state.retired_id or self._notifier)
+        return bool(
+            self._settings.seeds
+            or self._management.is_founding
+            or self._management.retired_id
+            or self._notifier
+        )
 
     def _is_searching(self) -> bool:
-        return self._is_active() and phase_of(self._state) is not Phase.MEMBER
+        return (
+            self._is_active()
+            and phase_of(self._members, self._slot_map, self._management) is not Phase.MEMBER
+        )
 
     def reset(self) -> None:
         """Forgets what this node has heard under its former identity."""
         self._seeds.forget_answers()
         self._candidates.clear()
         self._founding.clear()
-        self._round_ms, self._reason, self._notifier = self._state.now_ms, "", None
+        self._round_ms, self._reason, self._notifier = self._env.now_ms, "", None
 
     def settings_changed(self) -> None:
         self._seeds.read_directive()
@@ -116,34 +135,33 @@ class Discovery:
 
     def _progress(self) -> tuple[bool, ...]:
         """Returns the parts of this node's state whose change starts a round at once."""
-        state, founding = self._state, self._founding
-        if not state.is_founding:
-            return (bool(state.retired_id),)
-        return founding.is_ready, state.is_committed, founding.has_news()
+        founding = self._founding
+        if not self._management.is_founding:
+            return (bool(self._management.retired_id),)
+        return founding.is_ready, self._management.is_committed, founding.has_news()
 
     def deadline_ms(self) -> int | None:
         if not self._is_active():
             return None
-        return self._round_ms if self._progress() == self._reported else self._state.now_ms
+        return self._round_ms if self._progress() == self._reported else self._env.now_ms
 
     def tick(self) -> None:
-        state = self._state
-        if state.me.node_id in state.removed:
-            member = next((peer for peer in state.members if not peer.failing), None)
-            self._removal.retire(state.cluster_id)
+        if self._me.node_id in self._management.removed:
+            member = next((peer for peer in self._members.others if not peer.failing), None)
+            self._removal.retire(self._management.cluster_id)
             self._notifier = Address(member.host, member.bus_port) if member else None
         due_ms = self.deadline_ms()
-        if due_ms is None or state.now_ms < due_ms:
+        if due_ms is None or self._env.now_ms < due_ms:
             return
         if self._is_searching():
             self._set_reason(self._advance())
         self._seeds.next_round()
         self._reported = self._progress()
         if self._is_searching():
-            self._round_ms = state.now_ms + ROUND_MS
+            self._round_ms = self._env.now_ms + ROUND_MS
             self._search()
         else:
-            self._round_ms = state.now_ms + MEMBER_ROUND_MS
+            self._round_ms = self._env.now_ms + MEMBER_ROUND_MS
             self._reason, self._logged, self._notifier = "", "", None
             self._candidates.clear()
             if self._watches_seeds():
@@ -151,32 +169,33 @@ class Discovery:
 
     def _advance(self) -> str:
         """Acts on the answers of the last rounds, and returns what this node is waiting for."""
-        state = self._state
-        if state.retired_id:
+        if self._management.retired_id:
             self._removal.request_set_aside()
             return f"was removed, and must set its old data aside: {self._removal.error or 'in progress'}"
-        if state.is_founding:
+        if self._management.is_founding:
             reason = self._founding.advance()
-            return reason if state.is_founding else ""
-        if state.is_blank:
+            return reason if self._management.is_founding else ""
+        if self._management.is_blank:
             reason = self._candidates.reason_to_wait()
             if not reason:
                 self._founding.start(self._candidates.layout())
             return reason or "is founding the cluster"
-        if state.cluster_id:
-            return next(iter(self.warnings), f"waits for a member of its cluster {state.cluster_id}")
+        if self._management.cluster_id:
+            return next(
+                iter(self.warnings), f"waits for a member of its cluster {self._management.cluster_id}"
+            )
         return "has keys, slots or members of its own, so it neither founds nor joins a cluster"
 
     def _set_reason(self, reason: str) -> None:
         # Most reasons pass within a round, and are not worth a log line.
         if reason and reason == self._reason and reason != self._logged:
             self._logged = reason
-            self._state.trace("notice", f"Not in a cluster yet: {reason}")
+            self._outbox.trace("notice", f"Not in a cluster yet: {reason}")
         self._reason = reason
 
     def _search(self) -> None:
         self._seeds.contact()
-        targets = self._founding.direct_targets() if self._state.is_founding else []
+        targets = self._founding.direct_targets() if self._management.is_founding else []
         for address in filter(None, (*targets, self._prober, self._notifier)):
             self._greet(address, "")
         self._prober = None
@@ -185,36 +204,35 @@ class Discovery:
         """Returns whether this member contacts the seeds. Only a few do, so that a seed's traffic does not
         grow with the cluster, but more than there are seeds, so that one survives if all seeds are wiped.
         """
-        state = self._state
-        if not state.cluster_id:
+        if not self._management.cluster_id:
             # Its members may run a release that rejects Hello, so the seeds are only the last resort.
-            return not state.voters.can_reach_majority()
-        live = (node_id for node_id in state.member_ids if node_id not in state.failing)
-        return not state.is_ok or state.me.node_id in islice(live, len(self._seeds) + 1)
+            return not self._voters.can_reach_majority()
+        live = (node_id for node_id in self._members.ids if node_id not in self._members.failing)
+        return not self._slot_map.is_ok or self._me.node_id in islice(live, len(self._seeds) + 1)
 
     def _greet(self, address: Address, seed: str) -> None:
-        state, me, settings = self._state, self._state.me, self._state.settings
+        me, settings = self._me, self._settings
         hello = Hello(
-            me.node_id, state.current_epoch, self._seeds.round, seed, address.host,
-            standing_of(state, self._seeds.hash), profile_of(state), settings.zone,
+            *self._outbox.header(), self._seeds.round, seed, address.host,
+            standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash),
+            profile_of(self._env, self._members), settings.zone,
             settings.ordinal if settings.ordinal >= 0 else None, self._founding.is_ready,
         )  # fmt: skip
         if address[:2] == (settings.announce_ip, me.bus_port):
             # Behind NAT, a node may be unable to reach its own public address.
             self._receive_hello(address, hello)
         else:
-            state.send(address, hello, reliable=address.by_link)
+            self._outbox.send(address, hello, reliable=address.by_link)
 
     # Messages
 
     def receive(self, source: Address, message: Message) -> bool:
         """Handles the messages of discovery and those from removed nodes. Returns False for all others."""
-        state = self._state
-        if message.sender in state.removed:
+        if message.sender in self._management.removed:
             self._removal.notify(source, message)
             return True
         if type(message) not in _MESSAGES:
-            if len(state.member_ids) == 1 and isinstance(message, Probe):
+            if len(self._members.ids) == 1 and isinstance(message, Probe):
                 # This node may have been wiped, and the sender may be probing its former self.
                 self._prober = source
             return False
@@ -223,9 +241,9 @@ class Discovery:
                 self._receive_hello(source, message)
             case HelloAck():
                 self._receive_answer(source, message)
-            case FirstLayout() if state.settings.seeds:
+            case FirstLayout() if self._settings.seeds:
                 # Every attempt needs all seeds, so it is enough that they check the founder.
-                is_seed = state.is_blank and state.me.node_id in message.seed_ids
+                is_seed = self._management.is_blank and self._me.node_id in message.seed_ids
                 if not is_seed or self._password_check.admits(source, message):
                     self._founding.install(message)
             case PasswordRequest():
@@ -240,12 +258,12 @@ class Discovery:
 
     def _receive_hello(self, source: Address, hello: Hello) -> None:
         self._note_hello(source, hello)
-        if hello.sender == self._state.me.node_id:
+        if hello.sender == self._me.node_id:
             self._receive_answer(source, self._answer(hello))
             return
-        reply(self._state, source, hello, self._answer(hello))
-        peer = self._state.member(hello.sender)
-        if peer is None or hello.standing.cluster_id != self._state.cluster_id or not hello.profile.host:
+        reply(self._outbox, source, hello, self._answer(hello))
+        peer = self._members.get(hello.sender)
+        if peer is None or hello.standing.cluster_id != self._management.cluster_id or not hello.profile.host:
             return
         # If all members have restarted with a new cluster-announce-ip, no gossip arrives anywhere.
         if (peer.host, peer.bus_port) != (hello.profile.host, hello.profile.bus_port):
@@ -253,61 +271,62 @@ class Discovery:
             self._addresses.send_own_address(Address(peer.host, peer.bus_port))
 
     def _note_hello(self, source: Address, hello: Hello) -> None:
-        state = self._state
-        if state.is_founding:
+        if self._management.is_founding:
             self._founding.receive_hello(hello)
-        elif state.is_blank and state.settings.seeds:
+        elif self._management.is_blank and self._settings.seeds:
             self._candidates.record(source, hello)
         self._meet_if_due(address_of(source, hello), hello, is_seed=False)
 
     def _answer(self, hello: Hello) -> HelloAck:
-        state, me = self._state, self._state.me
+        me = self._me
         return HelloAck(
-            me.node_id, state.current_epoch, hello.number, hello.seed, hello.target_host,
-            standing_of(state, self._seeds.hash), me.hostname, hello.sender in state.peers,
-            self._founding.gone, _SEEDS_DIFFER if self._password_check.refusal else self.reason,
+            *self._outbox.header(), hello.number, hello.seed, hello.target_host,
+            standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash),
+            me.hostname, hello.sender in self._members.peers, self._founding.gone,
+            _SEEDS_DIFFER if self._password_check.refusal else self.reason,
         )  # fmt: skip
 
     def _receive_answer(self, source: Address, answer: HelloAck) -> None:
         is_seed = self._seeds.record(answer, by_link=source.by_link)
-        if self._state.is_founding:
+        if self._management.is_founding:
             self._founding.receive_answer(answer)
         self._meet_if_due(self._seeds.address_of(source, answer), answer, is_seed=is_seed)
 
     def _meet_if_due(self, source: Address, message: Hello | HelloAck, *, is_seed: bool) -> None:
         """Joins the sender's cluster if this node belongs there, or warns if it is in a different one."""
-        state, theirs = self._state, message.standing
-        peer = state.member(message.sender)
-        if peer is not None and theirs.cluster_id == state.cluster_id and source.host != peer.host:
+        theirs = message.standing
+        peer = self._members.get(message.sender)
+        if peer is not None and theirs.cluster_id == self._management.cluster_id and source.host != peer.host:
             self._addresses.observed_at(peer, source.host)
-        if theirs.phase is not Phase.MEMBER or state.is_founding or state.retired_id:
+        if theirs.phase is not Phase.MEMBER or self._management.is_founding or self._management.retired_id:
             return
-        if message.sender == state.me.node_id:
+        if message.sender == self._me.node_id:
             return  # An answer to a source address on loopback can reach this node itself.
-        ours = standing_of(state, self._seeds.hash)
+        ours = standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash)
         # A foreign cluster may contact us at a reused address, so the name alone suffices only for a seed.
         is_ours = bool(ours.seeds_hash) and has_same_seeds(ours, theirs)
         if ours.phase is Phase.BLANK:
             if is_ours or (is_seed and ours.cluster_name == theirs.cluster_name):
                 self._candidates.clear()
                 self._membership.join(source, theirs.cluster_id)
-        elif state.cluster_id and theirs.cluster_id == state.cluster_id:
+        elif self._management.cluster_id and theirs.cluster_id == self._management.cluster_id:
             # The member through which this node joined may have died before it told the others. A node
             # that has heard from a coordinator is known to them, and may have been removed since.
-            is_unknown = isinstance(message, HelloAck) and not (message.is_member or state.config.revision)
+            is_unknown = isinstance(message, HelloAck) and not (
+                message.is_member or self._management.config.revision
+            )
             if is_unknown or ours.phase is Phase.OCCUPIED:
-                self._membership.join(source, state.cluster_id)
+                self._membership.join(source, self._management.cluster_id)
         elif is_seed and ours.shape.is_unsharded != theirs.shape.is_unsharded:
             self._warn(f"seed {message.seed} {difference(ours, theirs)}")
-        elif state.cluster_id and theirs.cluster_id and (is_seed or is_ours):
+        elif self._management.cluster_id and theirs.cluster_id and (is_seed or is_ours):
             who = f"seed {message.seed}" if is_seed else f"the node at {source.host}"
-            self._warn(f"{who} belongs to cluster {theirs.cluster_id}, not to {state.cluster_id}")
+            self._warn(f"{who} belongs to cluster {theirs.cluster_id}, not to {self._management.cluster_id}")
 
     def _warn(self, text: str) -> None:
-        state = self._state
         self._warnings = {each: self._warnings[each] for each in self.warnings}
         if text not in self._warnings:
             if len(self._warnings) >= WARNINGS_MAX:
                 return
-            state.emit(ClusterEvent("warning", f"Found another cluster: {text}", "other-cluster"))
-        self._warnings[text] = state.now_ms + WARNING_MS
+            self._outbox.emit(ClusterEvent("warning", f"Found another cluster: {text}", "other-cluster"))
+        self._warnings[text] = self._env.now_ms + WARNING_MS

@@ -6,7 +6,7 @@ docs/internals/discovery.md has the rules, and the argument that they never foun
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from starling.cluster.core.discovery.layout import view_of
 from starling.cluster.core.discovery.seeds import FRESH_ROUNDS, Seeds
@@ -14,7 +14,7 @@ from starling.cluster.core.effects import Address, ClusterEvent, ServingChanged,
 from starling.cluster.core.membership.standing import has_same_seeds, standing_of
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.roles import Roles
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.discovery import FirstLayout, Hello, HelloAck, Phase, Standing
 from starling.protocol.gossip.messages import VoterList
@@ -24,17 +24,24 @@ SILENCE_MIN_MS = 5000
 RESEND_MS = 1500
 
 
+@dataclass(eq=False, repr=False)
 class Founding:
     """This node's part in a founding attempt. `void` makes the node blank, with a new node id."""
 
-    def __init__(
-        self, state: State, seeds: Seeds, announcer: Announcer, roles: Roles, void: Callable[[], None]
-    ) -> None:
-        self._state = state
-        self._seeds = seeds
-        self._announcer = announcer
-        self._roles = roles
-        self._void = void
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _management: parts.Management
+    _seeds: Seeds
+    _announcer: Announcer
+    _roles: Roles
+    _void: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
         self.clear()
 
     def clear(self) -> None:
@@ -46,7 +53,7 @@ class Founding:
         self._committed: set[str] = set()
         self._declared_round: int | None = None
         # Only the founder uses the rest. After a restart it cannot send the layout again.
-        self._began_ms = self._state.now_ms
+        self._began_ms = self._env.now_ms
         self._layout: FirstLayout | None = None
         self._sent_ms: dict[str, int] = {}
         self._heard_ms: dict[str, int] = {}
@@ -55,15 +62,14 @@ class Founding:
     @property
     def is_ready(self) -> bool:
         """Whether this node has its role and, as a replica, could replace its primary."""
-        state = self._state
-        return state.is_founding and (state.synced or not state.me.is_replica)
+        return self._management.is_founding and (self._replication.synced or not self._me.is_replica)
 
     @property
     def _is_founder(self) -> bool:
-        return self._state.founding_seeds[0] == self._state.me.node_id
+        return self._management.founding_seeds[0] == self._me.node_id
 
     def _is_in_attempt(self, standing: Standing) -> bool:
-        return standing.cluster_id == self._state.cluster_id
+        return standing.cluster_id == self._management.cluster_id
 
     # Seating
 
@@ -71,66 +77,64 @@ class Founding:
         """Starts an attempt as its founder."""
         if self.install(layout):
             self._layout = layout
-            for node_id in self._state.member_ids:
-                if node_id != self._state.me.node_id:
+            for node_id in self._members.ids:
+                if node_id != self._me.node_id:
                     self._send_layout(layout, node_id)
 
     def _send_layout(self, layout: FirstLayout, node_id: str) -> None:
-        self._sent_ms[node_id] = self._state.now_ms
-        self._state.send(self._state.peers.peek(node_id), layout, reliable=True)
+        self._sent_ms[node_id] = self._env.now_ms
+        self._outbox.send(self._members.peers.peek(node_id), layout, reliable=True)
 
     def install(self, layout: FirstLayout) -> bool:
         """Takes the members and this node's role from a layout. Returns False if it is not meant for us."""
-        state, me = self._state, self._state.me
-        view = view_of(layout) if state.is_blank else None
+        me = self._me
+        view = view_of(layout) if self._management.is_blank else None
         seat = view.peers.get(me.node_id) if view is not None else None
-        if view is None or seat is None or state.settings.unsharded != (len(layout.shards) == 1):
+        if view is None or seat is None or self._settings.unsharded != (len(layout.shards) == 1):
             return False
         self.clear()
         self._seeds.forget_answers()
-        state.cluster_id, state.founding_seeds, state.is_founding = layout.cluster_id, layout.seed_ids, True
-        me.host = state.settings.announce_ip or seat.host
-        me.is_replica, me.primary_id, me.shard_id = seat.is_replica, seat.primary_id, ""
-        me.claims, me.owned, me.config_epoch = seat.claims, seat.owned, seat.config_epoch
-        me.is_loading = state.synced = False
-        state.adopt_view(view)
-        if state.settings.unsharded:
-            state.set_voters(VoterList(1, 1, tuple(sorted(layout.shards[0]))))
+        self._management.begin_founding(layout.cluster_id, layout.seed_ids)
+        self._announcer.set_host(self._settings.announce_ip or seat.host)
+        self._roles.take_seat(view)
+        if self._settings.unsharded:
+            self._voters.adopt_unsharded(VoterList(1, 1, layout.shards[0]))
         if me.incarnation + 1 == seat.incarnation:
             self._announcer.raise_incarnation(claims=True)
         else:
             self._announcer.claim(above=seat.incarnation)  # This node has changed since its last Hello.
-        state.save(durable=True)
         role = f"a replica of {me.primary_id}" if me.is_replica else "a primary" if me.owned else "a spare"
-        state.trace("notice", f"Founding cluster {state.cluster_id} with {len(view.ids)} nodes, as {role}")
+        self._outbox.trace(
+            "notice", f"Founding cluster {self._management.cluster_id} with {len(view.ids)} nodes, as {role}"
+        )
         self._roles.emit_role()
-        state.emit(SlotsChanged(tuple(slotset.to_slots(me.owned)), ()))
-        state.emit(ServingChanged())
+        self._outbox.emit(SlotsChanged(tuple(slotset.to_slots(me.owned)), ()))
+        self._outbox.emit(ServingChanged())
         return True
 
     # Messages
 
     def receive_hello(self, hello: Hello) -> None:
-        state, sender = self._state, hello.sender
-        if sender not in state.peers:
+        sender = hello.sender
+        if sender not in self._members.peers:
             return
         if self._is_in_attempt(hello.standing):
-            self._heard_ms[sender] = state.now_ms
+            self._heard_ms[sender] = self._env.now_ms
             (self._ready.add if hello.is_ready else self._ready.discard)(sender)
             self._note_phase(sender, hello.standing.phase)
-        elif self._layout is not None and state.now_ms - self._sent_ms.get(sender, 0) >= RESEND_MS:
+        elif self._layout is not None and self._env.now_ms - self._sent_ms.get(sender, 0) >= RESEND_MS:
             self._send_layout(self._layout, sender)
 
     def receive_answer(self, answer: HelloAck) -> None:
-        state, sender, theirs = self._state, answer.sender, answer.standing
-        is_seed = state.me.node_id in state.founding_seeds
+        sender, theirs = answer.sender, answer.standing
+        is_seed = self._me.node_id in self._management.founding_seeds
         if self._is_in_attempt(theirs):
             self._note_phase(sender, theirs.phase)
         elif theirs.phase is Phase.MEMBER and answer.seed and not is_seed:
-            ours = standing_of(state, self._seeds.hash)
+            ours = standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash)
             if has_same_seeds(ours, theirs):
                 self._abandon(f"seed {answer.seed} belongs to another cluster")
-        if sender not in state.founding_seeds or not self._seeds.is_fresh(answer):
+        if sender not in self._management.founding_seeds or not self._seeds.is_fresh(answer):
             return
         if sender in self.gone:
             # Other seeds rely on our report that this seed is gone, so its late answers must not commit us.
@@ -140,65 +144,68 @@ class Founding:
         if sender not in self._answers or self._answers[sender].number <= answer.number:
             self._answers[sender] = answer
         if theirs.phase is Phase.COMMITTED and self._is_in_attempt(theirs) and is_seed:
-            self._commit()
+            self._management.commit()
 
     def _note_phase(self, sender: str, phase: Phase) -> None:
         """Draws the conclusions from the phase of another node in this attempt."""
-        state = self._state
-        if phase is Phase.COMMITTED and sender in state.founding_seeds:
+        if phase is Phase.COMMITTED and sender in self._management.founding_seeds:
             self._committed.add(sender)
         if phase is Phase.MEMBER:
             self._finish()
             self._notify([sender])
-        elif state.is_committed and not self._undecided_seeds():
+        elif self._management.is_committed and not self._undecided_seeds():
             self._declare()
-        elif self._is_founder and len(self._ready) == len(state.member_ids):
-            self._commit()
+        elif self._is_founder and len(self._ready) == len(self._members.ids):
+            self._management.commit()
 
     def _other_seeds(self) -> list[str]:
         """Returns the ids of the attempt's other seeds that are not gone."""
-        state = self._state
-        return [each for each in state.founding_seeds if each != state.me.node_id and each not in self.gone]
+        return [
+            each
+            for each in self._management.founding_seeds
+            if each != self._me.node_id and each not in self.gone
+        ]
 
     def _undecided_seeds(self) -> list[str]:
         return [each for each in self._other_seeds() if each not in self._committed]
 
     def has_news(self) -> bool:
         """Returns whether this seed would commit if it asked the other seeds now."""
-        state = self._state
-        return bool(self._committed) and not state.is_committed and state.me.node_id in state.founding_seeds
+        return (
+            bool(self._committed)
+            and not self._management.is_committed
+            and self._me.node_id in self._management.founding_seeds
+        )
 
     def direct_targets(self) -> list[Address]:
         """Returns where to send Hello besides the seed names: to the seeds that do not answer there, and to
         one other member, which may know that the cluster is founded although all seeds have been wiped.
         """
-        state = self._state
         if self._rounds <= 2:
             return []
         named = {answer.sender for answer in self._seeds.answers() if answer.number >= self._seeds.round - 2}
         ids = [
-            *(each for each in state.founding_seeds if each not in named),
-            state.rng.choice(state.member_ids),
+            *(each for each in self._management.founding_seeds if each not in named),
+            self._env.rng.choice(self._members.ids),
         ]
-        peers = [state.peers.peek(each) for each in ids if each in state.peers]
-        return [Address(peer.host, peer.bus_port, peer.node_id in state.by_link) for peer in peers]
+        peers = [self._members.peers.peek(each) for each in ids if each in self._members.peers]
+        return [Address(peer.host, peer.bus_port, peer.node_id in self._outbox.by_link) for peer in peers]
 
     # Rounds
 
     def advance(self) -> str:
         """Runs once per round. It may finish or void the attempt, and returns what it is waiting for."""
-        state = self._state
         self._rounds += 1
         self._find_gone()
         # The seeds have had no time to answer in the first rounds of an attempt.
         problem = self._seeds.problem() if self._rounds > FRESH_ROUNDS else ""
-        if state.is_committed:
+        if self._management.is_committed:
             if not self._undecided_seeds():
                 self._declare()
             return problem or "waits for all seeds to confirm the founding"
         if self._is_founder:
             return self._supervise()
-        founder_id = state.founding_seeds[0]
+        founder_id = self._management.founding_seeds[0]
         if founder_id in self.gone and all(map(self._cannot_commit, self._other_seeds())):
             self._abandon("its founder has given it up or lost its disk")
         founder = self._answers.get(founder_id)
@@ -224,11 +231,10 @@ class Founding:
 
     def _supervise(self) -> str:
         """Voids the founder's attempt if a node stays silent, and otherwise names a node that it awaits."""
-        state = self._state
-        since_ms = state.now_ms - max(SILENCE_MIN_MS, state.settings.node_timeout_ms)
+        since_ms = self._env.now_ms - max(SILENCE_MIN_MS, self._settings.node_timeout_ms)
         reason = "waits for the seeds to finish founding the cluster"
-        for node_id in state.member_ids:
-            address = state.peers.peek(node_id).client_address
+        for node_id in self._members.ids:
+            address = self._members.peers.peek(node_id).client_address
             if self._heard_ms.get(node_id, self._began_ms) < since_ms:
                 self._abandon(f"node {address} does not answer")
                 break
@@ -239,45 +245,40 @@ class Founding:
 
     # Decisions
 
-    def _commit(self) -> None:
-        state = self._state
-        if state.is_founding and not state.is_committed:
-            state.is_committed = True
-            state.save(durable=True)
-
     def _declare(self) -> None:
         """Notifies all nodes, once per round, that the cluster is founded.
 
         This seed serves only when another node has answered as a member. If it died as the only one to know,
         the others would wait forever for its commit. It does not wait if no other node is left.
         """
-        state = self._state
         if self._declared_round != self._rounds:
             self._declared_round = self._rounds
-            self._notify(state.member_ids)
-        if len(state.failing) == len(state.member_ids) - 1:
+            self._notify(self._members.ids)
+        if len(self._members.failing) == len(self._members.ids) - 1:
             self._finish()
 
     def _notify(self, node_ids: Iterable[str]) -> None:
-        state = self._state
-        standing = replace(standing_of(state, self._seeds.hash), phase=Phase.MEMBER)
-        notice = HelloAck(state.me.node_id, state.current_epoch, 0, "", "", standing, is_member=True)
+        standing = replace(
+            standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash),
+            phase=Phase.MEMBER,
+        )
+        notice = HelloAck(*self._outbox.header(), 0, "", "", standing, is_member=True)
         for node_id in node_ids:
-            if node_id != state.me.node_id and node_id in state.peers:
-                state.send(state.peers.peek(node_id), notice, reliable=node_id in state.by_link)
+            if node_id != self._me.node_id and node_id in self._members.peers:
+                self._outbox.send(
+                    self._members.peers.peek(node_id), notice, reliable=node_id in self._outbox.by_link
+                )
 
     def _finish(self) -> None:
-        state = self._state
-        state.is_founding, state.is_committed, state.founding_seeds = False, False, ()
-        state.save(durable=True)
-        shards = "one shard" if state.settings.unsharded else f"{len(state.primary_ids)} shards"
-        text = f"Cluster {state.cluster_id} is founded, with {shards}"
-        state.emit(ClusterEvent("notice", text, "founded"))
-        state.emit(ServingChanged())
+        self._management.end_founding()
+        shards = "one shard" if self._settings.unsharded else f"{len(self._members.primary_ids)} shards"
+        text = f"Cluster {self._management.cluster_id} is founded, with {shards}"
+        self._outbox.emit(ClusterEvent("notice", text, "founded"))
+        self._outbox.emit(ServingChanged())
         self.clear()
 
     def _abandon(self, cause: str) -> None:
         # Keys prove that the cluster was founded without our hearing of it. They may be the last copy.
-        if not self._state.has_keys:
-            self._state.trace("warning", f"Giving up the founding of {self._state.cluster_id}: {cause}")
+        if not self._management.has_keys:
+            self._outbox.trace("warning", f"Giving up the founding of {self._management.cluster_id}: {cause}")
             self._void()

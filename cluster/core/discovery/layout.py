@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import lru_cache
 
 from starling.cluster.core.peers import Peer
@@ -27,11 +28,10 @@ def view_of(layout: FirstLayout) -> SharedView | None:
     count = len(layout.shards)
     for index, (primary_id, *replica_ids) in enumerate(layout.shards):
         first, end = slotset.SLOTS * index // count, slotset.SLOTS * (index + 1) // count
-        primary = peers[primary_id]
-        primary.claims = primary.owned = slotset.from_ranges([(first, end - 1)])
-        primary.config_epoch = index + 1
+        slots = slotset.from_ranges([(first, end - 1)])
+        peers[primary_id] = replace(peers[primary_id], claims=slots, owned=slots, config_epoch=index + 1)
         for replica_id in replica_ids:
-            peers[replica_id].is_replica, peers[replica_id].primary_id = True, primary_id
+            peers[replica_id] = replace(peers[replica_id], is_replica=True, primary_id=primary_id)
     return SharedView(peers.values(), current_epoch=count)
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.effects import Address, ResolveSeed
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.cluster.spec.seeds import SeedName, ip_address_of, parse_seeds
 from starling.protocol.gossip.discovery import HelloAck
 
@@ -37,15 +37,21 @@ class _Seed:
         return any(len(hosts) > ADDRESSES_MAX for hosts in self.families)
 
 
+@dataclass(eq=False, repr=False)
 class Seeds:
     """The seed names, and the nodes that answer at them.
 
     `greet` sends one Hello. Its arguments are the address (over TCP if `by_link` is set) and the seed name.
     """
 
-    def __init__(self, state: State, greet: Callable[[Address, str], None]) -> None:
-        self._state = state
-        self._greet = greet
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _management: parts.Management
+    _greet: Callable[[Address, str], None]
+
+    def __post_init__(self) -> None:
         self._seeds: dict[str, _Seed] = {}
         self._directive: tuple[str, ...] = ()
         self._first_round = 0
@@ -61,12 +67,12 @@ class Seeds:
 
     def read_directive(self) -> None:
         """Adopts the current value of cluster-seeds."""
-        if self._directive == self._state.settings.seeds:
+        if self._directive == self._env.settings.seeds:
             return
-        self._directive = self._state.settings.seeds
+        self._directive = self._env.settings.seeds
         names = parse_seeds(self._directive)
         self._seeds = {str(name): _Seed(name) for name in names}
-        self._state.seed_ids = frozenset()
+        self._management.note_seeds(())
         self.hash = digest(" ".join(f"{name.host}@{name.bus_port}" for name in names)) if names else 0
         for seed in self._seeds.values():
             if ip_address_of(seed.name.host):
@@ -82,7 +88,7 @@ class Seeds:
     def next_round(self) -> None:
         if not self.round:
             # A random start keeps the answers to an earlier process from counting.
-            self.round = self._first_round = 1 + self._state.rng.getrandbits(48)
+            self.round = self._first_round = 1 + self._env.rng.getrandbits(48)
         self.round += 1
 
     def is_fresh(self, answer: HelloAck) -> bool:
@@ -90,16 +96,16 @@ class Seeds:
 
     def contact(self) -> None:
         """Sends this round's Hello to the seeds, and resolves the names that are due."""
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         for seed in self._seeds.values():
             if now_ms >= seed.resolve_ms and not ip_address_of(seed.name.host):
                 seed.resolve_ms = now_ms + RESOLVE_TIMEOUT_MS
-                self._state.emit(ResolveSeed(seed.name.host))
+                self._outbox.emit(ResolveSeed(seed.name.host))
             self._contact(seed)
 
     def _contact(self, seed: _Seed) -> None:
         for family in seed.families:
-            hosts = self._state.rng.sample(family, ADDRESSES_MAX) if len(family) > ADDRESSES_MAX else family
+            hosts = self._env.rng.sample(family, ADDRESSES_MAX) if len(family) > ADDRESSES_MAX else family
             unknown = [host for host in hosts if not self._is_live_member(seed.answers.get(host))]
             for host in unknown:
                 self._greet(Address(host, seed.name.bus_port), str(seed.name))
@@ -112,12 +118,15 @@ class Seeds:
         """Returns whether the node that last answered at an address needs no Hello, because the failure
         detector watches it.
         """
-        state = self._state
-        if answer is None or not (state.is_ok and state.primary_ids):
+        if answer is None or not (self._slot_map.is_ok and self._members.primary_ids):
             return False
-        if answer.sender == state.me.node_id:
+        if answer.sender == self._members.me.node_id:
             return True
-        return answer.is_member and answer.sender in state.peers and answer.sender not in state.failing
+        return (
+            answer.is_member
+            and answer.sender in self._members.peers
+            and answer.sender not in self._members.failing
+        )
 
     def resolved(self, name: str, found: Iterable[str]) -> None:
         """Records the addresses of a seed name, and contacts them at once if it had none."""
@@ -127,7 +136,7 @@ class Seeds:
         for seed in self._seeds.values():
             if seed.name.host == name:
                 is_first = not seed.families
-                seed.resolve_ms = self._state.now_ms + RESOLVE_PERIOD_MS
+                seed.resolve_ms = self._env.now_ms + RESOLVE_PERIOD_MS
                 self._are_ids_outdated |= families != seed.families
                 seed.families = families
                 seed.answers = {host: each for host, each in seed.answers.items() if host in hosts}
@@ -148,7 +157,7 @@ class Seeds:
         seed.answers[host] = answer
         if self._are_ids_outdated or previous is None or previous.sender != answer.sender:
             names = (each for each in self._seeds.values() if not each.is_service)
-            self._state.seed_ids = frozenset(one.sender for each in names for one in each.answers.values())
+            self._management.note_seeds(one.sender for each in names for one in each.answers.values())
             self._are_ids_outdated = False
         return True
 
@@ -200,7 +209,7 @@ class Seeds:
     def _wrong_hostname(self, seeds: list[_Seed]) -> str:
         """Detects stale DNS, provided that the nodes announce their seed names as their hostnames."""
         announced = [(seed, self._nodes_at(seed)[0].hostname) for seed in seeds]
-        hostnames = {self._state.settings.announce_hostname, *(hostname for _, hostname in announced)}
+        hostnames = {self._env.settings.announce_hostname, *(hostname for _, hostname in announced)}
         if any(_is_same_host(seed.name.host, hostname) for seed in seeds for hostname in hostnames):
             for seed, hostname in announced:
                 name = seed.name.host

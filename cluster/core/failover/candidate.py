@@ -40,7 +40,7 @@ from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     ClaimFact,
@@ -107,36 +107,33 @@ class _Election:
     first_refusal_ms: int = 0
 
 
+@dataclass(eq=False, repr=False)
 class Candidate:
     """Runs this replica's election."""
 
-    def __init__(
-        self,
-        state: State,
-        slots: Slots,
-        roles: Roles,
-        records: SyncRecords,
-        prober: Prober,
-        crashes: Crashes,
-        manual: ManualFailoverStatus,
-        agreement: VoterAgreement,
-        eligibility: Eligibility,
-        timer: ElectionTimer,
-    ) -> None:
-        self._state = state
-        self._records = records
-        self._slots = slots
-        self._roles = roles
-        self._prober = prober
-        self._crashes = crashes
-        self._manual = manual
-        self._agreement = agreement
-        self._eligibility = eligibility
-        self.timer = timer
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _epochs: parts.Epochs
+    _promises: parts.Promises
+    _management: parts.Management
+    _slots: Slots
+    _roles: Roles
+    _records: SyncRecords
+    _prober: Prober
+    _crashes: Crashes
+    _manual: ManualFailoverStatus
+    _agreement: VoterAgreement
+    _eligibility: Eligibility
+    timer: ElectionTimer
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
         self._machine = Machine(TRANSITIONS)
         self._election = _Election()
         """The current election, or else the last one."""
-        self._request: QuorumRequest[Vote] = QuorumRequest(state)
+        self._request: QuorumRequest[Vote] = QuorumRequest(self._env, self._outbox, self._voters)
         self._is_left_out = False
         """Whether the voters' in-sync record for our primary is known to leave this replica out."""
         self._disputed_since_ms: int | None = None
@@ -151,7 +148,7 @@ class Candidate:
 
     def _counts(self, voter: Peer, epoch: int) -> bool:
         is_open = self._machine.phase is REQUESTING and epoch == self._election.epoch
-        return is_open and voter.node_id in self._state.voters
+        return is_open and voter.node_id in self._voters
 
     def abandon(self) -> None:
         self._give_up()
@@ -160,24 +157,25 @@ class Candidate:
 
     def _give_up(self) -> None:
         if self._is_running:
-            for voter in self._state.voters.peers:
+            for voter in self._voters.peers:
                 self._release(voter, self._election.primary_id, self._election.epoch)
         self._lose()
 
     def _release(self, voter: Peer, primary_id: str, epoch: int) -> None:
-        state = self._state
         if voter.supports(Capability.EXTENSIBLE):
-            state.send(voter, ElectionEnded(state.me.node_id, state.current_epoch, primary_id, epoch))
+            self._outbox.send(voter, ElectionEnded(*self._outbox.header(), primary_id, epoch))
 
     def may_be_overtaken(self, stall_ms: int) -> bool:
         """Returns whether the voters may have elected another replica during a stall that has just ended. It
         must have begun in our election, or so soon after our win that they may not have heard of that.
         """
-        state, primary = self._state, self._state.failing.get(self._election.primary_id)
-        if primary is None or state.settings.write_acks:  # An overtaken winner gets no record agreed.
+        primary = self._members.failing.get(self._election.primary_id)
+        if primary is None or self._settings.write_acks:  # An overtaken winner gets no record agreed.
             return False
-        has_just_won = bool(state.me.owned) and state.now_ms - stall_ms < self._request.due_ms + ANNOUNCE_MS
-        return (self._is_running or has_just_won) and stall_ms > state.settings.candidate_silence_ms
+        has_just_won = (
+            bool(self._me.owned) and self._env.now_ms - stall_ms < self._request.due_ms + ANNOUNCE_MS
+        )
+        return (self._is_running or has_just_won) and stall_ms > self._settings.candidate_silence_ms
 
     def note_voted_out(self, voter: Peer, voted_out: tuple[str, ...]) -> None:
         """Asks a primary to withdraw its vote for this replica, if the primary still holds the vote after our
@@ -187,17 +185,14 @@ class Candidate:
         election. `voted_out` comes from the voter's probe ack, and lists the primaries that the voter has
         voted to replace.
         """
-        state = self._state
-        if state.me.is_replica and state.me.primary_id in voted_out and not self._is_running:
-            self._release(voter, state.me.primary_id, state.current_epoch)
+        if self._me.is_replica and self._me.primary_id in voted_out and not self._is_running:
+            self._release(voter, self._me.primary_id, self._epochs.current)
 
     def _lose(self) -> None:
         if self._is_running:
             text = f"Failover election for epoch {self._election.epoch} ended without a win."
-            self._state.emit(
-                ClusterEvent(
-                    "verbose", text, "election-lost", self._state.me.node_id, epoch=self._election.epoch
-                )
+            self._outbox.emit(
+                ClusterEvent("verbose", text, "election-lost", self._me.node_id, epoch=self._election.epoch)
             )
             self._machine.apply(LOSE)
         self._agreement.ask_for_vote_of("")
@@ -208,10 +203,10 @@ class Candidate:
         if self._machine.phase is not AWAITING_LISTING or primary is None:
             if self._is_running and primary is not None:
                 self._lose()
-                self._take_epoch(primary, skip=self._state.rng.randint(0, 2))
+                self._take_epoch(primary, skip=self._env.rng.randint(0, 2))
             else:
                 self._give_up()
-        elif self._state.voters.include_me:
+        elif self._voters.include_me:
             self._request.postpone(0)
             self.tick()
 
@@ -219,15 +214,15 @@ class Candidate:
         is_eligible = self._eligibility.primary_to_replace() is not None
         if is_eligible and self._eligibility.is_data_unfit():
             # Our data can become too old during an election. tick() must then run at once to give up.
-            return self._state.now_ms if self._is_running else None
+            return self._env.now_ms if self._is_running else None
         if self._machine.phase is IDLE:
-            return self._state.now_ms if is_eligible else None
+            return self._env.now_ms if is_eligible else None
         if self._is_running:
             return self._request.due_ms
         if self.timer.has_expired():
             return self.timer.retry_ms()
         due_ms = self.timer.due_ms()
-        return max(min(due_ms, self._request.due_ms) if self.timer.backoffs else due_ms, self._state.now_ms)
+        return max(min(due_ms, self._request.due_ms) if self.timer.backoffs else due_ms, self._env.now_ms)
 
     def tick(self) -> None:
         primary = self._eligibility.primary_to_replace()
@@ -240,7 +235,7 @@ class Candidate:
         if self._eligibility.is_data_unfit():
             self._give_up()
             return
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         if self._machine.phase is IDLE or now_ms >= self.timer.retry_ms():
             self._schedule(primary)
         if self.timer.has_expired():
@@ -264,7 +259,7 @@ class Candidate:
         elif self.timer.backoffs:
             # Another election waits for our votes to be withdrawn, and the first request may have been lost.
             for voter in self._request.next_round():
-                self._release(voter, primary.node_id, self._state.current_epoch)
+                self._release(voter, primary.node_id, self._epochs.current)
 
     def _is_hopeless(self, primary: Peer) -> bool:
         """Returns whether too few voters are reachable to win an election against a primary that is not FAIL.
@@ -272,60 +267,54 @@ class Candidate:
         This is checked only with cluster-write-acks, where even a lost election does harm: once some nodes
         have voted to replace a primary, that primary no longer counts toward any majority.
         """
-        state = self._state
-        if not state.settings.write_acks or primary.failed:
+        if not self._settings.write_acks or primary.failed:
             return False
-        return len(state.voters.ids) - len(self._absent_voters(primary)) < state.voters.quorum
+        return len(self._voters.ids) - len(self._absent_voters(primary)) < self._voters.quorum
 
     def _unreachable(self) -> set[str]:
-        voters = {each: self._state.peers.get(each) for each in self._state.voters.failing_ids}
+        voters = {each: self._members.peers.get(each) for each in self._voters.failing_ids}
         return {each for each, peer in voters.items() if peer is None or peer.seems_down()}
 
     def _schedule(self, primary: Peer) -> None:
-        state = self._state
         self.abandon()
         self._machine.apply(SCHEDULE)
         # The ranks need fresh offsets. A crash check has asked for them already.
         if not (self._manual.can_start or self._crashes.is_down(primary)):
-            self._prober.probe_all(ranking.siblings(state))
+            self._prober.probe_all(ranking.siblings(self._members))
         self.timer.schedule()
 
     def _take_epoch(self, primary: Peer, *, skip: int = 0) -> None:
-        state = self._state
-        failed_ids = (peer.node_id for peer in state.failing.values() if peer.failed and peer.owned)
+        failed_ids = (peer.node_id for peer in self._members.failing.values() if peer.failed and peer.owned)
         if not self._manual.can_start:
             skip += sum(node_id < primary.node_id for node_id in failed_ids)
         self._machine.apply(TAKE_EPOCH)
-        self._election = _Election(state.new_epoch(skip=skip), primary.node_id)
+        self._election = _Election(self._epochs.start(above=self._epochs.current + skip), primary.node_id)
         self.timer.election_began(self._election.epoch)
         self._request.restart()
-        state.save(durable=True)
         text = f"Starting a failover election for epoch {self._election.epoch}."
-        state.emit(
-            ClusterEvent("warning", text, "election", state.me.node_id, primary.node_id, self._election.epoch)
+        self._outbox.emit(
+            ClusterEvent("warning", text, "election", self._me.node_id, primary.node_id, self._election.epoch)
         )
 
     def _request_votes(self, primary: Peer) -> None:
-        state = self._state
         first, self._election.has_asked = not self._election.has_asked, True
         request = VoteRequest(
-            state.me.node_id,
-            state.current_epoch,
+            *self._outbox.header(),
             self._election.epoch,
             primary.config_epoch,
             primary.owned,
             self._manual.can_start,
-            state.voters.listed,
+            self._voters.list_for_request(),
         )
-        for voter in self._request.next_round(skip=state.voters.settled(self._voted_out())):
+        for voter in self._request.next_round(skip=self._voters.settled(self._voted_out())):
             # Voters marked FAIL are usually dead, so they are asked only from the second round on.
             if not (first and voter.failed) and (voter is not primary or self._asks_primary()):
-                if not first and voter is not state.me:
+                if not first and voter is not self._me:
                     # The primary may have died before its latest claim reached this voter.
                     claim = primary.claim_fact()
-                    state.send(voter, Update(state.me.node_id, state.current_epoch, claim))
+                    self._outbox.send(voter, Update(*self._outbox.header(), claim))
                     self._forward_record(voter, primary)
-                state.send(voter, request)
+                self._outbox.send(voter, request)
 
     def _forward_record(self, voter: Peer, primary: Peer) -> None:
         """Forwards our primary's newest list of in-sync replicas to a voter that has not voted for us yet.
@@ -339,7 +328,7 @@ class Candidate:
             and newest.primary_id == primary.node_id
             and voter.node_id not in self._request.answers
         ):
-            self._state.send(voter, InSync(self._state.me.node_id, self._state.current_epoch, newest))
+            self._outbox.send(voter, InSync(*self._outbox.header(), newest))
 
     def _newest_record(self, primary: Peer) -> SyncRecord | None:
         return newest_about(primary, self._request.answers.values())
@@ -349,27 +338,27 @@ class Candidate:
         self._records.receive(source, message)
         if (
             self._is_running
-            and source.node_id in self._state.voters
+            and source.node_id in self._voters
             and source.node_id != self._election.primary_id
         ):
             self._is_left_out |= (
-                not self._request.answers.keys() - {self._state.me.node_id}
-                and self._state.me.node_id not in message.record.members
+                not self._request.answers.keys() - {self._me.node_id}
+                and self._me.node_id not in message.record.members
             )
 
     def obstacle(self) -> Obstacle | None:
         """Returns why this replica will not replace its failed primary by itself, or None."""
-        state, primary = self._state, self._eligibility.replaceable_primary()
+        primary = self._eligibility.replaceable_primary()
         if primary is None or not primary.failed:
             return None
-        if state.settings.replica_no_failover:
+        if self._settings.replica_no_failover:
             return Obstacle.NO_FAILOVER
         if self._is_left_out:
             return self._eligibility.obstacle() or Obstacle.NOT_IN_SYNC
         since_ms = self._disputed_since_ms
-        if since_ms is not None and state.now_ms - since_ms > 2 * state.settings.election_ms:
+        if since_ms is not None and self._env.now_ms - since_ms > 2 * self._settings.election_ms:
             return Obstacle.VOTER_IN_DOUBT
-        has_majority = len(self._request.answers) >= state.voters.quorum
+        has_majority = len(self._request.answers) >= self._voters.quorum
         if has_majority and not self._eligibility.may_win(self._newest_record(primary)):
             return Obstacle.DATA_TOO_OLD
         return self._eligibility.obstacle()
@@ -385,15 +374,13 @@ class Candidate:
         primary that has restarted and is not serving yet. Such a primary is asked if no majority is possible
         without it. So is the primary of an unsharded cluster, which could otherwise spare no other voter.
         """
-        may_vote = not self._state.settings.write_acks or self._state.voters.listed is not None
-        return self._is_unanimous() or (self._manual.can_start and may_vote)
+        return self._is_unanimous() or (self._manual.can_start and self._voters.primary_may_vote())
 
     def _is_unanimous(self) -> bool:
-        state = self._state
         return (
             self._eligibility.replaces_restarted()
-            and state.needs_every_vote()
-            and (state.me.primary_id or "") in state.voters
+            and self._voters.needs_every_vote()
+            and (self._me.primary_id or "") in self._voters
         )
 
     def _voted_out(self) -> dict[str, tuple[str, ...]]:
@@ -408,7 +395,6 @@ class Candidate:
         }
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
-        state = self._state
         epoch = message.election_epoch
         self.timer.vote_arrived(epoch, has_ended=not self._is_running or epoch != self._election.epoch)
         if not self._counts(source, epoch):
@@ -416,44 +402,45 @@ class Candidate:
         self._request.record(source.node_id, message)
         self._election.rivals.pop(source.node_id, None)
         self._is_left_out = False
-        state.me.missed_ms = max(state.me.missed_ms, message.missed_ms)
-        if state.autopilot_saved.inherit(message.coordinator_term, message.coordinator_record):
-            state.save(durable=True)
+        self._me.missed_ms = max(self._me.missed_ms, message.missed_ms)
+        self._management.inherit(message.coordinator_term, message.coordinator_record)
         primary = self._eligibility.primary_to_replace()
         # Count only current voters. A voter that was replaced after voting shares one vote with its
         # successor.
-        votes = {voter: ids for voter, ids in self._voted_out().items() if voter in state.voters}
+        votes = {voter: ids for voter, ids in self._voted_out().items() if voter in self._voters}
         if primary is None or self.timer.has_expired():
             return
         record = self._newest_record(primary)
         self._eligibility.note_record(record)
         if self._eligibility.is_data_unfit() or not self._eligibility.may_win(record):
             return
-        if state.voters.is_majority(votes):
-            if state.voter_list.agreed.ids and primary.owned and not state.voters.include_me:
+        if self._voters.is_majority(votes):
+            if self._voters.hand_over_state and primary.owned and not self._voters.include_me:
                 self._machine.apply(AWAIT_LISTING)
                 self._request.postpone(LISTING_WAIT_MS)
                 self._agreement.ask_for_vote_of(primary.node_id)
             else:
                 self._win(primary)
-        elif len(votes) >= state.voters.quorum:
-            self._disputed_since_ms = self._disputed_since_ms or state.now_ms
+        elif len(votes) >= self._voters.quorum:
+            self._disputed_since_ms = self._disputed_since_ms or self._env.now_ms
             if self._must_back_off(primary, votes):
                 self._back_off()
 
     def _win(self, primary: Peer) -> None:
-        state, epoch = self._state, self._election.epoch
+        epoch = self._election.epoch
         # Store the voters' in-sync records only after winning. Their vote fences may come from abandoned
         # elections.
         for vote in self._request.answers.values():
             self._records.learn(vote)
         text = "Failover election won: I'm the new master."
-        state.emit(ClusterEvent("warning", text, "election-won", state.me.node_id, primary.node_id, epoch))
+        self._outbox.emit(
+            ClusterEvent("warning", text, "election-won", self._me.node_id, primary.node_id, epoch)
+        )
         self._machine.apply(WIN)
         self._disputed_since_ms = None
-        newest = self._newest_record(primary), self._newest_record(state.me)
+        newest = self._newest_record(primary), self._newest_record(self._me)
         by_replicas = all(record is not None and record.has_replica_lease for record in newest)
-        self.take_over(primary, max(state.me.config_epoch, epoch), succeeds_replica_lease=by_replicas)
+        self.take_over(primary, max(self._me.config_epoch, epoch), succeeds_replica_lease=by_replicas)
 
     def _back_off(self) -> None:
         self._give_up()
@@ -471,13 +458,12 @@ class Candidate:
         return is_live and any(node_id < primary.node_id for node_id in blocked)
 
     def receive_refusal(self, source: Peer, message: VoteRefused) -> None:
-        state = self._state
-        if message.rival_id == state.me.node_id:
-            self.note_voted_out(source, (state.me.primary_id or "",))
+        if message.rival_id == self._me.node_id:
+            self.note_voted_out(source, (self._me.primary_id or "",))
         if not self._counts(source, message.election_epoch):
             return
         if not (self._election.refusals or self._election.rivals):
-            self._election.first_refusal_ms = state.now_ms
+            self._election.first_refusal_ms = self._env.now_ms
         if message.rival_id:
             self._election.rivals[source.node_id] = message.rival_id
         else:
@@ -487,23 +473,25 @@ class Candidate:
         lost = self._election.refusals.union(
             self._election.rivals, self._absent_voters(primary) - self._request.answers.keys()
         )
-        is_in_reach = len(lost) <= len(state.voters.ids) - state.voters.quorum
-        is_in_reach &= state.now_ms - self._election.first_refusal_ms < ANSWER_MS + state.disk_allowance_ms
+        is_in_reach = len(lost) <= len(self._voters.ids) - self._voters.quorum
+        is_in_reach &= (
+            self._env.now_ms - self._election.first_refusal_ms < ANSWER_MS + self._outbox.disk_allowance_ms
+        )
         if primary is None or is_in_reach or self.timer.has_expired():
             return
-        if any(rival_id < state.me.node_id for rival_id in self._election.rivals.values()):
+        if any(rival_id < self._me.node_id for rival_id in self._election.rivals.values()):
             self._back_off()
         elif not message.rival_id:
             self._lose()
             # Forced elections are not staggered, so without a random skip they would collide again.
-            self._take_epoch(primary, skip=state.rng.randint(0, 2) if self._manual.can_start else 0)
+            self._take_epoch(primary, skip=self._env.rng.randint(0, 2) if self._manual.can_start else 0)
 
     def _absent_voters(self, primary: Peer | None) -> set[str]:
         """Returns the ids of the slot-owning primaries from which this candidate can expect no vote.
 
         They are the unreachable ones, and the primary being replaced unless it is asked to vote.
         """
-        if primary is None or primary.node_id not in self._state.voters or self._asks_primary():
+        if primary is None or primary.node_id not in self._voters or self._asks_primary():
             return self._unreachable()
         return self._unreachable() | {primary.node_id}
 
@@ -513,30 +501,29 @@ class Candidate:
         is_automatic = self._manual.is_chosen or (
             self._machine.phase is not IDLE and not self._manual.can_start
         )
-        beaten = ranking.preferred_siblings(self._state) if is_automatic else frozenset()
-        self.passed_over = beaten, self._state.now_ms
-        self._state.promises.promoted(succeeds_replica_lease=succeeds_replica_lease)
-        self._state.raise_epoch(config_epoch)
-        self._state.trace("warning", f"configEpoch set to {config_epoch} after successful failover")
+        beaten = ranking.preferred_siblings(self._members) if is_automatic else frozenset()
+        self.passed_over = beaten, self._env.now_ms
+        self._promises.promoted(succeeds_replica_lease=succeeds_replica_lease)
+        self._epochs.set_config_epoch(config_epoch)
+        self._outbox.trace("warning", f"configEpoch set to {config_epoch} after successful failover")
         self._roles.abandon_failover()
-        self._roles.promote(slots, config_epoch)
+        self._roles.promote(slots)
         self._slots.take_over(slots)
-        self._state.save(durable=True)
 
     def has_lost_promotion(self, claim: ClaimFact) -> bool:
         """Returns whether our successor says that it is our replica again, at its old epoch. Without
         cluster-write-acks, a promotion is announced before its fsync, so a power cut can cause that.
         """
-        state, primary = self._state, self._state.primary()
-        if primary is None or (claim.node_id, claim.primary_id) != (primary.node_id, state.me.node_id):
+        primary = self._members.my_primary()
+        if primary is None or (claim.node_id, claim.primary_id) != (primary.node_id, self._me.node_id):
             return False
         is_rolled_back = claim.version > primary.claim_version and claim.config_epoch < primary.config_epoch
-        return is_rolled_back and bool(primary.owned) and not state.settings.write_acks
+        return is_rolled_back and bool(primary.owned) and not self._settings.write_acks
 
     def take_back(self, primary: Peer, claim: ClaimFact) -> None:
         """Takes over in the epoch of a lost promotion, so that the winner of any later election prevails."""
-        state = self._state
-        if not state.me.is_loading or all(each.is_loading for each in ranking.siblings(state)):
-            state.trace("warning", f"Taking over again: {primary.node_id} has lost its promotion.")
-            epoch, primary.config_epoch = primary.config_epoch, claim.config_epoch
+        if not self._me.is_loading or all(each.is_loading for each in ranking.siblings(self._members)):
+            self._outbox.trace("warning", f"Taking over again: {primary.node_id} has lost its promotion.")
+            epoch = primary.config_epoch
+            self._slots.roll_back_epoch(primary, claim.config_epoch)
             self.take_over(primary, epoch)

@@ -24,7 +24,7 @@ from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.membership.suspicion import Suspicion
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import CrashCheck, CrashConfirmed
 
@@ -51,17 +51,23 @@ class _Check:
     requesters: dict[str, Peer] = field(default_factory=dict)
 
 
+@dataclass(eq=False, repr=False)
 class Crashes:
     """Runs crash checks, as the replica that suspects its primary and as a voter."""
 
-    def __init__(
-        self, state: State, records: SyncRecords, round_trip: RoundTrip, prober: Prober, suspicion: Suspicion
-    ) -> None:
-        self._state = state
-        self._records = records
-        self._round_trip = round_trip
-        self._prober = prober
-        self._suspicion = suspicion
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _records: SyncRecords
+    _round_trip: RoundTrip
+    _prober: Prober
+    _suspicion: Suspicion
+
+    def __post_init__(self) -> None:
+        self._settings = self._env.settings
         self._checks: dict[str, _Check] = {}
         self._suspect: Peer | None = None
         self._lost_ms = self._next_ms = 0
@@ -71,7 +77,7 @@ class Crashes:
     def is_down(self, peer: Peer) -> bool:
         """Returns whether this node's own check shows that the member has crashed."""
         check = self._current(peer)
-        return check is not None and check.has_concluded and self._state.now_ms - check.refused_ms < VALID_MS
+        return check is not None and check.has_concluded and self._env.now_ms - check.refused_ms < VALID_MS
 
     def _current(self, peer: Peer) -> _Check | None:
         """Returns the check of a member, unless the member has shown that it is alive since it began."""
@@ -81,7 +87,7 @@ class Crashes:
         return check
 
     def _check(self, peer: Peer) -> _Check:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         check = self._current(peer)
         if check is None:
             check = self._checks[peer.node_id] = _Check(peer.incarnation, now_ms)
@@ -92,37 +98,34 @@ class Crashes:
 
     def refused(self, host: str, port: int) -> None:
         """Records that a connection to this cluster bus address was refused."""
-        state = self._state
         for node_id, check in self._checks.items():
-            peer = state.member(node_id)
+            peer = self._members.get(node_id)
             if peer is not None and (peer.host, peer.bus_port) == (host, port):
-                check.refused_ms = state.now_ms
+                check.refused_ms = self._env.now_ms
                 check.due_ms = check.since_ms + min(ANSWER_MAX_MS, self._round_trip.timeout_ms(1))
 
     def deadline_ms(self) -> int | None:
         due = [check.due_ms for check in self._checks.values() if check.due_ms is not None]
         if (suspect := self._lost_primary()) is not None:
             due.append(self._next_ms if suspect is self._suspect else 0)
-        return max(self._state.now_ms, min(due)) if due else None
+        return max(self._env.now_ms, min(due)) if due else None
 
     def tick(self) -> None:
-        state = self._state
         self._watch_primary()
         for node_id, check in list(self._checks.items()):
-            peer = state.member(node_id)
-            if peer is None or self._current(peer) is None or state.now_ms - check.probed_ms >= VALID_MS:
+            peer = self._members.get(node_id)
+            if peer is None or self._current(peer) is None or self._env.now_ms - check.probed_ms >= VALID_MS:
                 del self._checks[node_id]
-            elif check.due_ms is not None and check.due_ms <= state.now_ms:
+            elif check.due_ms is not None and check.due_ms <= self._env.now_ms:
                 self._conclude(peer, check)
 
     def _conclude(self, peer: Peer, check: _Check) -> None:
-        state, me = self._state, self._state.me.node_id
         if not check.has_concluded and not peer.failed:
             text = f"Node {peer.node_id} refuses connections and does not answer pings."
-            state.emit(ClusterEvent("notice", text, "refused", peer.node_id))
+            self._outbox.emit(ClusterEvent("notice", text, "refused", peer.node_id))
         check.has_concluded, check.due_ms = True, None
         for replica in check.requesters.values():
-            state.send(replica, CrashConfirmed(me, state.current_epoch, peer.node_id))
+            self._outbox.send(replica, CrashConfirmed(*self._outbox.header(), peer.node_id))
         check.requesters.clear()
         if peer is self._suspect:
             self._ask_voters(peer)
@@ -135,14 +138,23 @@ class Crashes:
         A FAIL that no election follows would stop the other shards, although the primary may be back soon.
         A snapshot from before our restart may be of any age, whatever cluster-replica-validity-factor allows.
         """
-        state = self._state
-        if not state.settings.fast_failover or state.link_up or state.settings.replica_no_failover:
+        if (
+            not self._settings.fast_failover
+            or self._replication.link_up
+            or self._settings.replica_no_failover
+        ):
             return None
-        primary = state.primary()
-        if primary is None or primary.is_replica or not (primary.owned or state.primary_imports()):
+        primary = self._members.my_primary()
+        if primary is None or primary.is_replica or not (primary.owned or self._slot_map.primary_imports()):
             return None
-        is_ready = state.synced if state.restored_ms is None else state.now_ms >= grace_ends_ms(state)
-        return primary if is_ready and not data_obstacle(state) else None
+        is_ready = (
+            self._replication.synced
+            if self._replication.restored_ms is None
+            else self._env.now_ms >= grace_ends_ms(self._env, self._replication)
+        )
+        return (
+            primary if is_ready and not data_obstacle(self._env, self._members, self._replication) else None
+        )
 
     def _has_missed_writes(self, primary: Peer) -> bool:
         """Returns whether the primary has reported a higher offset than ours since we lost the link.
@@ -150,71 +162,71 @@ class Crashes:
         It may restart with those writes within the node timeout. With cluster-write-acks, the voters know
         whether we lack any that were acknowledged.
         """
-        state = self._state
-        is_behind = primary.pong_received_ms > self._lost_ms and primary.replication_offset > state.offset
-        return is_behind and not state.settings.write_acks
+        is_behind = (
+            primary.pong_received_ms > self._lost_ms and primary.replication_offset > self._replication.offset
+        )
+        return is_behind and not self._settings.write_acks
 
     def _watch_primary(self) -> None:
-        state, primary = self._state, self._lost_primary()
+        primary = self._lost_primary()
         if primary is not self._suspect:
-            self._suspect, self._lost_ms, self._next_ms = primary, state.now_ms, 0
+            self._suspect, self._lost_ms, self._next_ms = primary, self._env.now_ms, 0
             self._confirmed_ms.clear()
             if primary is not None:
-                if primary.node_id == state.linked_to:
+                if primary.node_id == self._replication.linked_to:
                     text = f"Lost the replication link to {primary.node_id}"
-                    state.emit(ClusterEvent("debug", text, "link-lost", primary.node_id))
+                    self._outbox.emit(ClusterEvent("debug", text, "link-lost", primary.node_id))
                 # The probes and their acks carry the offsets by which the replicas rank themselves.
-                self._prober.probe_all(state.peers[each] for each in state.replica_index.of(primary.node_id))
-        if state.me.primary_id != self._reported_id:
+                self._prober.probe_all(
+                    self._members.peers[each] for each in self._members.replica_index.of(primary.node_id)
+                )
+        if self._members.me.primary_id != self._reported_id:
             self._may_report_ms = 0
-        if primary is not None and state.now_ms >= self._next_ms:
-            wait_ms = (state.now_ms - self._lost_ms) // 2
-            self._next_ms = state.now_ms + min(REPEAT_MAX_MS, max(REPEAT_MIN_MS, wait_ms))
+        if primary is not None and self._env.now_ms >= self._next_ms:
+            wait_ms = (self._env.now_ms - self._lost_ms) // 2
+            self._next_ms = self._env.now_ms + min(REPEAT_MAX_MS, max(REPEAT_MIN_MS, wait_ms))
             self._check(primary)
 
     def _ask_voters(self, primary: Peer) -> None:
-        state = self._state
-        if primary.fail_holds() or state.now_ms < self._may_report_ms or self._has_missed_writes(primary):
+        if primary.fail_holds() or self._env.now_ms < self._may_report_ms or self._has_missed_writes(primary):
             return
-        request = CrashCheck(state.me.node_id, state.current_epoch, primary.node_id)
+        request = CrashCheck(*self._outbox.header(), primary.node_id)
         confirmed = self._confirmations()
-        for voter in state.voters.peers:
+        for voter in self._voters.peers:
             is_due = voter is not primary and voter.node_id not in confirmed
             if is_due and voter.supports(Capability.FAST_FAILOVER):
-                state.send(voter, request)
+                self._outbox.send(voter, request)
 
     def _confirmations(self) -> list[str]:
-        state = self._state
-        recent = (each for each, at_ms in self._confirmed_ms.items() if state.now_ms - at_ms < VALID_MS)
-        return [each for each in recent if each in state.voters]
+        recent = (each for each, at_ms in self._confirmed_ms.items() if self._env.now_ms - at_ms < VALID_MS)
+        return [each for each in recent if each in self._voters]
 
     def receive_confirmation(self, source: Peer, message: CrashConfirmed) -> None:
-        state, primary = self._state, self._suspect
+        primary = self._suspect
         if primary is None or primary.node_id != message.primary_id or primary.fail_holds():
             return
-        self._confirmed_ms[source.node_id] = state.now_ms
-        if len(self._confirmed_ms) < state.voters.quorum or not self.is_down(primary):
+        self._confirmed_ms[source.node_id] = self._env.now_ms
+        if len(self._confirmed_ms) < self._voters.quorum or not self.is_down(primary):
             return
-        if len(voters := self._confirmations()) >= state.voters.quorum:
+        if len(voters := self._confirmations()) >= self._voters.quorum:
             self._confirmed_ms.clear()
             # If we do not win, a primary in a crash loop must not cause an election with each crash.
             self._reported_id = primary.node_id
-            self._may_report_ms = state.now_ms + state.settings.node_timeout_ms
+            self._may_report_ms = self._env.now_ms + self._settings.node_timeout_ms
             self._suspicion.mark_crashed(primary, voters)
 
     # The voter
 
     def check_candidate(self, candidate: Peer) -> None:
         """Probes a replica that has our vote. Without cluster-fast-failover, only its silence counts."""
-        if self._state.settings.fast_failover:
+        if self._settings.fast_failover:
             self._check(candidate)
         elif not candidate.ping_sent_ms:
             self._prober.probe(candidate)
 
     def receive_request(self, source: Peer, message: CrashCheck) -> None:
-        state = self._state
-        primary = state.member(message.primary_id)
-        if primary is None or not (state.settings.fast_failover and state.voters.include_me):
+        primary = self._members.get(message.primary_id)
+        if primary is None or not (self._settings.fast_failover and self._voters.include_me):
             return
         if source.primary_id == primary.node_id and not self._records.forbids(source, primary):
             self._check(primary).requesters[source.node_id] = source

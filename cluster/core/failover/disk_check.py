@@ -6,9 +6,11 @@ slows down on each node at a different moment, and an idle disk shows nothing. S
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import DiskChecked, DiskCheckRequest
@@ -21,20 +23,26 @@ _VALID_MS = 500
 """How long a result counts, if this node was too busy to use it at once."""
 
 
-def can_elect_successor(state: State, ids: set[str]) -> bool:
+def can_elect_successor(members: parts.Members, voters: parts.Voters, ids: set[str]) -> bool:
     """Returns whether these are enough voters. In a sharded cluster with write acks, we cannot vote."""
-    voters = state.voters
+    voters = voters
     absent = {*voters.failing_ids}
-    if state.settings.write_acks and voters.listed is None:
-        absent.add(state.me.node_id)
+    if not voters.primary_may_vote():
+        absent.add(members.me.node_id)
     return len(ids.intersection(voters.ids) - absent) >= voters.quorum
 
 
+@dataclass(eq=False, repr=False)
 class DiskCheck:
     """Runs one check at a time, and answers those of other nodes."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self._replicas: list[Peer] = []
         self._passed: set[str] = set()
         self._ends_ms: int | None = None
@@ -43,9 +51,8 @@ class DiskCheck:
 
     def begin(self, replicas: list[Peer], limit_ms: int) -> None:
         """Asks these possible successors and the voters for an fsync."""
-        state = self._state
-        self._replicas, self._passed, self._ends_ms = replicas, set(), state.now_ms + limit_ms
-        self._began_ms = self._repeat_ms = state.now_ms
+        self._replicas, self._passed, self._ends_ms = replicas, set(), self._env.now_ms + limit_ms
+        self._began_ms = self._repeat_ms = self._env.now_ms
         self.tick()
 
     def repeat_deadline_ms(self) -> int | None:
@@ -53,29 +60,29 @@ class DiskCheck:
 
     def tick(self) -> None:
         """Asks those that have not passed. A voter may have restarted, recovered or been replaced."""
-        state = self._state
-        if self._ends_ms is None or state.now_ms < self._repeat_ms:
+        if self._ends_ms is None or self._env.now_ms < self._repeat_ms:
             return
-        self._repeat_ms = state.now_ms + _REPEAT_MS
-        request = DiskCheckRequest(state.me.node_id, state.current_epoch, self._ends_ms)
-        for member in {each.node_id: each for each in (*self._replicas, *state.voters.peers)}.values():
-            if member is state.me or member.failing or member.node_id in self._passed:
+        self._repeat_ms = self._env.now_ms + _REPEAT_MS
+        request = DiskCheckRequest(*self._outbox.header(), self._ends_ms)
+        for member in {each.node_id: each for each in (*self._replicas, *self._voters.peers)}.values():
+            if member is self._me or member.failing or member.node_id in self._passed:
                 continue
             if member.supports(Capability.DISK_CHECK):
-                state.send(member, request, reliable=True)
+                self._outbox.send(member, request, reliable=True)
             else:
                 self._passed.add(member.node_id)
-        if state.me.node_id not in self._passed and self._save():  # Our own vote needs the same proof.
-            self._passed.add(state.me.node_id)
+        if self._me.node_id not in self._passed and self._save():  # Our own vote needs the same proof.
+            self._passed.add(self._me.node_id)
 
     def _save(self) -> bool:
         """Asks for an fsync unless the disk is known to be slow. A save that clients wait for would queue
         behind it, and checks could arrive faster than the disk completes them.
         """
-        state = self._state
-        if state.me.health is NodeHealth.DISK_STALLED or (not state.is_durable and state.save_ms > _SLOW_MS):
+        if self._me.health is NodeHealth.DISK_STALLED or (
+            not self._outbox.is_durable and self._outbox.save_ms > _SLOW_MS
+        ):
             return False
-        state.save(durable=True)
+        self._outbox.save(durable=True)
         return True
 
     def deadline_ms(self) -> int | None:
@@ -83,26 +90,24 @@ class DiskCheck:
         if self._ends_ms is None or not (electable := self._electable()):
             return self._ends_ms
         has_best = min(map(preference, self._replicas)) in map(preference, electable)
-        return self._state.now_ms if has_best else self._began_ms + _PREFERRED_MS
+        return self._env.now_ms if has_best else self._began_ms + _PREFERRED_MS
 
     def end(self) -> list[Peer] | None:
         """Returns the replicas that could be elected quickly, or None if there is no recent check."""
         ends_ms, self._ends_ms = self._ends_ms, None
-        return None if ends_ms is None or self._state.now_ms > ends_ms + _VALID_MS else self._electable()
+        return None if ends_ms is None or self._env.now_ms > ends_ms + _VALID_MS else self._electable()
 
     def _electable(self) -> list[Peer]:
-        state = self._state
-        saved = self._passed if state.is_durable else self._passed - {state.me.node_id}
-        if not can_elect_successor(state, saved):
+        saved = self._passed if self._outbox.is_durable else self._passed - {self._me.node_id}
+        if not can_elect_successor(self._members, self._voters, saved):
             return []
         return [each for each in self._replicas if each.node_id in self._passed]
 
     def receive(self, source: Peer, message: DiskCheckRequest | DiskChecked) -> None:
-        state = self._state
         if isinstance(message, DiskCheckRequest):
             check = source.node_id, message.number
             if check == self._saved_for or self._save():  # A second save would delay the election.
                 self._saved_for = check
-                state.answer(source, DiskChecked(state.me.node_id, state.current_epoch, message.number))
+                self._outbox.answer(source, DiskChecked(*self._outbox.header(), message.number))
         elif message.number == self._ends_ms:
             self._passed.add(source.node_id)

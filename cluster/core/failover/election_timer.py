@@ -8,10 +8,12 @@ the best replica does not wait at all.
 from __future__ import annotations
 
 from collections import deque
+from dataclasses import dataclass
 
 from starling.cluster.core.failover import ranking
 from starling.cluster.core.failover.manual_status import ManualFailoverStatus
-from starling.cluster.core.state.state import SAVE_MAX_MS, State
+from starling.cluster.core.state import parts
+from starling.cluster.core.state.outbox import SAVE_MAX_MS
 
 DELAY_MAX_MS = 500
 RANK_DELAY_MS = 1000
@@ -19,12 +21,18 @@ FAST_RANK_DELAY_MS = 200
 BACKOFF_MS = 200
 
 
+@dataclass(eq=False, repr=False)
 class ElectionTimer:
     """Times one attempt, which may span several epochs."""
 
-    def __init__(self, state: State, manual: ManualFailoverStatus) -> None:
-        self._state = state
-        self._manual = manual
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _replication: parts.Replication
+    _manual: ManualFailoverStatus
+
+    def __post_init__(self) -> None:
+        self._settings = self._env.settings
         self.backoffs = self._start_ms = self._rank = 0
         self._is_fast = False
         self._recent: deque[tuple[int, int]] = deque(maxlen=8)
@@ -35,35 +43,33 @@ class ElectionTimer:
         """How long the last vote took that arrived after its election had ended."""
 
     def schedule(self) -> None:
-        state = self._state
-        self._start_ms, self.backoffs = state.now_ms, 0
-        self._is_fast = state.settings.fast_failover or state.restored_ms is not None
+        self._start_ms, self.backoffs = self._env.now_ms, 0
+        self._is_fast = self._settings.fast_failover or self._replication.restored_ms is not None
         if self._manual.can_start or self._is_fast:
             return
-        delay_ms = min(DELAY_MAX_MS, state.settings.node_timeout_ms // 4)
-        self._rank = ranking.rank(state)
-        wait_ms = delay_ms + state.rng.randint(0, delay_ms) + self._rank * RANK_DELAY_MS
+        delay_ms = min(DELAY_MAX_MS, self._settings.node_timeout_ms // 4)
+        self._rank = ranking.rank(self._members, self._replication)
+        wait_ms = delay_ms + self._env.rng.randint(0, delay_ms) + self._rank * RANK_DELAY_MS
         self._start_ms += wait_ms
-        state.trace(
+        self._outbox.trace(
             "warning",
             f"Start of election delayed for {wait_ms} milliseconds "
-            f"(rank #{self._rank}, offset {state.offset}).",
+            f"(rank #{self._rank}, offset {self._replication.offset}).",
         )
 
     def update_rank(self) -> None:
-        state = self._state
         is_ranked = not (self._manual.can_start or self._is_fast)
-        if is_ranked and (rank := ranking.rank(state)) > self._rank:
+        if is_ranked and (rank := ranking.rank(self._members, self._replication)) > self._rank:
             self._start_ms += (rank - self._rank) * RANK_DELAY_MS
             self._rank = rank
-            state.trace("warning", f"Replica rank updated to #{rank}.")
+            self._outbox.trace("warning", f"Replica rank updated to #{rank}.")
 
     def postpone(self, wait_ms: int) -> None:
-        self._start_ms = self._state.now_ms + wait_ms
+        self._start_ms = self._env.now_ms + wait_ms
 
     def back_off(self) -> None:
         wait_ms = BACKOFF_MS << min(self.backoffs, 4)
-        self.postpone(wait_ms + self._state.rng.randint(0, wait_ms) + self._state.disk_allowance_ms)
+        self.postpone(wait_ms + self._env.rng.randint(0, wait_ms) + self._outbox.disk_allowance_ms)
         self.backoffs += 1
 
     def due_ms(self) -> int:
@@ -71,24 +77,26 @@ class ElectionTimer:
         if self.backoffs or self._manual.can_start:
             return self._start_ms
         # The request of a better replica waits for its disk, which may be as slow as ours.
-        delay_ms = self._state.disk_allowance_ms + FAST_RANK_DELAY_MS * self._is_fast
-        return self._start_ms + (delay_ms and ranking.strict_rank(self._state) * delay_ms)
+        delay_ms = self._outbox.disk_allowance_ms + FAST_RANK_DELAY_MS * self._is_fast
+        return self._start_ms + (
+            delay_ms and ranking.strict_rank(self._members, self._replication) * delay_ms
+        )
 
     def _timeout_ms(self) -> int:
-        return self._state.settings.election_ms + max(self._state.disk_allowance_ms, self._late_vote_ms)
+        return self._settings.election_ms + max(self._outbox.disk_allowance_ms, self._late_vote_ms)
 
     def has_expired(self) -> bool:
-        return self._state.now_ms - self._start_ms > self._timeout_ms()
+        return self._env.now_ms - self._start_ms > self._timeout_ms()
 
     def retry_ms(self) -> int:
         """Returns when to schedule the next attempt."""
-        return self._start_ms + self._timeout_ms() + self._state.settings.election_ms
+        return self._start_ms + self._timeout_ms() + self._settings.election_ms
 
     def election_began(self, epoch: int) -> None:
-        self._recent.append((epoch, self._state.now_ms))
+        self._recent.append((epoch, self._env.now_ms))
 
     def vote_arrived(self, epoch: int, *, has_ended: bool) -> None:
-        waited_ms = self._state.now_ms - dict(self._recent).get(epoch, self._state.now_ms)
+        waited_ms = self._env.now_ms - dict(self._recent).get(epoch, self._env.now_ms)
         if has_ended:
             self.missed_vote_ms = min(waited_ms, 2 * SAVE_MAX_MS)
         if waited_ms > self._timeout_ms():

@@ -2,78 +2,83 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.failover.manual_status import ManualFailoverStatus
-from starling.cluster.core.failover.obstacles import LOG_TEXTS, Obstacle, data_obstacle, is_too_old
+from starling.cluster.core.failover.obstacles import LOG_TEXTS, Obstacle, data_obstacle
 from starling.cluster.core.failover.restored import awaits_better_data
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import SyncRecord
 
 
+@dataclass(eq=False, repr=False)
 class Eligibility:
-    def __init__(self, state: State, manual: ManualFailoverStatus) -> None:
-        self._state = state
-        self._manual = manual
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _manual: ManualFailoverStatus
+
+    def __post_init__(self) -> None:
         self._refusal = ""
 
     def replaceable_primary(self) -> Peer | None:
         """Returns our primary if it has anything to take over."""
-        state = self._state
-        primary = state.primary()
-        return primary if primary is not None and (primary.owned or state.primary_imports()) else None
+        primary = self._members.my_primary()
+        return (
+            primary if primary is not None and (primary.owned or self._slot_map.primary_imports()) else None
+        )
 
     def obstacle(self) -> Obstacle | None:
-        state = self._state
-        return data_obstacle(state)
+        return data_obstacle(self._env, self._members, self._replication)
 
     def note_record(self, record: SyncRecord | None) -> None:
-        state = self._state
-        if not state.synced and record is not None and record.members:
+        if not self._replication.synced and record is not None and record.members:
             # The primary had cluster-write-acks, even if we have not, so files without a proof will not do.
-            state.restored_ms = None
+            self._replication.distrust_loaded_data()
 
     def primary_to_replace(self) -> Peer | None:
         """Returns our primary if this replica should run an election to replace it now, otherwise None."""
-        state = self._state
-        primary = self.replaceable_primary() if state.me.is_replica else None
+        primary = self.replaceable_primary() if self._members.me.is_replica else None
         if primary is None or primary.is_replica:
             return None
         if self._manual.can_start:
             return primary
-        if self._manual.is_pending or not primary.failed or state.settings.replica_no_failover:
+        if self._manual.is_pending or not primary.failed or self._env.settings.replica_no_failover:
             return None
-        return None if awaits_better_data(state, primary) else primary
+        return None if awaits_better_data(self._env, self._members, self._replication, primary) else primary
 
     def is_data_unfit(self) -> bool:
         """Returns whether this replica's data is too old or incomplete for a failover, and logs the
         reason.
         """
-        state = self._state
         if self._manual.can_start and (
-            state.synced or self.replaces_restarted() or not state.settings.write_acks
+            self._replication.synced or self.replaces_restarted() or not self._env.settings.write_acks
         ):
             return False
         obstacle = self.obstacle()
         reason = LOG_TEXTS[obstacle] if obstacle is not None else ""
         if reason and reason != self._refusal:
-            state.trace("warning", f"Currently unable to failover: {reason}")
+            self._outbox.trace("warning", f"Currently unable to failover: {reason}")
         self._refusal = reason
         return bool(reason)
 
     def replaces_restarted(self) -> bool:
-        return self._manual.is_chosen and self._state.primary_is_comparing
+        return self._manual.is_chosen and self._replication.primary_is_comparing
 
     def may_win(self, record: SyncRecord | None) -> bool:
         """Returns False if our data is old and no in-sync record covers it. Voters without a record
         grant any request, for example if the primary did not have cluster-write-acks.
         """
         if record is None or not record.members:
-            return self._manual.can_start or not is_too_old(self._state)
+            return self._manual.can_start or not self._replication.is_too_old()
         return self.replaces_restarted() or not self._has_synced_from_rival(record)
 
     def _has_synced_from_rival(self, record: SyncRecord) -> bool:
         """Returns whether our data comes from a primary that the record's author has overtaken. That sync may
         have discarded writes which we had acknowledged to the author.
         """
-        source = self._state.data_source if self._state.me.node_id in record.members else None
+        source = self._replication.data_source if self._members.me.node_id in record.members else None
         return source is not None and source[0] != record.primary_id and source[1] < record.config_epoch

@@ -12,39 +12,41 @@ instead runs a failover election for its own slots, which also yields a new epoc
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import QuorumRequest, VotedOut
-from starling.cluster.core.state import shards
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import EpochGrant, EpochRequest, Update
 from starling.protocol.gossip.slotset import without
 
 
+@dataclass(eq=False, repr=False)
 class EpochGrants:
     """Asks a majority of the primaries to approve a new config epoch for this node, and answers such requests
     from other primaries. Used with cluster-write-acks, and for atomic slot migrations.
     """
 
-    def __init__(
-        self,
-        state: State,
-        records: SyncRecords,
-        announcer: Announcer,
-        config_epoch: ConfigEpoch,
-        reelection: Reelection,
-    ) -> None:
-        self._state = state
-        self._records = records
-        self._announcer = announcer
-        self._config_epoch = config_epoch
-        self._reelection = reelection
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _records: SyncRecords
+    _announcer: Announcer
+    _config_epoch: ConfigEpoch
+    _reelection: Reelection
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self._epoch = 0
-        self._request: QuorumRequest[VotedOut] = QuorumRequest(state)
+        self._request: QuorumRequest[VotedOut] = QuorumRequest(self._env, self._outbox, self._voters)
         self._expires_ms = 0
         self._sent_version = 0
 
@@ -66,59 +68,58 @@ class EpochGrants:
         """Obtains a new config epoch if another primary has the same one as this node. Called after every
         message, command and timer.
         """
-        state = self._state
         if self._config_epoch.collided_epoch is None:
             return
-        if self._config_epoch.collided_epoch != state.me.config_epoch or not state.me.claims:
-            self._config_epoch.collided_epoch = None
-        elif not state.claims_need_consent():
+        if self._config_epoch.collided_epoch != self._me.config_epoch or not self._me.claims:
+            self._config_epoch.end_collision()
+        elif not self._slot_map.claims_need_consent():
             # Some voters run an older release without epoch grants, so use a re-election.
-            self._config_epoch.collided_epoch = None
+            self._config_epoch.end_collision()
             self._reelection.start_soon()
         elif self.request():
-            self._config_epoch.collided_epoch = None
+            self._config_epoch.end_collision()
 
     def request(self) -> bool:
         """Asks the other primaries to approve a new config epoch, and returns whether this node now has it.
 
         The caller repeats the call after every message, command and timer until it returns True.
         """
-        state = self._state
         if self._epoch and self._is_granted():
             self._take()
             return True
         # A voter may have refused because of our claim, so a new claim is sent at once.
-        if self._epoch and not self._request.is_due and self._sent_version == state.me.claim_version:
+        if self._epoch and not self._request.is_due and self._sent_version == self._me.claim_version:
             return False
-        if self._epoch and state.now_ms >= self._expires_ms and state.is_ok:
+        if self._epoch and self._env.now_ms >= self._expires_ms and self._slot_map.is_ok:
             # A reachable voter refuses only if it has voted about our slots in a later epoch. A re-election
             # gives us an epoch above that vote.
             self._reelection.start_soon()
         # Start over if the epoch is no longer the greatest, or if the grants are too old to count.
-        if not self._epoch or self._epoch < state.current_epoch or state.now_ms >= self._expires_ms:
-            self._epoch = state.new_epoch()
-            self._request.restart()
-            self._request.record(state.me.node_id, ())
-            self._expires_ms = state.now_ms + state.settings.election_ms + state.disk_allowance_ms
+        if not self._epoch or self._epoch < self._epochs.current or self._env.now_ms >= self._expires_ms:
             # Asking twice for one epoch after a crash is harmless, because it is saved when it is taken.
-            state.save()
-        self._sent_version = state.me.claim_version
-        message = EpochRequest(state.me.node_id, state.current_epoch, self._epoch, state.me.claim_fact())
-        self._request.send(message, skip={state.me.node_id}, needs=Capability.SLOT_FAILOVER)
+            self._epoch = self._epochs.start(durable=False)
+            self._request.restart()
+            self._request.record(self._me.node_id, ())
+            self._expires_ms = (
+                self._env.now_ms + self._env.settings.election_ms + self._outbox.disk_allowance_ms
+            )
+        self._sent_version = self._me.claim_version
+        message = EpochRequest(*self._outbox.header(), self._epoch, self._me.claim_fact())
+        self._request.send(message, skip={self._me.node_id}, needs=Capability.SLOT_FAILOVER)
         return self._is_granted() and self.request()
 
     def _is_granted(self) -> bool:
-        state = self._state
-        is_current = self._epoch > state.me.config_epoch and state.now_ms < self._expires_ms
-        if state.voters.keep_their_votes and self._records.has_voted_against(state.me):
-            self._request.discard(state.me.node_id)
-        return is_current and (not state.voters.ids or state.voters.is_majority(self._request.answers))
+        is_current = self._epoch > self._me.config_epoch and self._env.now_ms < self._expires_ms
+        if self._voters.keep_their_votes and self._records.has_voted_against(self._me):
+            self._request.discard(self._me.node_id)
+        return is_current and (not self._voters.ids or self._voters.is_majority(self._request.answers))
 
     def _take(self) -> None:
-        state = self._state
-        state.me.config_epoch, self._epoch = self._epoch, 0
-        state.trace("warning", f"configEpoch updated to {state.me.config_epoch}, granted by a majority")
-        state.save(durable=True)
+        self._epochs.set_config_epoch(self._epoch)
+        self.stop()
+        self._outbox.trace(
+            "warning", f"configEpoch updated to {self._me.config_epoch}, granted by a majority"
+        )
         self._announcer.claim()
 
     def receive_grant(self, source: Peer, message: EpochGrant) -> None:
@@ -132,35 +133,31 @@ class EpochGrants:
         It is also refused while the primary claims slots that another node has won, such as the target of a
         migration. The new epoch would win them back.
         """
-        state, epoch = self._state, message.config_epoch
-        if not state.voters.include_me or source.is_replica or epoch > state.current_epoch:
+        epoch = message.config_epoch
+        if not self._voters.include_me or source.is_replica or epoch > self._epochs.current:
             return
-        if self._records.has_voted_against(source) or shards.successor(state, source) is not None:
+        if self._records.has_voted_against(source) or self._members.successor(source) is not None:
             return
         if source.stale() and self._send_rivals(source):
             return
         if epoch > source.granted_epoch:
             source.granted_epoch = epoch
-            # After a restart this node votes only above lastVoteEpoch.
-            state.last_vote_epoch = max(state.last_vote_epoch, epoch)
-            state.save(durable=True)
-        state.answer(
+            self._epochs.record_vote(epoch)
+        self._outbox.answer(
             source,
             EpochGrant(
-                state.me.node_id,
-                state.current_epoch,
+                *self._outbox.header(),
                 epoch,
                 self._records.voted_out(),
-                state.voter_list.stated_version,
+                self._voters.stated_version,
             ),
         )
 
     def _send_rivals(self, source: Peer) -> bool:
         """Sends `source` the claims that beat its own with a greater epoch. Returns whether there are any."""
-        state = self._state
         lost = without(source.claims, source.owned)
-        owners = (state.peers[node_id] for node_id in sorted(state.owners.among(lost)))
+        owners = (self._members.peers[node_id] for node_id in sorted(self._slot_map.owners.among(lost)))
         rivals = [each for each in owners if each.claims & lost and each.config_epoch > source.config_epoch]
         for rival in rivals:
-            state.answer(source, Update(state.me.node_id, state.current_epoch, rival.claim_fact()))
+            self._outbox.answer(source, Update(*self._outbox.header(), rival.claim_fact()))
         return bool(rivals)

@@ -9,7 +9,7 @@ A newly promoted primary starts with no agreed list, and a new epoch repeats the
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from starling.cluster.core.effects import InSyncChanged
 from starling.cluster.core.failover.read_lease import ReadLease
@@ -17,8 +17,7 @@ from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
-from starling.cluster.core.state import shards
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     REPLICA_LEASE_STEP,
@@ -30,6 +29,7 @@ from starling.protocol.gossip.messages import (
 REMIND_MS = 1000
 
 
+@dataclass(eq=False, repr=False)
 class InSyncSets:
     """Gets a majority of the primaries to store which of this primary's replicas have every acknowledged
     write.
@@ -38,15 +38,26 @@ class InSyncSets:
     `proposed` is the list sent last, and equals `agreed` when no proposal is pending.
     """
 
-    def __init__(self, state: State, records: SyncRecords, lease: ReadLease, reelection: Reelection) -> None:
-        self._state = state
-        self._records = records
-        self._lease = lease
-        self._reelection = reelection
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _votes: parts.Votes
+    _promises: parts.Promises
+    _replication: parts.Replication
+    _records: SyncRecords
+    _lease: ReadLease
+    _reelection: Reelection
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self.agreed: tuple[str, ...] | None = None
         self.proposed: tuple[str, ...] | None = None
         self._record: SyncRecord | None = None
-        self._request: QuorumRequest[tuple[int, VotedOut]] = QuorumRequest(state)
+        self._request: QuorumRequest[tuple[int, VotedOut]] = QuorumRequest(
+            self._env, self._outbox, self._voters
+        )
         """Has the voters that have stored `_record`, each with the time of its ack."""
         self._agreed_replica_lease = self._is_sole = False
         self._old_leases_ended = False
@@ -62,8 +73,12 @@ class InSyncSets:
 
         Does nothing while an earlier proposal is still waiting for a majority.
         """
-        if self._state.can_be_failed_over() and not self.is_proposing() and not self._state.is_comparing_data:
-            self._state.served_id = replication_id
+        if (
+            self._slot_map.can_be_failed_over()
+            and not self.is_proposing()
+            and not self._replication.is_comparing_data
+        ):
+            self._replication.note_served(replication_id)
             self._propose(members)
 
     def is_proposing(self) -> bool:
@@ -76,28 +91,25 @@ class InSyncSets:
 
     def is_on_majority(self) -> bool:
         """Returns whether a majority of today's voters has our record, if cluster-write-acks needs one."""
-        state = self._state
         if self._record is None:
-            return not state.settings.write_acks
-        stored_by = dict.fromkeys((state.me.node_id, *self._request.answers), ())
-        return not self.is_proposing() and state.voters.is_majority(stored_by)
+            return not self._env.settings.write_acks
+        stored_by = dict.fromkeys((self._me.node_id, *self._request.answers), ())
+        return not self.is_proposing() and self._voters.is_majority(stored_by)
 
     def _propose(self, members: tuple[str, ...]) -> None:
-        state = self._state
-        me = state.me
+        me = self._me
         if self._record is None:
-            ends_ms = state.promises.replica_lease_ends_ms()
-            if state.now_ms < ends_ms and not self._is_sole_primary():
+            ends_ms = self._promises.replica_lease_ends_ms()
+            if self._env.now_ms < ends_ms and not self._is_sole_primary():
                 self._retry_ms = ends_ms
                 return
-            self._old_leases_ended = state.promises.succeeds_replica_lease
-            state.promises.succeeds_replica_lease = False
+            self._old_leases_ended = self._promises.take_succession()
         elif self._reelection.won_epoch > self._record.config_epoch:
             # Voters may go by the record of a winner that we have overtaken, until they have our next one.
             self.agreed = None
         if self.agreed is None:
-            state.last_in_sync = tuple(sorted(self.holders()))
-        known = state.sync_records.get(me.node_id)
+            self._replication.keep_in_sync(tuple(sorted(self.holders())))
+        known = self._votes.records.get(me.node_id)
         version, fence = (known.version, known.vote_fence) if known is not None else (0, 0)
         step = REPLICA_LEASE_STEP if self._wants_replica_lease(members) else 1
         self._record = SyncRecord(me.node_id, me.config_epoch, (version // step + 1) * step, fence, members)
@@ -113,16 +125,15 @@ class InSyncSets:
         return self._old_leases_ended and self._lease.may_rely_on(members)
 
     def _send(self) -> None:
-        state = self._state
         assert self._record is not None
-        message = InSync(state.me.node_id, state.current_epoch, self._record)
+        message = InSync(*self._outbox.header(), self._record)
         self._is_sole = not self._old_leases_ended and self._is_sole_primary()
         extended = replace(message, is_sole_primary=self._is_sole, old_leases_ended=self._old_leases_ended)
         # Until there is agreement, ask every voter again. Its last ack may have disqualified another voter
         # because of a failover vote that has been withdrawn since.
         settled, repeat_ms = ({}, REPEAT_MS) if self.is_proposing() else (self._request.answers, REMIND_MS)
-        for voter in self._request.next_round(skip={state.me.node_id, *settled}, repeat_ms=repeat_ms):
-            state.send(voter, extended if voter.supports(Capability.EXTENSIBLE) else message)
+        for voter in self._request.next_round(skip={self._me.node_id, *settled}, repeat_ms=repeat_ms):
+            self._outbox.send(voter, extended if voter.supports(Capability.EXTENSIBLE) else message)
 
     def _is_sole_primary(self) -> bool:
         """Returns whether every earlier primary of this shard has stepped down, so that none can still serve
@@ -131,12 +142,12 @@ class InSyncSets:
         A node can have served reads only if a majority stored its in-sync record, which the votes for us then
         carried. Our view of such a node's role may be old, unless it shows the node replicating from us.
         """
-        state, me = self._state, self._state.me
-        for peer in map(state.peers.peek, state.member_ids):
+        me = self._me
+        for peer in map(self._members.peers.peek, self._members.ids):
             if peer.node_id == me.node_id or peer.primary_id == me.node_id:
                 continue
-            may_have_served = not peer.is_replica or peer.node_id in state.sync_records
-            if peer.claims & me.owned or (may_have_served and shards.same_shard(state, peer, me)):
+            may_have_served = not peer.is_replica or peer.node_id in self._votes.records
+            if peer.claims & me.owned or (may_have_served and self._members.same_shard(peer, me)):
                 return False
         return True
 
@@ -149,26 +160,25 @@ class InSyncSets:
         if record is None or (message.config_epoch, message.version) != (record.config_epoch, record.version):
             return
         if message.stored:
-            self._request.record(source.node_id, (self._state.now_ms, message.voted_out))
+            self._request.record(source.node_id, (self._env.now_ms, message.voted_out))
             self._count()
         else:
             self._reelection.note_fence(message.vote_fence)
 
     def _count(self) -> None:
-        state = self._state
-        since_ms = state.now_ms - state.settings.election_ms
+        since_ms = self._env.now_ms - self._env.settings.election_ms
         stored_by = {
             node_id: voted_out
             for node_id, (at_ms, voted_out) in self._request.answers.items()
             if at_ms > since_ms
         }
-        replaced = state.voters.replaced({*self._records.voted_out()}.union(*stored_by.values()))
-        is_on_disk = state.is_durable or bool(stored_by)  # The request has waited for our fsync.
+        replaced = self._voters.replaced({*self._records.voted_out()}.union(*stored_by.values()))
+        is_on_disk = self._outbox.is_durable or bool(stored_by)  # The request has waited for our fsync.
         if is_on_disk and self._records.counts_own_vote(
             may_skip_lease=self._old_leases_ended or self._is_sole
         ):
-            stored_by[state.me.node_id] = ()
-        if self._record is None or not state.voters.is_majority(
+            stored_by[self._me.node_id] = ()
+        if self._record is None or not self._voters.is_majority(
             dict.fromkeys(stored_by.keys() - replaced, ())
         ):
             return
@@ -176,16 +186,16 @@ class InSyncSets:
         self._lease.follow(self._record, is_agreed=True)
         if self.agreed != self.proposed:
             self.agreed = self.proposed
-            if self.agreed != (state.me.node_id,):
-                state.last_in_sync = self.agreed or ()
-            state.trace("notice", f"Agreed in-sync set: {', '.join(self.agreed or ()) or 'none'}")
-            state.emit(InSyncChanged())
+            if self.agreed != (self._me.node_id,):
+                self._replication.keep_in_sync(self.agreed or ())
+            self._outbox.trace("notice", f"Agreed in-sync set: {', '.join(self.agreed or ()) or 'none'}")
+            self._outbox.emit(InSyncChanged())
 
     def config_saved(self) -> None:
         if self.is_proposing():
             self._count()
-        if self._state.settings.write_acks:
-            self._state.emit(InSyncChanged())
+        if self._env.settings.write_acks:
+            self._outbox.emit(InSyncChanged())
 
     def voters_changed(self) -> None:
         self._request.restart()
@@ -193,32 +203,31 @@ class InSyncSets:
     # Timers
 
     def deadline_ms(self) -> int | None:
-        state = self._state
         if self._record is None:
             return self._retry_ms
-        is_current = state.can_be_failed_over() and not self._is_outdated(self._record)
-        return max(state.now_ms, self._request.due_ms) if is_current else state.now_ms
+        is_current = self._slot_map.can_be_failed_over() and not self._is_outdated(self._record)
+        return max(self._env.now_ms, self._request.due_ms) if is_current else self._env.now_ms
 
     def _is_outdated(self, record: SyncRecord) -> bool:
         """Returns whether to propose the same replicas again, for a new epoch or for the other read lease."""
-        if record.config_epoch != self._state.me.config_epoch:
+        if record.config_epoch != self._me.config_epoch:
             return True
         return (
             not self.is_proposing() and self._wants_replica_lease(record.members) != record.has_replica_lease
         )
 
     def tick(self) -> None:
-        state, record = self._state, self._record
-        if self._retry_ms is not None and state.now_ms >= self._retry_ms:
+        record = self._record
+        if self._retry_ms is not None and self._env.now_ms >= self._retry_ms:
             self._retry_ms = None
-            state.emit(InSyncChanged())
+            self._outbox.emit(InSyncChanged())
         if record is None:
             return
-        if not state.can_be_failed_over():
+        if not self._slot_map.can_be_failed_over():
             self._record = self.agreed = self.proposed = None
             self._lease.give_up()
             self._reelection.abandon()
-            state.emit(InSyncChanged())
+            self._outbox.emit(InSyncChanged())
         elif self._is_outdated(record):
             self._propose(record.members)
         elif self._request.is_due:
@@ -230,7 +239,7 @@ class InSyncSets:
                 self._reelection.start_soon()
 
     def _has_inherited_fence(self) -> bool:
-        return bool(self._state.voter_list.agreed.ids) and self._records.has_voted_against(self._state.me)
+        return self._voters.hand_over_state and self._records.has_voted_against(self._me)
 
     def electable_predecessor(self) -> str:
         """Returns the primary that this node has replaced if that primary has all of our data, otherwise "".
@@ -239,11 +248,13 @@ class InSyncSets:
         in-sync replicas, it is left out like them: a record that named it alone would hide that they have
         every acknowledged write too, which a restart must know.
         """
-        state = self._state
-        record = self._records.about(state.me)
-        if record is None or (record.primary_id, record.members) != (state.linked_to, (state.me.node_id,)):
+        record = self._records.about(self._me)
+        if record is None or (record.primary_id, record.members) != (
+            self._replication.linked_to,
+            (self._me.node_id,),
+        ):
             return ""
-        return record.primary_id if state.member(record.primary_id) is not None else ""
+        return record.primary_id if self._members.get(record.primary_id) is not None else ""
 
     # After a restart (restart.py)
 
@@ -251,12 +262,12 @@ class InSyncSets:
         """Returns the ids of the other nodes that have every write acknowledged by this shard, according to
         the last stored list of in-sync replicas.
         """
-        record = self._records.about(self._state.me)
+        record = self._records.about(self._me)
         if record is None or not record.members:
             return set()
-        me = self._state.me.node_id
+        me = self._me.node_id
         # No write is acknowledged while the record names only this node, so the previous set has them all.
-        return {record.primary_id, *record.members} - {me} or {*self._state.last_in_sync} - {me}
+        return {record.primary_id, *record.members} - {me} or {*self._replication.last_in_sync} - {me}
 
     def allow_election_of(self, successor_id: str) -> None:
         """Asks the other primaries to record the replica `successor_id` as in sync, so that they may vote for
@@ -265,6 +276,6 @@ class InSyncSets:
         A restarted primary calls this before asking that replica to take over. The list of in-sync replicas
         that the primary sent before its restart may never have arrived.
         """
-        record = self._records.about(self._state.me)
+        record = self._records.about(self._me)
         if record is not None and record.members and successor_id not in (self.proposed or ()):
             self._propose(tuple(sorted({successor_id, *self.holders()})))

@@ -16,6 +16,8 @@ clients send SENTINEL FAILOVER to all nodes at once, and only the primary can tu
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.admin_commands import CommandRefused, HandOver
 from starling.cluster.core.effects import PauseWrites
 from starling.cluster.core.failover.candidate import Candidate
@@ -26,7 +28,7 @@ from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import PausedOffset, PauseRequest, TakeOverRequest
 
 TIMEOUT_MS = 5000
@@ -37,24 +39,24 @@ AVOID_MS = 120_000
 """How long other replicas are preferred to one whose failover has timed out."""
 
 
+@dataclass(eq=False, repr=False)
 class ManualFailover:
     """Implements both the replica's and the primary's side of a manual failover."""
 
-    def __init__(
-        self,
-        state: State,
-        status: ManualFailoverStatus,
-        candidate: Candidate,
-        config_epoch: ConfigEpoch,
-        in_sync: InSyncSets,
-        prober: Prober,
-    ) -> None:
-        self._state = state
-        self._status = status
-        self._candidate = candidate
-        self._config_epoch = config_epoch
-        self._in_sync = in_sync
-        self._prober = prober
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _status: ManualFailoverStatus
+    _candidate: Candidate
+    _config_epoch: ConfigEpoch
+    _in_sync: InSyncSets
+    _prober: Prober
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self._next_ms = 0
         self._planned = (0, 0)
         """The primary's config epoch at the last planned failover, and when that failover times out."""
@@ -79,58 +81,57 @@ class ManualFailover:
 
     def start(self, mode: str) -> None:
         """Runs CLUSTER FAILOVER with `mode` "", "FORCE" or "TAKEOVER". Raises CommandRefused."""
-        state = self._state
-        primary = state.primary()
-        if not state.me.is_replica:
+        primary = self._members.my_primary()
+        if not self._me.is_replica:
             raise CommandRefused("ERR You should send CLUSTER FAILOVER to a replica")
         if primary is None:
             raise CommandRefused("ERR I'm a replica but my master is unknown to me")
         if not mode and (primary.failed or not primary.reachable):
             raise CommandRefused("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE")
-        if not mode and state.diverged:
+        if not mode and self._replication.diverged:
             raise CommandRefused(
                 "ERR This replica could not apply a replicated command, please use CLUSTER FAILOVER FORCE"
             )
         self.abandon()
         if mode == "TAKEOVER":
-            state.trace("warning", "Taking over the master (user request).")
+            self._outbox.trace("warning", "Taking over the master (user request).")
             self._config_epoch.take_above(primary)
-            self._candidate.take_over(primary, state.me.config_epoch)
+            self._candidate.take_over(primary, self._me.config_epoch)
             return
         self._begin(forced=mode == "FORCE")
-        state.trace("warning", f"{'Forced' if mode else 'Manual'} failover user request accepted.")
+        self._outbox.trace("warning", f"{'Forced' if mode else 'Manual'} failover user request accepted.")
 
     def _begin(self, *, forced: bool = False) -> None:
-        self._status.ends_ms = self._state.now_ms + TIMEOUT_MS
-        self._next_ms = self._state.now_ms
+        self._status.ends_ms = self._env.now_ms + TIMEOUT_MS
+        self._next_ms = self._env.now_ms
         self._status.apply(ManualEvent.FORCE if forced else ManualEvent.START)
-        self._began_ms = self._state.now_ms
-        state, primary = self._state, self._state.primary()
+        self._began_ms = self._env.now_ms
+        primary = self._members.my_primary()
         if not forced and primary is not None:
-            if state.now_ms < self._earlier_pause_ends_ms:
+            if self._env.now_ms < self._earlier_pause_ends_ms:
                 # An offset that is meant for the last attempt would end the repetition of a lost request.
-                state.send(primary, PauseRequest(state.me.node_id, state.current_epoch), reliable=True)
-            self._earlier_pause_ends_ms = state.now_ms + TIMEOUT_MS * PAUSE_FACTOR
+                self._outbox.send(primary, PauseRequest(*self._outbox.header()), reliable=True)
+            self._earlier_pause_ends_ms = self._env.now_ms + TIMEOUT_MS * PAUSE_FACTOR
 
     def hand_over(self, command: HandOver) -> None:
         """Asks a replica to take over from this primary, which is shutting down. Raises CommandRefused."""
-        state = self._state
-        replicas = [state.peers[node_id] for node_id in command.replica_ids if node_id in state.peers]
-        if state.me.is_replica or self.ask_best(replicas) is None:
+        replicas = [
+            self._members.peers[node_id] for node_id in command.replica_ids if node_id in self._members.peers
+        ]
+        if self._me.is_replica or self.ask_best(replicas) is None:
             raise CommandRefused("ERR No replica can take over")
 
     def ask_best(self, replicas: list[Peer]) -> Peer | None:
         """Asks the best eligible replica to take over, the first among equals, and returns it."""
-        state = self._state
         successor = min(filter(self.is_eligible, replicas), key=self._sort_key, default=None)
         if successor is not None:
-            state.send(successor, TakeOverRequest(state.me.node_id, state.current_epoch))
+            self._outbox.send(successor, TakeOverRequest(*self._outbox.header()))
             self._prober.probe(successor, keeps_retry=True)
         return successor
 
     def _sort_key(self, replica: Peer) -> tuple[bool, bool, tuple[bool, int]]:
         """A preferred replica that hangs or cannot catch up must not use up every attempt."""
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         is_silent = replica.link_down or 0 < replica.ping_sent_ms < now_ms - SILENT_MS
         node_id, at_ms = self._timed_out
         return is_silent, replica.node_id == node_id and now_ms < at_ms + AVOID_MS, preference(replica)
@@ -139,59 +140,60 @@ class ManualFailover:
         """Starts a failover to the best replica, on any node of an unsharded cluster. Raises
         CommandRefused.
         """
-        state = self._state
-        primary = state.owners[0]
-        if primary is None or primary.seems_down() or not state.is_ok:
+        primary = self._slot_map.owners[0]
+        if primary is None or primary.seems_down() or not self._slot_map.is_ok:
             raise CommandRefused("NOGOODSLAVE A planned failover needs the primary and a majority of voters")
         epoch, ends_ms = self._planned
-        if self._status.is_pending or (epoch == primary.config_epoch and state.now_ms < ends_ms):
+        if self._status.is_pending or (epoch == primary.config_epoch and self._env.now_ms < ends_ms):
             raise CommandRefused("INPROG Failover already in progress")
         replicas = [
             each
-            for each in map(state.peers.__getitem__, sorted(state.replica_index.of(primary.node_id)))
+            for each in map(
+                self._members.peers.__getitem__, sorted(self._members.replica_index.of(primary.node_id))
+            )
             if not (each.failing or each.no_failover or each.is_loading or each.health.is_sick)
             and not each.link_down
-            and (primary is not state.me or self.is_eligible(each))
+            and (primary is not self._me or self.is_eligible(each))
         ]
         if not replicas:
             raise CommandRefused("NOGOODSLAVE No suitable replica to promote")
-        self._planned = primary.config_epoch, state.now_ms + TIMEOUT_MS
+        self._planned = primary.config_epoch, self._env.now_ms + TIMEOUT_MS
         best = min(replicas, key=lambda each: (self._sort_key(each), -each.replication_offset))
-        request = TakeOverRequest(state.me.node_id, state.current_epoch)
-        state.send(best if primary is state.me else primary, request, reliable=True)
+        request = TakeOverRequest(*self._outbox.header())
+        self._outbox.send(best if primary is self._me else primary, request, reliable=True)
 
     def is_eligible(self, replica: Peer) -> bool:
         """Returns whether `replica` is a reachable, healthy replica of ours that allows failover. With
         cluster-write-acks it must also be listed as having every acknowledged write.
         """
-        is_our_replica = replica.primary_id == self._state.me.node_id
-        in_sync = self._in_sync.agreed if self._state.settings.write_acks else None
+        is_our_replica = replica.primary_id == self._me.node_id
+        in_sync = self._in_sync.agreed if self._env.settings.write_acks else None
         is_trusted = in_sync is None or replica.node_id in in_sync
         is_fit = not (replica.failing or replica.no_failover or replica.health.is_sick)
         return is_our_replica and is_trusted and is_fit
 
     def receive_take_over_request(self, source: Peer, message: TakeOverRequest) -> None:
-        me = self._state.me
+        me = self._me
         # A request from before this node's promotion was meant for its predecessor.
-        if self._state.voters.listed is not None and me.owned and message.epoch >= me.config_epoch:
+        if self._voters.include_replicas and me.owned and message.epoch >= me.config_epoch:
             try:
                 self.plan()
             except CommandRefused as refusal:
-                self._state.trace("notice", f"Ignoring the failover request of {source.node_id}: {refusal}")
+                self._outbox.trace("notice", f"Ignoring the failover request of {source.node_id}: {refusal}")
             return
-        if source is not self._state.primary() or self._status.is_pending or self._state.diverged:
+        if source is not self._members.my_primary() or self._status.is_pending or self._replication.diverged:
             return
         if me.health.is_sick or me.no_failover:
             return  # The primary has yet to learn of that.
         self._begin()
-        self._state.trace("warning", "Manual failover primary request accepted.")
+        self._outbox.trace("warning", "Manual failover primary request accepted.")
 
     def abandon(self) -> None:
         """Ends the manual failover, whether or not it succeeded. A primary that paused writes resumes
         them.
         """
         if self._status.phase is ManualPhase.PAUSED:
-            self._state.emit(PauseWrites(0))
+            self._outbox.emit(PauseWrites(0))
         self._end()
 
     def _end(self) -> None:
@@ -204,16 +206,15 @@ class ManualFailover:
         return self._status.ends_ms if self._status.can_start else min(self._status.ends_ms, self._next_ms)
 
     def tick(self) -> None:
-        state = self._state
         if not self._status.is_pending:
             return
         if self._status.phase is ManualPhase.FORCED:
             # Only the election's own saves may show that the disks are slow.
-            allowance_ms = max(state.disk_allowance_ms, self._candidate.timer.missed_vote_ms)
+            allowance_ms = max(self._outbox.disk_allowance_ms, self._candidate.timer.missed_vote_ms)
             self._status.ends_ms = self._began_ms + TIMEOUT_MS + allowance_ms
-        if state.now_ms >= self._status.ends_ms:
-            state.trace("warning", "Manual failover timed out.")
-            self._timed_out = self._replica_id, state.now_ms
+        if self._env.now_ms >= self._status.ends_ms:
+            self._outbox.trace("warning", "Manual failover timed out.")
+            self._timed_out = self._replica_id, self._env.now_ms
             self.abandon()
             self._candidate.abandon()
             return
@@ -221,27 +222,26 @@ class ManualFailover:
             self._send_offset()
         elif not self._status.can_start:
             self._catch_up()
-        primary = state.primary()
+        primary = self._members.my_primary()
         if primary is not None and primary.failed and not self._status.can_start:
             # The primary will not send its offset, and the automatic election must not wait for that.
-            state.trace("warning", "Manual failover aborted: the master has failed.")
+            self._outbox.trace("warning", "Manual failover aborted: the master has failed.")
             self.abandon()
 
     def _catch_up(self) -> None:
-        state = self._state
-        primary = state.primary()
-        if self._primary_offset is not None and state.offset >= self._primary_offset:
-            state.trace(
+        primary = self._members.my_primary()
+        if self._primary_offset is not None and self._replication.offset >= self._primary_offset:
+            self._outbox.trace(
                 "warning",
                 "All master replication stream processed, manual failover can start.",
             )
             self._status.apply(ManualEvent.REACH_OFFSET)
-        elif state.now_ms >= self._next_ms:
+        elif self._env.now_ms >= self._next_ms:
             # Once the offset is known the primary has paused writes, so check more often to keep the pause
             # short.
-            self._next_ms = state.now_ms + (REPEAT_MS if self._primary_offset is None else CATCH_UP_MS)
+            self._next_ms = self._env.now_ms + (REPEAT_MS if self._primary_offset is None else CATCH_UP_MS)
             if primary is not None and self._primary_offset is None:
-                state.send(primary, PauseRequest(state.me.node_id, state.current_epoch))
+                self._outbox.send(primary, PauseRequest(*self._outbox.header()))
 
     def _send_offset(self) -> None:
         """Sends this primary's replication offset to the replica that asked for the manual failover.
@@ -249,45 +249,43 @@ class ManualFailover:
         Nothing is sent until the server has reported an offset taken after writes were paused. An earlier
         offset could miss writes.
         """
-        state = self._state
-        replica = state.member(self._replica_id)
-        if state.now_ms < self._next_ms:
+        replica = self._members.get(self._replica_id)
+        if self._env.now_ms < self._next_ms:
             return
-        self._next_ms = state.now_ms + REPEAT_MS
-        if replica is None or state.status_number <= self._paused_status:
+        self._next_ms = self._env.now_ms + REPEAT_MS
+        if replica is None or self._replication.status_number <= self._paused_status:
             return
-        state.send(replica, PausedOffset(state.me.node_id, state.current_epoch, state.offset))
+        self._outbox.send(replica, PausedOffset(*self._outbox.header(), self._replication.offset))
 
     def receive_pause_request(self, source: Peer) -> None:
-        state = self._state
-        if state.me.is_replica or source.primary_id != state.me.node_id:
+        if self._me.is_replica or source.primary_id != self._me.node_id:
             return
         if self._replica_id == source.node_id:
             # This may be a new attempt, which can win for TIMEOUT_MS more with the offset that it is sent.
-            self._status.ends_ms = state.now_ms + TIMEOUT_MS
-            if state.now_ms >= self._paused_ms + TIMEOUT_MS // 2:
+            self._status.ends_ms = self._env.now_ms + TIMEOUT_MS
+            if self._env.now_ms >= self._paused_ms + TIMEOUT_MS // 2:
                 self._pause()
             return
         # Writes must not resume in between: a replica that asked earlier may still win, without them.
         self._end()
         self._status.apply(ManualEvent.PAUSE)
-        self._status.ends_ms = state.now_ms + TIMEOUT_MS
+        self._status.ends_ms = self._env.now_ms + TIMEOUT_MS
         self._replica_id = source.node_id
-        self._paused_status = state.status_number
-        self._next_ms = state.now_ms
-        state.trace("warning", f"Manual failover requested by replica {source.node_id}.")
+        self._paused_status = self._replication.status_number
+        self._next_ms = self._env.now_ms
+        self._outbox.trace("warning", f"Manual failover requested by replica {source.node_id}.")
         self._pause()
 
     def _pause(self) -> None:
-        self._paused_ms = self._state.now_ms
-        self._state.emit(PauseWrites(self._paused_ms + TIMEOUT_MS * PAUSE_FACTOR))
+        self._paused_ms = self._env.now_ms
+        self._outbox.emit(PauseWrites(self._paused_ms + TIMEOUT_MS * PAUSE_FACTOR))
 
     def receive_offset(self, source: Peer, message: PausedOffset) -> None:
-        if source is self._state.primary() and self._status.is_pending and self._primary_offset is None:
+        if source is self._members.my_primary() and self._status.is_pending and self._primary_offset is None:
             self._status.apply(ManualEvent.RECEIVE_OFFSET)
             self._primary_offset = message.offset
-            self._next_ms = self._state.now_ms
-            self._state.trace(
+            self._next_ms = self._env.now_ms
+            self._outbox.trace(
                 "warning",
                 f"Received replication offset for paused master manual failover: {message.offset}",
             )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from starling.cluster.core.failover import missed_writes
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 
 
 class Obstacle(StrEnum):
@@ -31,25 +31,19 @@ LOG_TEXTS = {
 }
 
 
-def data_obstacle(state: State) -> Obstacle | None:
+def data_obstacle(
+    env: parts.Environment, members: parts.Members, replication: parts.Replication
+) -> Obstacle | None:
     """Returns what keeps this replica from standing for election with the data that it has, or None."""
-    settings = state.settings
-    if state.diverged:
+    settings = env.settings
+    if replication.diverged:
         return Obstacle.APPLY_ERROR
     # A replica that has never synced, or is in the middle of a full sync, has no usable data. It may have
     # just restarted empty. Files that may lack the latest writes will do only without cluster-write-acks.
-    has_data = state.synced or (state.restored_ms is not None and not settings.write_acks)
-    if state.syncing or (not has_data and (settings.write_acks or settings.replica_validity_factor)):
+    has_data = replication.synced or (replication.restored_ms is not None and not settings.write_acks)
+    if replication.syncing or (not has_data and (settings.write_acks or settings.replica_validity_factor)):
         return Obstacle.NO_DATA
-    if missed_writes.may_return(state) and settings.replica_validity_factor:
+    if missed_writes.may_return(members, replication) and settings.replica_validity_factor:
         return Obstacle.MISSED_WRITES
     # An in-sync replica has every acknowledged write at any age, and the voters know who is in sync.
-    return Obstacle.DATA_TOO_OLD if is_too_old(state) and not settings.write_acks else None
-
-
-def is_too_old(state: State) -> bool:
-    """Returns whether this replica's data is older than cluster-replica-validity-factor allows."""
-    timeout_ms, factor = state.settings.node_timeout_ms, state.settings.replica_validity_factor
-    age_ms = max(state.data_age_ms, 0 if state.restored_ms is None else state.me.missed_ms)
-    # One more timeout allows for the time it took to detect the failure.
-    return bool(factor) and age_ms > timeout_ms * (factor + 1)
+    return Obstacle.DATA_TOO_OLD if replication.is_too_old() and not settings.write_acks else None

@@ -8,7 +8,7 @@ first. A winner that was elected only for its data therefore hands over afterwar
 from __future__ import annotations
 
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 
 
 def preference(peer: Peer) -> tuple[bool, int]:
@@ -16,36 +16,38 @@ def preference(peer: Peer) -> tuple[bool, int]:
     return peer.health.is_sick, peer.priority
 
 
-def siblings(state: State) -> list[Peer]:
+def siblings(members: parts.Members) -> list[Peer]:
     """Returns the other replicas of this replica's primary."""
-    ids = state.replica_index.of(state.me.primary_id or "")
-    return [state.peers[node_id] for node_id in ids if node_id != state.me.node_id]
+    ids = members.replica_index.of(members.me.primary_id or "")
+    return [members.peers[node_id] for node_id in ids if node_id != members.me.node_id]
 
 
-def rank(state: State) -> int:
+def rank(members: parts.Members, replication: parts.Replication) -> int:
     """Returns how many replicas should stand for election before this one. A random delay breaks ties."""
-    ours = -state.offset, preference(state.me)
+    ours = -replication.offset, preference(members.me)
     return sum(
         (-each.replication_offset, preference(each)) < ours
-        for each in siblings(state)
+        for each in siblings(members)
         if not (each.no_failover or each.failed)
     )
 
 
-def strict_rank(state: State) -> int:
+def strict_rank(members: parts.Members, replication: parts.Replication) -> int:
     """Returns the rank for an election without a random delay, in which the node id breaks ties.
 
     A replica that has not answered our probe may be ahead of us, and is ranked first until it does.
     """
-    ours = -state.offset, preference(state.me), state.me.node_id
+    ours = -replication.offset, preference(members.me), members.me.node_id
     return sum(
         bool(each.ping_sent_ms) or (-each.replication_offset, preference(each), each.node_id) < ours
-        for each in siblings(state)
+        for each in siblings(members)
         if not (each.no_failover or each.failing or each.is_loading)
     )
 
 
-def preferred_siblings(state: State) -> frozenset[str]:
+def preferred_siblings(members: parts.Members) -> frozenset[str]:
     """Returns the ids of the live replicas that would be preferred to this one if they had its data."""
-    ours = preference(state.me)
-    return frozenset(each.node_id for each in siblings(state) if not each.failing and preference(each) < ours)
+    ours = preference(members.me)
+    return frozenset(
+        each.node_id for each in siblings(members) if not each.failing and preference(each) < ours
+    )

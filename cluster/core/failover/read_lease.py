@@ -20,6 +20,7 @@ promise ends early when the successor sees us step down. We rely on 7/8 of it, t
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from starling.cluster.core.effects import InSyncChanged
@@ -27,7 +28,7 @@ from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import replica_lease_ms
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Ack, SyncRecord
 
@@ -47,13 +48,21 @@ class _Promise(NamedTuple):
 _NO_PROMISE = _Promise()
 
 
+@dataclass(eq=False, repr=False)
 class ReadLease:
     """Renews this primary's read lease by probing the voters and its replicas."""
 
-    def __init__(self, state: State, records: SyncRecords, prober: Prober) -> None:
-        self._state = state
-        self._records = records
-        self._prober = prober
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _promises: parts.Promises
+    _records: SyncRecords
+    _prober: Prober
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
         self._by_voters: dict[str, _Promise] = {}
         self._by_replicas: dict[str, _Promise] = {}
         self._needs_voters = True
@@ -81,62 +90,64 @@ class ReadLease:
 
     def may_rely_on(self, members: tuple[str, ...]) -> bool:
         """Returns whether these replicas renew their promises in time for a replica lease."""
-        state = self._state
         return (
-            state.settings.fast_failover
+            self._settings.fast_failover
             and bool(members)
-            and all(self._replica_promise(each).after(5) > state.now_ms for each in members)
+            and all(self._replica_promise(each).after(5) > self._env.now_ms for each in members)
         )
 
     def _replica_promise(self, node_id: str) -> _Promise:
-        peer = self._state.member(node_id)
+        peer = self._members.get(node_id)
         is_bound = peer is not None and peer.supports(Capability.FAST_FAILOVER)
         return self._by_replicas.get(node_id, _NO_PROMISE) if is_bound else _NO_PROMISE
 
     def deadline_ms(self) -> int | None:
-        state = self._state
-        if not (state.settings.write_acks and state.can_be_failed_over()):
+        if not (self._settings.write_acks and self._slot_map.can_be_failed_over()):
             return None
         due_ms = min(self._next_voters_ms, self._next_replicas_ms)
-        return max(state.now_ms, due_ms if state.settings.fast_failover else self._next_voters_ms)
+        return max(self._env.now_ms, due_ms if self._settings.fast_failover else self._next_voters_ms)
 
     def tick(self) -> None:
-        state, settings = self._state, self._state.settings
-        if self.deadline_ms() != state.now_ms:
+        settings = self._settings
+        if self.deadline_ms() != self._env.now_ms:
             return
-        if state.now_ms >= self._next_voters_ms:
+        if self._env.now_ms >= self._next_voters_ms:
             period_ms = max(1, settings.node_timeout_ms // 4)
-            if self.ends_ms() < state.now_ms and state.voters.can_reach_majority():
+            if self.ends_ms() < self._env.now_ms and self._voters.can_reach_majority():
                 period_ms = min(period_ms, RETRY_MS)  # Reads wait, and this round may bring no promise.
-            self._next_voters_ms = state.now_ms + period_ms
-            for voter in state.voters.peers:
-                if not (voter.failed or voter is state.me):
+            self._next_voters_ms = self._env.now_ms + period_ms
+            for voter in self._voters.peers:
+                if not (voter.failed or voter is self._me):
                     self._prober.probe(voter, keeps_retry=True)
-        if settings.fast_failover and state.now_ms >= self._next_replicas_ms:
-            self._next_replicas_ms = state.now_ms + max(1, replica_lease_ms(settings.node_timeout_ms) // 4)
-            for replica in (state.peers[each] for each in state.replica_index.of(state.me.node_id)):
+        if settings.fast_failover and self._env.now_ms >= self._next_replicas_ms:
+            self._next_replicas_ms = self._env.now_ms + max(
+                1, replica_lease_ms(settings.node_timeout_ms) // 4
+            )
+            for replica in (
+                self._members.peers[each] for each in self._members.replica_index.of(self._me.node_id)
+            ):
                 # The prober repeats an unanswered probe within a few round trips.
                 if not (replica.ping_sent_ms or replica.failed):
                     self._prober.probe(replica, indirect=True)
 
     def probe_confirmed(self, peer: Peer, sent_ms: int, ack: Ack) -> None:
         """Extends the lease after a member has acked the probe of `sent_ms` without disputing our slots."""
-        state, node_id = self._state, peer.node_id
-        if not state.settings.write_acks:
+        node_id = peer.node_id
+        if not self._settings.write_acks:
             return
-        timeout_ms = state.settings.node_timeout_ms
+        timeout_ms = self._settings.node_timeout_ms
         duration_ms = min(timeout_ms, ack.promise_ms or timeout_ms)  # Older releases state no duration.
         promise = self._by_replicas[node_id] = _Promise(sent_ms, replica_lease_ms(duration_ms))
-        if peer.primary_id == state.me.node_id:
+        if peer.primary_id == self._me.node_id:
             self._next_replicas_ms = min(self._next_replicas_ms, promise.after(2))
-        renew_ms = state.now_ms + RETRY_MS
+        renew_ms = self._env.now_ms + RETRY_MS
         # A voter that has inherited a vote against us, or has restarted since, may not know the winner.
-        if state.voter_list.counts(ack.voters_version) and state.me.node_id not in ack.voted_out:
+        if self._voters.counts(ack.voters_version) and self._me.node_id not in ack.voted_out:
             promise = self._by_voters[node_id] = _Promise(sent_ms, duration_ms, ack.voted_out)
             renew_ms = promise.after(2)
             # We count ourselves too, so we may be the only one to report this lease to the next voters.
-            state.promises.give(state.me.node_id, promise.after(8))
-        if node_id in state.voters:
+            self._promises.give(self._me.node_id, promise.after(8))
+        if node_id in self._voters:
             self._next_voters_ms = min(self._next_voters_ms, renew_ms)
         self._update()
 
@@ -152,9 +163,8 @@ class ReadLease:
 
     def ends_ms(self) -> int:
         """Returns the time until which this primary may serve reads."""
-        state = self._state
-        is_sole_voter = state.voters.quorum <= state.voters.include_me and state.voter_list.accepted is None
-        return state.now_ms + state.settings.node_timeout_ms if is_sole_voter else self._ends_ms
+        is_sole_voter = self._voters.quorum <= self._voters.include_me and not self._voters.are_changing
+        return self._env.now_ms + self._settings.node_timeout_ms if is_sole_voter else self._ends_ms
 
     def _update(self) -> None:
         ends = [self._replica_promise(each).after(7) for each in self._needed_replicas]
@@ -163,17 +173,16 @@ class ReadLease:
             ends.append(self._voter_lease_ms)
         if min(ends) != self._ends_ms:
             self._ends_ms = min(ends)
-            self._state.emit(InSyncChanged())
+            self._outbox.emit(InSyncChanged())
 
     def _voter_lease_ends_ms(self) -> int:
-        state = self._state
-        others = state.voters.quorum - state.voters.include_me
-        promises = {each: self._by_voters[each] for each in state.voters.ids if each in self._by_voters}
+        others = self._voters.quorum - self._voters.include_me
+        promises = {each: self._by_voters[each] for each in self._voters.ids if each in self._by_voters}
         voted_out = {*self._records.voted_out()}
         for promise in promises.values():
             # A voter whose promise has ended does not count, and cannot disqualify other voters.
-            if promise.after(8) > state.now_ms:
+            if promise.after(8) > self._env.now_ms:
                 voted_out.update(promise.voted_out)
-        counted = promises.keys() - state.voters.replaced(voted_out)
+        counted = promises.keys() - self._voters.replaced(voted_out)
         ends = sorted((promises[each].after(7) for each in counted), reverse=True)
         return ends[others - 1] if 0 < others <= len(ends) else 0

@@ -13,6 +13,7 @@ have nothing to propose, and if votes against most primaries stayed in force, no
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum, auto
 
 from starling.cluster.core.data.machine import Machine
@@ -20,7 +21,7 @@ from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import Vote, VoteRefused, VoteRequest
 
 
@@ -48,16 +49,25 @@ TRANSITIONS = {
 }
 
 
+@dataclass(eq=False, repr=False)
 class Reelection:
     """Runs this primary's re-election. `fenced_at` is the highest vote fence that voters have reported."""
 
-    def __init__(self, state: State, announcer: Announcer) -> None:
-        self._state = state
-        self._announcer = announcer
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _replication: parts.Replication
+    _announcer: Announcer
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self.fenced_at = self.won_epoch = 0
         self._machine = Machine(TRANSITIONS)
         self._wanted_since_ms = self._epoch = self._ends_ms = 0
-        self._request: QuorumRequest[VotedOut] = QuorumRequest(state)
+        self._request: QuorumRequest[VotedOut] = QuorumRequest(self._env, self._outbox, self._voters)
 
     def abandon(self) -> None:
         self._machine.apply(ABANDON)
@@ -72,11 +82,11 @@ class Reelection:
             self._epoch = self._ends_ms = 0
 
     def deadline_ms(self) -> int | None:
-        is_due = self._machine.phase is not IDLE and self._state.can_be_failed_over()
-        return max(self._state.now_ms, self._due_ms()) if is_due else None
+        is_due = self._machine.phase is not IDLE and self._slot_map.can_be_failed_over()
+        return max(self._env.now_ms, self._due_ms()) if is_due else None
 
     def tick(self) -> None:
-        if self.deadline_ms() == self._state.now_ms:
+        if self.deadline_ms() == self._env.now_ms:
             self._request_votes()
 
     def note_voted_out(self, voted_out: tuple[str, ...]) -> None:
@@ -85,66 +95,63 @@ class Reelection:
         An ack during a re-election may predate it and is ignored. If the vote against us still stands, a
         later ack reports it again.
         """
-        state = self._state
-        if state.me.node_id in voted_out and state.can_be_failed_over() and state.now_ms >= self._ends_ms:
+        if (
+            self._me.node_id in voted_out
+            and self._slot_map.can_be_failed_over()
+            and self._env.now_ms >= self._ends_ms
+        ):
             self.start_soon()
 
     def start_soon(self) -> None:
         if self._machine.phase is IDLE:
             self._machine.apply(WANT)
-            self._wanted_since_ms = self._state.now_ms
+            self._wanted_since_ms = self._env.now_ms
 
     def _due_ms(self) -> int:
         """Returns when to request votes next. A restarted primary has probably asked for the election against
         it. A re-election would void that one and disturb those of other shards, so it gives them time to end.
         """
-        delay_ms = self._state.settings.election_ms if self._state.is_comparing_data else 0
+        delay_ms = self._env.settings.election_ms if self._replication.is_comparing_data else 0
         return max(self._request.due_ms, self._wanted_since_ms + delay_ms)
 
     def _request_votes(self) -> None:
-        state = self._state
-        if state.now_ms >= self._ends_ms:
-            self._ends_ms = state.now_ms + state.settings.election_ms + state.disk_allowance_ms
+        if self._env.now_ms >= self._ends_ms:
+            self._ends_ms = self._env.now_ms + self._env.settings.election_ms + self._outbox.disk_allowance_ms
             self._machine.apply(TAKE_EPOCH)
-            state.raise_epoch(self.fenced_at)
-            self._epoch = state.new_epoch()
+            self._epoch = self._epochs.start(above=self.fenced_at)
             self._request.restart()
-            state.save(durable=True)
             text = f"Starting a re-election of this primary for epoch {self._epoch}."
-            me = state.me.node_id
-            state.emit(ClusterEvent("warning", text, "election", me, me, self._epoch))
-            if state.needs_every_vote() and not state.voters.keep_their_votes:
-                state.last_vote_epoch = self._epoch
+            me = self._me.node_id
+            self._outbox.emit(ClusterEvent("warning", text, "election", me, me, self._epoch))
+            if self._voters.needs_every_vote() and not self._voters.keep_their_votes:
+                self._epochs.record_vote(self._epoch)
                 self._count(me)
         request = VoteRequest(
-            state.me.node_id, state.current_epoch, self._epoch, state.me.config_epoch,
-            state.me.owned, force=True, voters=state.voters.listed,
+            *self._outbox.header(), self._epoch, self._me.config_epoch, self._me.owned, force=True,
+            voters=self._voters.list_for_request(),
         )  # fmt: skip
         # Without a list of voters, our vote may have passed to a successor.
-        myself = () if state.voters.keep_their_votes else (state.me.node_id,)
+        myself = () if self._voters.keep_their_votes else (self._me.node_id,)
         self._request.send(request, skip={*myself, *self._request.answers})
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         is_open = self._machine.phase is REQUESTING and message.election_epoch == self._epoch
-        if is_open and self._state.can_be_failed_over():
+        if is_open and self._slot_map.can_be_failed_over():
             self._count(source.node_id)
 
     def receive_refusal(self, message: VoteRefused) -> None:
         """Retries after a random delay, when a voter has already voted in our election's epoch."""
-        state = self._state
         if message.election_epoch == self._epoch:
-            retry_ms = state.now_ms + state.rng.randint(REPEAT_MS, 4 * REPEAT_MS)
+            retry_ms = self._env.now_ms + self._env.rng.randint(REPEAT_MS, 4 * REPEAT_MS)
             self._ends_ms = min(self._ends_ms, retry_ms)
 
     def _count(self, voter_id: str) -> None:
-        state = self._state
         self._request.record(voter_id, ())
-        if state.voters.is_majority(self._request.answers):
-            state.me.config_epoch, self._epoch = max(state.me.config_epoch, self._epoch), 0
+        if self._voters.is_majority(self._request.answers):
+            self._epochs.set_config_epoch(max(self._me.config_epoch, self._epoch))
             self._machine.apply(WIN)
-            self.won_epoch = state.me.config_epoch
-            text = f"configEpoch set to {state.me.config_epoch} after re-election"
-            me = state.me.node_id
-            state.emit(ClusterEvent("warning", text, "election-won", me, me, state.me.config_epoch))
+            self.won_epoch, self._epoch = self._me.config_epoch, 0
+            text = f"configEpoch set to {self._me.config_epoch} after re-election"
+            me = self._me.node_id
+            self._outbox.emit(ClusterEvent("warning", text, "election-won", me, me, self._me.config_epoch))
             self._announcer.claim()
-            state.save(durable=True)

@@ -1,7 +1,7 @@
 """Makes a restarted primary check whether a replica has newer data before it serves.
 
 The primary's files may be old, truncated or missing, whatever its settings say. So it serves no client and no
-sync (`State.is_comparing_data`) until it has compared the replication position that it loaded with the
+sync (`Replication.is_comparing_data`) until it has compared the replication position that it loaded with the
 positions that its replicas report in their replication handshakes. If a replica has newer data, the primary
 asks it to start a forced failover. Otherwise the primary serves.
 
@@ -17,15 +17,15 @@ written since the restart.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.effects import ServingChanged
 from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.failover.manual import ManualFailover
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicaReported
-from starling.cluster.core.state import shards
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import RestartedWithoutData, RestartedWithoutDataAck
 from starling.protocol.position import Content, DataReport, Position, Relation, is_newer, relation
 
@@ -39,18 +39,25 @@ HAND_OVER_RETRY_MS = 500
 NO_DATA = DataReport(Position(), Content.NOTHING)
 
 
+@dataclass(eq=False, repr=False)
 class Restart:
     """Decides whether a restarted primary serves the data that it loaded or asks a replica with newer data to
     take over. On a replica, it handles that request.
     """
 
-    def __init__(
-        self, state: State, records: SyncRecords, in_sync: InSyncSets, manual: ManualFailover
-    ) -> None:
-        self._state = state
-        self._records = records
-        self._in_sync = in_sync
-        self._manual = manual
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _management: parts.Management
+    _records: SyncRecords
+    _in_sync: InSyncSets
+    _manual: ManualFailover
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self.loaded: DataReport | None = None
         """The replication position of the data that this primary loaded at startup, for comparison with its
         replicas' data. It is None once no such comparison is needed any more.
@@ -70,29 +77,23 @@ class Restart:
     # The primary
 
     def data_loaded(self, loaded: DataReport) -> None:
-        state = self._state
-        if state.me.is_replica or not self._has_slots():
+        if self._me.is_replica or not self._has_slots():
             return
-        self.loaded, self._started_ms = loaded, state.now_ms
+        self.loaded, self._started_ms = loaded, self._env.now_ms
         self._replicas_at_start = self._replica_ids()
-        self._set_comparing(bool(self._replicas_at_start))
-        if state.is_comparing_data:
+        self._replication.set_comparing(bool(self._replicas_at_start))
+        if self._replication.is_comparing_data:
             self._log("notice", "Restarted as a primary: checking whether a replica has newer data.")
 
-    def _set_comparing(self, is_comparing: bool) -> None:
-        if is_comparing != self._state.is_comparing_data:
-            self._state.is_comparing_data = is_comparing
-            self._state.emit(ServingChanged())
-
     def _has_slots(self) -> bool:
-        me = self._state.me
-        return bool(me.claims) or self._state.can_be_failed_over()
+        me = self._me
+        return bool(me.claims) or self._slot_map.can_be_failed_over()
 
     def _replica_ids(self) -> set[str]:
-        return {*self._state.replica_index.of(self._state.me.node_id), *self._in_sync_ids()}
+        return {*self._members.replica_index.of(self._me.node_id), *self._in_sync_ids()}
 
     def _in_sync_ids(self) -> set[str]:
-        members = (self._state.member(each) for each in self._in_sync.holders())
+        members = (self._members.get(each) for each in self._in_sync.holders())
         known = (peer for peer in members if peer is not None)
         return {peer.node_id for peer in known if not (self._has_left(peer) or self._has_lost_its_disk(peer))}
 
@@ -103,14 +104,17 @@ class Restart:
         An IP address may just have passed to another machine, so without a hostname the replica gets
         cluster-replace-after-ms to return.
         """
-        state = self._state
-        delay_ms = 0 if peer.hostname else state.settings.replace_after_ms
-        if not state.is_managed or not peer.failed or state.now_ms - peer.failed_since_ms < delay_ms:
+        delay_ms = 0 if peer.hostname else self._env.settings.replace_after_ms
+        if (
+            not self._management.is_managed
+            or not peer.failed
+            or self._env.now_ms - peer.failed_since_ms < delay_ms
+        ):
             return False
         # A hostname that several live nodes announce says nothing about their disks.
-        nodes = (state.me, *state.members)
+        nodes = (self._me, *self._members.others)
         alive = [each for each in nodes if each.machine == peer.machine and not each.failed]
-        if len(alive) != 1 or alive[0] is state.me:
+        if len(alive) != 1 or alive[0] is self._me:
             return False
         return alive[0].pong_received_ms > self._started_ms and not alive[0].failing
 
@@ -121,45 +125,44 @@ class Restart:
         Our view of the replica's role may be outdated. We therefore trust that view only if the replica is up
         and has had enough time to reconnect.
         """
-        state = self._state
         is_up = peer.pong_received_ms > self._started_ms and not peer.failing
-        had_time = state.now_ms - self._started_ms > self._timeout_ms() + STUCK_CONNECT_MS
-        return is_up and had_time and not shards.same_shard(state, peer, state.me)
+        had_time = self._env.now_ms - self._started_ms > self._timeout_ms() + STUCK_CONNECT_MS
+        return is_up and had_time and not self._members.same_shard(peer, self._me)
 
     def replica_reported(self, report: ReplicaReported) -> None:
-        state = self._state
-        if self.loaded is None or state.me.is_replica or state.member(report.node_id) is None:
+        if self.loaded is None or self._me.is_replica or self._members.get(report.node_id) is None:
             return
-        if not state.is_comparing_data and report.node_id in self._reports:
+        if not self._replication.is_comparing_data and report.node_id in self._reports:
             return  # Its data has been compared already, and it has synced from us since.
-        self._reports[report.node_id] = state.now_ms, report
-        self._set_comparing(state.is_comparing_data or bool(self._newer_replicas(self.loaded)))
-        if state.is_comparing_data:
+        self._reports[report.node_id] = self._env.now_ms, report
+        self._replication.set_comparing(
+            self._replication.is_comparing_data or bool(self._newer_replicas(self.loaded))
+        )
+        if self._replication.is_comparing_data:
             self._decide(self.loaded)
 
     def keep_loaded_data(self) -> None:
         """Makes this restarted primary serve the data that it loaded, without waiting to learn whether a
         replica has newer data. CLUSTER FAILOVER TAKEOVER on the primary triggers this.
         """
-        self._state.trace("warning", "Serving the data loaded from disk (user request).")
+        self._outbox.trace("warning", "Serving the data loaded from disk (user request).")
         self._end()
 
     def _end(self) -> None:
-        self._set_comparing(is_comparing=False)
+        self._replication.set_comparing(is_comparing=False)
         self.loaded = None
         self._reports.clear()
 
     def deadline_ms(self) -> int | None:
-        return max(self._next_check_ms, self._state.now_ms) if self._state.is_comparing_data else None
+        return max(self._next_check_ms, self._env.now_ms) if self._replication.is_comparing_data else None
 
     def tick(self) -> None:
-        state = self._state
         if self.loaded is None:
             return
-        if state.me.is_replica or not self._has_slots():
+        if self._me.is_replica or not self._has_slots():
             self._end()
-        elif state.is_comparing_data and state.now_ms >= self._next_check_ms:
-            self._next_check_ms = state.now_ms + CHECK_MS
+        elif self._replication.is_comparing_data and self._env.now_ms >= self._next_check_ms:
+            self._next_check_ms = self._env.now_ms + CHECK_MS
             self._decide(self.loaded)
 
     def _decide(self, loaded: DataReport) -> None:
@@ -169,7 +172,7 @@ class Restart:
         if self._must_wait(newer):
             return
         if not newer:
-            self._set_comparing(is_comparing=False)
+            self._replication.set_comparing(is_comparing=False)
             self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
             if self._is_strict() and self._up_to_date_replicas():
                 self._end()  # No other replica can have an acknowledged write that we lack.
@@ -186,11 +189,11 @@ class Restart:
                 "serving until CLUSTER FAILOVER TAKEOVER is run on the node whose data is to be kept.",
             )
             return
-        self._hand_over(self._state.peers[self._best(eligible)])
+        self._hand_over(self._members.peers[self._best(eligible)])
 
     def _ineligibility_reason(self, node_id: str) -> str:
         """Returns the reason why this replica must not be promoted automatically, or "" if it may be."""
-        if self._state.peers[node_id].no_failover:
+        if self._members.peers[node_id].no_failover:
             return "cluster-replica-no-failover or replica-priority 0 is set"
         return "could not apply all of it" if self._data(node_id).is_diverged else ""
 
@@ -201,20 +204,19 @@ class Restart:
         A running replica repeats its report every second while we refuse its sync. A silent one is therefore
         down and will not take over.
         """
-        state = self._state
-        since_ms = state.now_ms - self._timeout_ms() - RECONNECT_MS
+        since_ms = self._env.now_ms - self._timeout_ms() - RECONNECT_MS
         for node_id, (at_ms, _) in list(self._reports.items()):
-            if state.member(node_id) is None or (at_ms < since_ms and self._is_newer(node_id, loaded)):
+            if self._members.get(node_id) is None or (at_ms < since_ms and self._is_newer(node_id, loaded)):
                 del self._reports[node_id]
 
     def _timeout_ms(self) -> int:
-        return max(self._state.settings.node_timeout_ms, RECONNECT_MS)
+        return max(self._env.settings.node_timeout_ms, RECONNECT_MS)
 
     def _data(self, node_id: str) -> DataReport:
         return NO_DATA if node_id in self._declined else self._reports[node_id][1].data
 
     def _is_strict(self) -> bool:
-        return bool(self._state.settings.write_acks and self._in_sync_ids())
+        return bool(self._env.settings.write_acks and self._in_sync_ids())
 
     def _up_to_date_replicas(self) -> set[str]:
         """Returns the replicas that are certain to have every acknowledged write: in-sync replicas that have
@@ -252,7 +254,9 @@ class Restart:
         read here.
         """
         our_ids, their_ids = dict(ours.lineage).keys(), dict(theirs.lineage).keys()
-        has_branched_off = self._state.served_id in our_ids - their_ids and not our_ids.isdisjoint(their_ids)
+        has_branched_off = self._replication.served_id in our_ids - their_ids and not our_ids.isdisjoint(
+            their_ids
+        )
         return has_branched_off and relation(theirs, ours) is not Relation.INCLUDES
 
     def _includes_in_sync_data(self, data: DataReport, loaded: DataReport) -> bool:
@@ -269,7 +273,7 @@ class Restart:
         known = (
             each
             for each in self._up_to_date_replicas() or self._reports
-            if self._state.member(each) is not None
+            if self._members.get(each) is not None
         )
         return sorted(each for each in known if self._is_newer(each, loaded))
 
@@ -284,17 +288,16 @@ class Restart:
         """Returns whether this restarted primary must keep waiting for a replica that has not reconnected yet
         and may have the newest data.
         """
-        state = self._state
         missing = self._replica_ids() - self._reports.keys()
-        waited_ms = state.now_ms - self._started_ms
+        waited_ms = self._env.now_ms - self._started_ms
         up_to_date = self._up_to_date_replicas()
         # If we voted for a successor before, it may have won without our hearing of it. Listed voters
         # settle that by a re-election.
-        may_be_replaced = self._records.voted_against_myself() and not state.voters.keep_their_votes
-        is_settled = (bool(up_to_date) or state.has_proven_data) and not may_be_replaced
+        may_be_replaced = self._records.voted_against_myself() and not self._voters.keep_their_votes
+        is_settled = (bool(up_to_date) or self._replication.has_proven_data) and not may_be_replaced
         if self._is_strict() and not is_settled and (needed := missing & self._in_sync_ids()):
             if waited_ms > self._timeout_ms():
-                self.needs_operator = any(state.peers[each].failing for each in needed)
+                self.needs_operator = any(self._members.peers[each].failing for each in needed)
                 self._log(
                     "warning",
                     f"Not serving until in-sync replica {', '.join(sorted(needed))} is back: it may have "
@@ -305,7 +308,7 @@ class Restart:
             return False
         if any(self._data(each).is_live for each in newer):
             return bool(missing) and waited_ms < RECONNECT_MS
-        return any(waited_ms < self._report_timeout_ms(state.peers[each]) for each in missing)
+        return any(waited_ms < self._report_timeout_ms(self._members.peers[each]) for each in missing)
 
     def _report_timeout_ms(self, replica: Peer) -> int:
         """Returns how long after its restart this primary waits for a replica to reconnect and report its
@@ -313,20 +316,21 @@ class Restart:
         """
         if replica.pong_received_ms > self._started_ms and not replica.failing:
             return self._timeout_ms() + STUCK_CONNECT_MS
-        return RECONNECT_MS if replica.fail_holds() or self._state.has_proven_data else self._timeout_ms()
+        return (
+            RECONNECT_MS if replica.fail_holds() or self._replication.has_proven_data else self._timeout_ms()
+        )
 
     def _hand_over(self, successor: Peer) -> None:
-        state = self._state
         self._log("warning", f"Replica {successor.node_id} has newer data: asking it to take over.")
-        if state.now_ms >= self._next_request_ms:
-            self._next_request_ms = state.now_ms + HAND_OVER_RETRY_MS
+        if self._env.now_ms >= self._next_request_ms:
+            self._next_request_ms = self._env.now_ms + HAND_OVER_RETRY_MS
             self._in_sync.allow_election_of(successor.node_id)
-            state.send(successor, RestartedWithoutData(state.me.node_id, state.current_epoch))
+            self._outbox.send(successor, RestartedWithoutData(*self._outbox.header()))
 
     def _log(self, level: str, text: str) -> None:
         if text != self._logged:
             self._logged = text
-            self._state.trace(level, text)
+            self._outbox.trace(level, text)
 
     def receive_answer(self, source: Peer, message: RestartedWithoutDataAck) -> None:
         """Records that a replica has declined this restarted primary's request to take over, because the
@@ -336,8 +340,8 @@ class Restart:
         replication handshake whether it has restarted too, so we learn that only when it declines. And if all
         we have is the record of an atomic migration, the replica may already have seen that migration end.
         """
-        state, entry = self._state, self._reports.get(source.node_id)
-        has_only_records = not (state.me.claims or state.importing)
+        entry = self._reports.get(source.node_id)
+        has_only_records = not (self._me.claims or self._slot_map.importing)
         if entry is not None and (entry[1].is_estimate or has_only_records) and not message.has_data:
             self._declined.add(source.node_id)
 
@@ -349,28 +353,29 @@ class Restart:
 
         This replica starts a forced failover if its own data is usable.
         """
-        state = self._state
-        is_our_primary = state.me.is_replica and state.me.primary_id == source.node_id
-        if state.can_be_failed_over() or not (source.owned or (is_our_primary and state.primary_imports())):
+        is_our_primary = self._me.is_replica and self._me.primary_id == source.node_id
+        if self._slot_map.can_be_failed_over() or not (
+            source.owned or (is_our_primary and self._slot_map.primary_imports())
+        ):
             # The sender may be our new primary, whose claim has not arrived yet. It asks again, and heeds a
             # refusal only if it has no slots. It then has a migration's record that our newer data lacks.
-            if is_our_primary and state.primary_is_comparing:
-                ack = RestartedWithoutDataAck(state.me.node_id, state.current_epoch, has_data=False)
-                state.answer(source, ack)
+            if is_our_primary and self._replication.primary_is_comparing:
+                ack = RestartedWithoutDataAck(*self._outbox.header(), has_data=False)
+                self._outbox.answer(source, ack)
             return
-        if state.diverged:
+        if self._replication.diverged:
             return  # We may not take over, but the primary must not conclude that we have no data either.
-        if is_our_primary and state.synced and state.syncing:
+        if is_our_primary and self._replication.synced and self._replication.syncing:
             # A full sync that began before the primary restarted will not finish. Answer later: we still have
             # our old data once that link closes.
             return
         # Older releases ask every in-sync replica without comparing data, so accept such a request only if
         # this replica has synced since its own start.
-        was_chosen = is_our_primary and state.primary_is_comparing
-        has_data = was_chosen or (is_our_primary and state.synced)
-        state.answer(source, RestartedWithoutDataAck(state.me.node_id, state.current_epoch, has_data))
+        was_chosen = is_our_primary and self._replication.primary_is_comparing
+        has_data = was_chosen or (is_our_primary and self._replication.synced)
+        self._outbox.answer(source, RestartedWithoutDataAck(*self._outbox.header(), has_data))
         if has_data:
             try:
                 self._manual.replace_restarted_primary()
             except CommandRefused as refusal:
-                state.trace("warning", f"Can't take over: {refusal}")
+                self._outbox.trace("warning", f"Can't take over: {refusal}")

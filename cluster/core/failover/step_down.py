@@ -16,6 +16,8 @@ Three rules prevent flapping:
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.failover.candidate import Candidate
 from starling.cluster.core.failover.disk_check import DiskCheck, can_elect_successor
 from starling.cluster.core.failover.manual import TIMEOUT_MS, ManualFailover
@@ -24,7 +26,7 @@ from starling.cluster.core.failover.ranking import preference
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicationStatus
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.health import NodeHealth
 
 GRACE_MAX_MS = 2000
@@ -43,39 +45,40 @@ AFTER_ELECTION_MS = 60_000
 _REFUSES_WRITES = (NodeHealth.SAVE_FAILED, NodeHealth.AOF_FAILED)
 
 
+@dataclass(eq=False, repr=False)
 class StepDown:
     """Keeps this node's `health`, and starts the hand-overs."""
 
-    def __init__(
-        self,
-        state: State,
-        prober: Prober,
-        candidate: Candidate,
-        manual: ManualFailover,
-        manual_status: ManualFailoverStatus,
-    ) -> None:
-        self._state = state
-        self._prober = prober
-        self._candidate = candidate
-        self._manual = manual
-        self._manual_status = manual_status
-        self.disk_check = DiskCheck(state)
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _prober: Prober
+    _candidate: Candidate
+    _manual: ManualFailover
+    _manual_status: ManualFailoverStatus
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
+        self.disk_check = DiskCheck(self._env, self._outbox, self._members, self._voters)
         self._online: tuple[str, ...] = ()
         self._next_ms = self._backoff_ms = self._grace_ends_ms = 0
         self._last_sick_ms = self._probation_ms = 0
         self._is_on_probation = self._has_asked = self._has_save_failed = False
 
     def status_reported(self, status: ReplicationStatus) -> None:
-        state, me, now_ms = self._state, self._state.me, self._state.now_ms
+        me, now_ms = self._me, self._env.now_ms
         if self._online != status.online_replicas:
             self.disk_check.end()  # It could wait for a replica that is gone.
         self._online = status.online_replicas
-        self._has_save_failed &= not state.is_durable
+        self._has_save_failed &= not self._outbox.is_durable
         if self._has_asked and me.is_replica:
             self._has_asked, self._is_on_probation = False, True
             self._probation_ms = min(max(PROBATION_MS, 2 * self._probation_ms), PROBATION_MAX_MS)
         if status.health.is_sick and not me.health.is_sick:
-            self._grace_ends_ms = now_ms + min(GRACE_MAX_MS, state.settings.node_timeout_ms // 2)
+            self._grace_ends_ms = now_ms + min(GRACE_MAX_MS, self._env.settings.node_timeout_ms // 2)
             if now_ms - self._last_sick_ms > RELAPSE_MS:
                 self._probation_ms = self._backoff_ms = 0
         if status.health.is_sick or me.health.is_sick:
@@ -93,9 +96,9 @@ class StepDown:
         self._grace_ends_ms = 0  # One more failure could leave no majority to replace anyone.
         self._has_save_failed = True
         status = self._manual_status
-        if self._state.me.is_replica and status.is_pending and not status.is_chosen:
+        if self._me.is_replica and status.is_pending and not status.is_chosen:
             # Our vote for ourselves would keep the primary from renewing its read lease.
-            self._state.trace(
+            self._outbox.trace(
                 "warning", "Manual failover aborted: the cluster config file cannot be written."
             )
             self._manual.abandon()
@@ -106,64 +109,62 @@ class StepDown:
         return due_ms if due_ms is None or repeat_ms is None else min(due_ms, repeat_ms)
 
     def _due_ms(self) -> int | None:
-        state = self._state
-        is_due = (self._is_unfit() or self._passed_over()) and state.can_be_failed_over()
-        if not is_due or state.is_comparing_data:
+        is_due = (self._is_unfit() or self._passed_over()) and self._slot_map.can_be_failed_over()
+        if not is_due or self._replication.is_comparing_data:
             return None
-        return max(state.now_ms, self._grace_ends_ms, self.disk_check.deadline_ms() or self._next_ms)
+        return max(self._env.now_ms, self._grace_ends_ms, self.disk_check.deadline_ms() or self._next_ms)
 
     def _is_unfit(self) -> bool:
-        return self._state.me.health.is_sick and (
-            self._state.settings.sick_failover or self._has_save_failed or self._is_config_stalled()
+        return self._me.health.is_sick and (
+            self._env.settings.sick_failover or self._has_save_failed or self._is_config_stalled()
         )
 
     def _is_config_stalled(self) -> bool:
-        return not self._state.is_durable and self._state.save_ms > self._state.settings.node_timeout_ms
+        return not self._outbox.is_durable and self._outbox.save_ms > self._env.settings.node_timeout_ms
 
     def _passed_over(self) -> frozenset[str]:
         ids, won_ms = self._candidate.passed_over
-        return ids if self._state.now_ms < won_ms + AFTER_ELECTION_MS else frozenset()
+        return ids if self._env.now_ms < won_ms + AFTER_ELECTION_MS else frozenset()
 
     def tick(self) -> None:
-        state = self._state
         due_ms = self._due_ms()
         if due_ms is None:
             self.disk_check.end()
-        if due_ms != state.now_ms:
+        if due_ms != self._env.now_ms:
             self.disk_check.tick()
             return
         electable = self.disk_check.end()
-        self._next_ms = state.now_ms + HAND_OVER_RETRY_MS
+        self._next_ms = self._env.now_ms + HAND_OVER_RETRY_MS
         if self._manual_status.is_pending:
             # Each attempt pauses clients, so those that fail must become rare.
             self._next_ms = self._manual_status.ends_ms + self._backoff_ms
             self._backoff_ms = min(max(TIMEOUT_MS, 2 * self._backoff_ms), BACKOFF_MAX_MS)
             return
-        replicas = list(filter(None, map(state.member, self._online)))
+        replicas = list(filter(None, map(self._members.get, self._online)))
         successors = self._successors(replicas)
-        if not (successors and can_elect_successor(state, set(state.voters.ids))):
+        if not (successors and can_elect_successor(self._members, self._voters, set(self._voters.ids))):
             self._prober.probe_all(replicas)  # The acks show when one has recovered.
         elif electable is None:
             self.disk_check.begin(successors, self._disk_limit_ms())
         elif electable:
             self._ask_best([each for each in successors if each in electable])
         else:
-            self._next_ms = state.now_ms + DISK_RETRY_MS
+            self._next_ms = self._env.now_ms + DISK_RETRY_MS
 
     def _disk_limit_ms(self) -> int:
         """The less this primary serves, the slower an election may be."""
-        health = self._state.me.health
+        health = self._me.health
         if health is NodeHealth.SCRIPT_STUCK:
             return DISK_LIMIT_MAX_MS
         limit_ms = TIMEOUT_MS // 2 if health in _REFUSES_WRITES else DISK_LIMIT_MS
         # Slow disks are better than one that hangs, but not than one that is as slow.
-        stalled_ms = self._state.save_ms if self._is_config_stalled() else 0
+        stalled_ms = self._outbox.save_ms if self._is_config_stalled() else 0
         return min(max(limit_ms, stalled_ms // 4), DISK_LIMIT_MAX_MS)
 
     def _successors(self, replicas: list[Peer]) -> list[Peer]:
         """Returns the replicas that may be asked, with the highest offset first."""
         better = sorted(filter(self._is_better, replicas), key=lambda each: -each.replication_offset)
-        health = self._state.me.health
+        health = self._me.health
         is_urgent = health is NodeHealth.SCRIPT_STUCK or (
             health in _REFUSES_WRITES and not self._probation_ms
         )
@@ -172,13 +173,13 @@ class StepDown:
     def _is_better(self, replica: Peer) -> bool:
         is_wanted = self._is_unfit() or replica.node_id in self._passed_over()
         is_ready = self._manual.is_eligible(replica) and not replica.is_loading
-        return is_wanted and is_ready and preference(replica) < preference(self._state.me)
+        return is_wanted and is_ready and preference(replica) < preference(self._me)
 
     def _ask_best(self, replicas: list[Peer]) -> None:
-        health = self._state.me.health
+        health = self._me.health
         if (successor := self._manual.ask_best(replicas)) is not None:
             self._has_asked = health.is_sick
             reason = f"this node is sick ({health.label})" if health.is_sick else "of replica-priority"
-            self._state.trace(
+            self._outbox.trace(
                 "warning", f"Asking replica {successor.node_id} to take over, because {reason}."
             )

@@ -27,25 +27,24 @@ See docs/internals/write-acks.md.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import shards
+from starling.cluster.core.state import parts
 from starling.cluster.core.state.granted_votes import GrantedVotes
-from starling.cluster.core.state.promises import Promises
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state.voters import NO_LIST
 from starling.protocol.gossip.messages import (
     ElectionEnded,
     InSync,
     InSyncAck,
-    OpenVote,
     SyncRecord,
     Vote,
 )
 from starling.protocol.gossip.voter_messages import VoterState
 
 
+@dataclass(eq=False, repr=False)
 class SyncRecords:
     """Stores each primary's list of in-sync replicas, the only ones that may replace it (cluster-write-acks).
 
@@ -53,9 +52,17 @@ class SyncRecords:
     own, and are saved in nodes.conf.
     """
 
-    def __init__(self, state: State) -> None:
-        self._state = state
-        self._began_ms = state.now_ms
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _votes: parts.Votes
+    _promises: parts.Promises
+    _management: parts.Management
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
+        self._began_ms = self._env.now_ms
         self._forwarded: SyncRecord | None = None
         """The last record that a candidate has forwarded. It admits its members even if an old vote of ours
         keeps it from being stored, and never counts toward its author's majority.
@@ -65,13 +72,11 @@ class SyncRecords:
         """Forgets all votes and records, because this node has taken a new id. Epochs start again from 0, so
         an old vote would fence the primaries of its next cluster.
         """
-        state = self._state
-        state.sync_records.clear()
         self._forwarded = None
-        state.last_in_sync = ()
-        state.set_voters()
-        state.me.voted_epoch = state.me.granted_epoch = state.inherited_epoch = 0
-        state.granted_votes, state.promises = GrantedVotes(), Promises(state)
+        self._me.voted_epoch = self._me.granted_epoch = 0
+        self._votes.restore({}, GrantedVotes())
+        self._voters.adopt_unsharded(NO_LIST)
+        self._promises.reset()
 
     def about(self, primary: Peer) -> SyncRecord | None:
         """Returns the newest list of the in-sync replicas that may replace `primary`, or None.
@@ -80,7 +85,7 @@ class SyncRecords:
         promoted without our knowledge. If we already have a list from that replica, its list is returned
         instead.
         """
-        known = self._state.sync_records
+        known = self._votes.records
         own = known.get(primary.node_id)
         found = [own] if own is not None and own.version else []
         found += [
@@ -101,23 +106,23 @@ class SyncRecords:
         """Returns the records of the shard's other primaries, earlier or later. They need not list this one,
         because a record can be proposed too late to prevent an election.
         """
-        state, shard_id = self._state, self._state.shard_id(primary)
+        shard_id = self._members.shard_id(primary)
         return [
             each
-            for each in state.sync_records.values()
+            for each in self._votes.records.values()
             if primary.node_id in each.members or each.shard_id == shard_id
             if not self._owns_slots(each.primary_id)
             # Older releases could leave two working shards with one id.
             if primary.node_id in each.members
-            or sum(state.shard_id(peer) == shard_id for peer in state.primaries) < 2
+            or sum(self._members.shard_id(peer) == shard_id for peer in self._members.primaries) < 2
         ]
 
     def _has_dissolved(self, primary: Peer, record: SyncRecord) -> bool:
         """Returns whether a record's author has replaced `primary`, given all slots away and left the shard.
         `primary` then has no successor to replicate, and must be re-elected to end its migrations.
         """
-        author = self._state.peers.get(record.primary_id)
-        has_left = author is None or not shards.same_shard(self._state, author, primary)
+        author = self._members.peers.get(record.primary_id)
+        has_left = author is None or not self._members.same_shard(author, primary)
         return has_left and not primary.claims and record.config_epoch > primary.config_epoch
 
     def _is_ahead(self, record: SyncRecord) -> bool:
@@ -126,11 +131,11 @@ class SyncRecords:
 
         This happens when the author has been promoted and we have not learned of that yet.
         """
-        author = self._state.peers.get(record.primary_id)
+        author = self._members.peers.get(record.primary_id)
         return author is not None and record.version > 0 and record.config_epoch > author.config_epoch
 
     def _owns_slots(self, node_id: str) -> bool:
-        peer = self._state.peers.get(node_id)
+        peer = self._members.peers.get(node_id)
         return peer is not None and bool(peer.owned)
 
     def forbids(self, candidate: Peer, primary: Peer) -> bool:
@@ -157,15 +162,15 @@ class SyncRecords:
         From now on, this node rejects the primary's lists of in-sync replicas until the primary's config
         epoch is at least `epoch`.
         """
-        self._state.granted_votes.add(primary.node_id, candidate.node_id, epoch, slots, self._state.now_ms)
+        self._votes.granted.grant(primary.node_id, candidate.node_id, epoch, slots, self._env.now_ms)
         primary.voted_epoch = epoch
-        known = self._state.sync_records
+        known = self._votes.records
         # The autopilot's majorities must leave out replaced voters too, even without cluster-write-acks.
-        if self._state.uses_sync_records or self._state.is_managed:
+        if self._votes.uses_records or self._management.is_managed:
             record = known.get(primary.node_id) or SyncRecord(
-                primary.node_id, 0, 0, 0, (), self._state.shard_id(primary)
+                primary.node_id, 0, 0, 0, (), self._members.shard_id(primary)
             )
-            known[primary.node_id] = replace(record, vote_fence=max(record.vote_fence, epoch))
+            self._votes.put(replace(record, vote_fence=max(record.vote_fence, epoch)))
 
     def withdraw(self, candidate: Peer, message: ElectionEnded) -> None:
         """Withdraws our failover vote after the candidate has given up.
@@ -173,17 +178,16 @@ class SyncRecords:
         The vote made us reject lists of in-sync replicas from the candidate's primary. We now accept them
         again.
         """
-        state = self._state
-        primary = state.peers.get(message.primary_id)
+        primary = self._members.peers.get(message.primary_id)
         if primary is None:
             return
-        if not self._state.granted_votes.withdraw(primary.node_id, candidate.node_id, message.election_epoch):
+        if not self._votes.granted.withdraw(primary.node_id, candidate.node_id, message.election_epoch):
             return
-        primary.voted_epoch = self._state.granted_votes.last_epoch(primary.node_id)
-        record = state.sync_records.get(primary.node_id)
+        primary.voted_epoch = self._votes.granted.last_epoch(primary.node_id)
+        record = self._votes.records.get(primary.node_id)
         if record is not None:
-            state.sync_records[primary.node_id] = replace(record, vote_fence=primary.voted_epoch)
-            state.save()
+            self._votes.put(replace(record, vote_fence=primary.voted_epoch))
+            self._outbox.save()
 
     def voted_out(self) -> tuple[str, ...]:
         """Returns the ids of the primaries that we have voted to replace, so that other nodes stop counting
@@ -192,10 +196,12 @@ class SyncRecords:
         A primary is no longer listed once its config epoch reaches the epoch of our vote. The result is empty
         in a cluster that uses neither cluster-write-acks nor the autopilot.
         """
-        state = self._state
-        if not state.uses_sync_records:
+        if not self._votes.uses_records:
             return ()
-        suspects = (state.peers.get(node_id) for node_id in sorted({*state.primary_ids, *state.sync_records}))
+        suspects = (
+            self._members.peers.get(node_id)
+            for node_id in sorted({*self._members.primary_ids, *self._votes.records})
+        )
         return tuple(peer.node_id for peer in suspects if peer is not None and self._is_voted_out(peer))
 
     def voted_out_primary_of(self, replica: Peer) -> tuple[str, ...]:
@@ -204,9 +210,8 @@ class SyncRecords:
         This goes into our probe ack, so that a replica whose election is over can ask us to withdraw the
         vote.
         """
-        state = self._state
-        primary = state.peers.get(replica.primary_id or "")
-        if primary is None or not state.sync_records or not self._is_voted_out(primary):
+        primary = self._members.peers.get(replica.primary_id or "")
+        if primary is None or not self._votes.records or not self._is_voted_out(primary):
             return ()
         return (primary.node_id,)
 
@@ -216,20 +221,20 @@ class SyncRecords:
 
         Only a vote in an epoch above this primary's config epoch counts.
         """
-        return self._state.granted_votes.is_against(self._state.me)
+        return self._votes.granted.is_against(self._me)
 
     def _is_voted_out(self, peer: Peer) -> bool:
-        return self._state.granted_votes.is_against(peer) and self._may_count(peer)
+        return self._votes.granted.is_against(peer) and self._may_count(peer)
 
     def _may_count(self, peer: Peer) -> bool:
         """Returns whether other nodes may still count this peer's votes and acks toward a majority: it is a
         primary, or stepped down only recently.
         """
         demoted_ms = max(peer.demoted_ms, self._began_ms)
-        return not peer.is_replica or self._state.now_ms - demoted_ms < 2 * self._state.settings.election_ms
+        return not peer.is_replica or self._env.now_ms - demoted_ms < 2 * self._env.settings.election_ms
 
     def _fence(self, peer: Peer) -> int:
-        record = self._state.sync_records.get(peer.node_id)
+        record = self._votes.records.get(peer.node_id)
         return max(peer.voted_epoch, record.vote_fence if record is not None else 0)
 
     def _owner_fence(self, owner: Peer) -> int:
@@ -239,13 +244,13 @@ class SyncRecords:
         That is the epoch of our latest failover vote in an election for the slots that `owner` has now. Votes
         to replace `owner` or its predecessor count too.
         """
-        claimants = [each for each in self._state.members if each.stale() and each.claims & owner.owned]
+        claimants = [each for each in self._members.others if each.stale() and each.claims & owner.owned]
         if not owner.owned:
-            claimants += [each for each in self._state.members if shards.supersedes(self._state, owner, each)]
+            claimants += [each for each in self._members.others if self._members.supersedes(owner, each)]
         fences = [self._fence(each) for each in (owner, *claimants)]
         # Their claims may be gone, after a restart or once they have stepped down.
         fences += [max(each.vote_fence, each.config_epoch) for each in self._of_other_primaries(owner)]
-        return max(self._state.granted_votes.last_epoch_for_slots(owner.owned), *fences)
+        return max(self._votes.granted.last_epoch_for_slots(owner.owned), *fences)
 
     def has_voted_against(self, primary: Peer) -> bool:
         """Returns whether this node has voted in a failover election for the primary or its slots, and that
@@ -256,69 +261,77 @@ class SyncRecords:
         return self._owner_fence(primary) > primary.config_epoch
 
     def all(self) -> tuple[SyncRecord, ...]:
-        return tuple(self._state.sync_records.values())
+        return tuple(self._votes.records.values())
 
     def learn(self, vote: Vote | VoterState) -> None:
         """Merges the lists of in-sync replicas that a voter has sent, with the votes that fence them.
 
         The caller saves nodes.conf.
         """
-        state = self._state
         for record in vote.records:
-            if is_obsolete(state, record):
+            if self._is_obsolete(record):
                 continue
-            is_against = record.primary_id not in state.peers or record.primary_id in vote.voted_out
-            state.granted_votes.inherit(record, vote.open_votes, is_against=is_against)
-            known = state.sync_records.get(record.primary_id, record)
+            is_against = record.primary_id not in self._members.peers or record.primary_id in vote.voted_out
+            self._votes.granted.inherit(record, vote.open_votes, is_against=is_against)
+            known = self._votes.records.get(record.primary_id, record)
             newest = max(known, record, key=lambda each: (_recency(each), each.shard_id))
-            state.sync_records[record.primary_id] = replace(
-                newest, vote_fence=max(record.vote_fence, known.vote_fence)
-            )
+            self._votes.put(replace(newest, vote_fence=max(record.vote_fence, known.vote_fence)))
             self._keep_for_shard(record if newest is known else known, newest.shard_id)
 
     def store(self, record: SyncRecord) -> None:
         """Stores a primary's newest record. nodes.conf is fsynced before the ack is sent."""
-        state = self._state
-        known = state.sync_records.get(record.primary_id)
+        known = self._votes.records.get(record.primary_id)
         self.drop_superseded(record)
-        shard_id = state.shard_id(state.peers[record.primary_id])
+        shard_id = self._members.shard_id(self._members.peers[record.primary_id])
         if known is not None:
             self._keep_for_shard(known, shard_id)
-        state.sync_records[record.primary_id] = replace(record, shard_id=shard_id)
-        state.save(durable=True)
+        self._votes.put(replace(record, shard_id=shard_id))
+        self._outbox.save(durable=True)
 
     def _keep_for_shard(self, old: SyncRecord, new_shard_id: str) -> None:
         """Files a record under its shard's current primary, if its author has issued one for another shard.
         A successor that failed before its first record could otherwise be replaced by any replica.
         """
-        state = self._state
         if old.shard_id == new_shard_id:
             return
-        for successor in state.primaries:
+        for successor in self._members.primaries:
             node_id = successor.node_id
-            if node_id == old.primary_id or state.shard_id(successor) != old.shard_id:
+            if node_id == old.primary_id or self._members.shard_id(successor) != old.shard_id:
                 continue
-            own = state.sync_records.get(node_id, SyncRecord(node_id, 0, 0, 0, ()))
+            own = self._votes.records.get(node_id, SyncRecord(node_id, 0, 0, 0, ()))
             # Older releases could leave two working shards with one id.
-            is_same_shard = not {node_id, *state.replica_index.of(node_id)}.isdisjoint(old.members)
+            is_same_shard = not {node_id, *self._members.replica_index.of(node_id)}.isdisjoint(old.members)
             if is_same_shard and _recency(own) < _recency(old) and old.config_epoch < successor.config_epoch:
                 fence = max(own.vote_fence, old.vote_fence)
-                state.sync_records[node_id] = replace(old, primary_id=node_id, vote_fence=fence)
+                self._votes.put(replace(old, primary_id=node_id, vote_fence=fence))
 
     def drop_superseded(self, *newer: SyncRecord) -> None:
         """Drops the records of the primaries that the authors of `newer` have replaced. A record stays while
         the vote that is stored with it still applies.
         """
-        known, by_author = self._state.sync_records, {each.primary_id: each for each in newer}
+        known, by_author = self._votes.records, {each.primary_id: each for each in newer}
         by_shard = {each.shard_id: each for each in sorted(newer, key=_recency) if each.shard_id}
         for old in list(known.values()):
             successors = filter(None, (by_shard.get(old.shard_id), *map(by_author.get, old.members)))
             if any(
                 _recency(old) < _recency(each) and old.vote_fence <= each.config_epoch for each in successors
             ):
-                author = self._state.peers.get(old.primary_id)
+                author = self._members.peers.get(old.primary_id)
                 if author is None or not (author.owned or self._is_voted_out(author)):
-                    del known[old.primary_id]
+                    self._votes.drop(old.primary_id)
+
+    def drop_removed(self) -> None:
+        for node_id in self._management.removed.intersection(self._votes.records):
+            if self._is_obsolete(self._votes.records[node_id]):
+                self._votes.drop(node_id)
+
+    def _is_obsolete(self, record: SyncRecord) -> bool:
+        """Returns whether a record's author has left the cluster, and no successor still depends on it."""
+        return record.primary_id in self._management.removed and all(
+            _recency(self._votes.records.get(peer.node_id, record)) > _recency(record)
+            for peer in self._members.primaries
+            if self._members.shard_id(peer) == record.shard_id
+        )
 
     def receive(self, source: Peer, message: InSync) -> None:
         """Stores the list of in-sync replicas that a primary has sent, and replies whether it was stored.
@@ -326,21 +339,21 @@ class SyncRecords:
         The list is rejected if it is outdated or if we have voted to replace that primary. One of the
         primary's replicas may also forward the list, and gets no reply.
         """
-        state, record = self._state, message.record
-        author = state.member(record.primary_id)
+        record = message.record
+        author = self._members.get(record.primary_id)
         if author is None or record.primary_id not in (source.node_id, source.primary_id):
             return
         fence = self._owner_fence(author)
-        known = state.sync_records.get(author.node_id)
+        known = self._votes.records.get(author.node_id)
         is_known = known is not None and _recency(known) == _recency(record)
         # Only the checks below make a record count. One that came with a list of voters has not passed them.
-        is_stored = (is_known and not state.voter_list.agreed.ids) or (
+        is_stored = (is_known and not self._voters.hand_over_state) or (
             fence <= record.config_epoch
             and self._may_store(author, record, known)
             and (
                 message.old_leases_ended
                 or record.has_replica_lease
-                or not state.promises.old_lease_may_hold(author if message.is_sole_primary else None)
+                or not self._promises.old_lease_may_hold(author if message.is_sole_primary else None)
             )
         )
         if is_stored and not is_known:
@@ -348,11 +361,11 @@ class SyncRecords:
         if author is not source:
             self._forwarded = record
             return
-        state.answer(
+        self._outbox.answer(
             source,
             InSyncAck(
-                state.me.node_id, state.current_epoch, record.config_epoch, record.version, is_stored, fence,
-                self.voted_out(), state.voter_list.stated_version,
+                *self._outbox.header(), record.config_epoch, record.version, is_stored, fence,
+                self.voted_out(), self._voters.stated_version,
             ),
         )  # fmt: skip
 
@@ -360,7 +373,7 @@ class SyncRecords:
         if source.is_replica or record.config_epoch > source.config_epoch:
             return False
         # A primary that imports its first slots owns none, and claims none.
-        if not source.owned and (source.claims or shards.slotless_successor(self._state, source) is not None):
+        if not source.owned and (source.claims or self._members.slotless_successor(source) is not None):
             return False
         return known is None or _recency(known) <= _recency(record)
 
@@ -370,14 +383,14 @@ class SyncRecords:
         Without a list, it shares one vote with the predecessor that may still count itself. A listed
         voter has its own vote, and is bound by its promises like any other.
         """
-        state, me = self._state, self._state.me
-        if state.voters.keep_their_votes:
+        me = self._me
+        if self._voters.keep_their_votes:
             return not self.has_voted_against(me) and (
-                may_skip_lease or not state.promises.old_lease_may_hold(None)
+                may_skip_lease or not self._promises.old_lease_may_hold(None)
             )
         return not (
-            state.promises.is_new_voter()
-            and any(peer.stale() and peer.claims & me.owned for peer in state.members)
+            self._promises.is_new_voter()
+            and any(peer.stale() and peer.claims & me.owned for peer in self._members.others)
         )
 
 
@@ -390,32 +403,6 @@ def newest_about(primary: Peer, votes: Iterable[Vote]) -> SyncRecord | None:
         if each.version and (each == vote.shard_record or primary.node_id in (each.primary_id, *each.members))
     )
     return max(found, key=_recency, default=None)
-
-
-def is_obsolete(state: State, record: SyncRecord) -> bool:
-    """Returns whether a record's author has left the cluster, and no successor still depends on it."""
-    return record.primary_id in state.removed and all(
-        _recency(state.sync_records.get(peer.node_id, record)) > _recency(record)
-        for peer in state.primaries
-        if state.shard_id(peer) == record.shard_id
-    )
-
-
-def open_votes(state: State) -> tuple[OpenVote, ...]:
-    """Returns the votes behind the fences of the stored records, where all their candidates are known."""
-    return tuple(vote for primary in _fenced(state) for vote in state.granted_votes.open_votes(primary))
-
-
-def reelecting(state: State) -> list[str]:
-    """Returns the ids of the primaries whose record is fenced only by votes to re-elect them."""
-    return sorted(each.node_id for each in _fenced(state) if not state.granted_votes.is_against(each))
-
-
-def _fenced(state: State) -> Iterator[Peer]:
-    for record in state.sync_records.values():
-        primary = state.peers.get(record.primary_id) if record.vote_fence else None
-        if primary is not None and record.vote_fence > primary.config_epoch:
-            yield primary
 
 
 def _recency(record: SyncRecord) -> tuple[int, int]:

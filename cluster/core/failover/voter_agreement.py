@@ -25,8 +25,8 @@ from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.voter_state import VoterStates
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS
-from starling.cluster.core.state.state import State
-from starling.cluster.core.state.voters import SavedVoterList, SlotOwners
+from starling.cluster.core.state import parts
+from starling.cluster.core.state.voters import NO_LIST, SavedVoterList
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, VoterList
 from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
@@ -49,13 +49,22 @@ class _Round:
     accepted: dict[str, VoterState] = field(default_factory=dict)
 
 
+@dataclass(eq=False, repr=False)
 class VoterAgreement:
     """Proposes, accepts and spreads lists of voters. It calls `voters_changed` when it has adopted one."""
 
-    def __init__(self, state: State, states: VoterStates, voters_changed: Callable[[], None]) -> None:
-        self._state = state
-        self._states = states
-        self._voters_changed = voters_changed
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _management: parts.Management
+    _states: VoterStates
+    _voters_changed: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
         self._round: _Round | None = None
         self._due_ms: int | None = None
         self._is_overridden = False
@@ -66,19 +75,17 @@ class VoterAgreement:
 
     def counts(self, source: Peer, version: int) -> bool:
         """Returns whether an answer that states this version counts. If not, the newer list is exchanged."""
-        state, saved = self._state, self._state.voter_list
         if not version and source.lacks(Capability.AGREED_VOTERS):
             self._suspend(f"node {source.node_id} runs an older release")
-        elif version != saved.stated_version and state.now_ms >= self._next_comparison_ms:
-            self._next_comparison_ms = state.now_ms + DELAY_MS
+        elif version != self._voters.stated_version and self._env.now_ms >= self._next_comparison_ms:
+            self._next_comparison_ms = self._env.now_ms + DELAY_MS
             self._compare(source)
-        return state.voter_list.counts(version)
+        return self._voters.counts(version)
 
     def _compare(self, peer: Peer) -> None:
-        state = self._state
         if peer.supports(Capability.AGREED_VOTERS):
-            state.answer(
-                peer, VoterProposal(state.me.node_id, state.current_epoch, state.voter_list.agreed.version)
+            self._outbox.answer(
+                peer, VoterProposal(*self._outbox.header(), self._voters.sharded_list.agreed.version)
             )
 
     def note_override(self) -> None:
@@ -87,8 +94,8 @@ class VoterAgreement:
 
     def _suspend(self, reason: str) -> None:
         """Gives up the list without agreement. The slot owners vote until they have agreed on a new one."""
-        if self._state.voter_list.stated_version:
-            self._state.trace("warning", f"Giving up the list of voters: {reason}")
+        if self._voters.stated_version:
+            self._outbox.trace("warning", f"Giving up the list of voters: {reason}")
             self._adopt(VoterList(0, self._new_series(), ()))
             self._spread()
 
@@ -96,39 +103,34 @@ class VoterAgreement:
         """Returns the version for a list that no earlier list has agreed on. It is random, so that two such
         lists differ, and grows with the epoch, so that it also beats a list that a downgrade has erased here.
         """
-        state = self._state
-        last = max(state.voter_list.agreed.version // _SERIES, min(state.current_epoch, 1 << 28))
-        return (last + 1) * _SERIES + state.rng.randrange(_SERIES // 2)
+        last = max(self._voters.sharded_list.agreed.version // _SERIES, min(self._epochs.current, 1 << 28))
+        return (last + 1) * _SERIES + self._env.rng.randrange(_SERIES // 2)
 
     def reset(self) -> None:
         """Forgets the list, because this node has left its cluster."""
-        if self._state.voter_list != SavedVoterList():
-            self._adopt(SavedVoterList().agreed)
+        if self._voters.sharded_list != SavedVoterList():
+            self._adopt(NO_LIST)
 
     def _adopt(self, voters: VoterList) -> None:
-        state = self._state
-        state.voter_list = SavedVoterList(replace(voters, ids=tuple(sorted({*voters.ids}))))
-        state.set_voters()
-        state.inherited_epoch, state.awaits_voter_list = state.last_vote_epoch, False
-        state.changes += 1
-        state.save(durable=True)
+        self._voters.adopt_sharded(voters)
+        self._epochs.voters_changed()
         self._round = self._due_ms = None
         self._highest_ballot = self._refusals = 0
         if voters.ids:
             text = f"The voters are now {', '.join(voters.ids)}"
-            state.emit(ClusterEvent("verbose", text, "voters", voters=voters.ids))
+            self._outbox.emit(ClusterEvent("verbose", text, "voters", voters=voters.ids))
         self._voters_changed()
 
     def _spread(self) -> None:
         message = self._states.own()
-        for peer in self._state.members:
+        for peer in self._members.others:
             if peer.supports(Capability.AGREED_VOTERS) and not peer.fail_holds():
-                self._state.send(peer, message)
+                self._outbox.send(peer, message)
 
     def receive_state(self, source: Peer, message: VoterState) -> None:
-        state, round_ = self._state, self._round
+        round_ = self._round
         self._states.merge_view(source, message)
-        version = state.voter_list.agreed.version
+        version = self._voters.sharded_list.agreed.version
         if message.voters.version > version and self._is_credible(message.voters):
             self._states.merge_promises(message)
             self._adopt(message.voters)
@@ -146,39 +148,39 @@ class VoterAgreement:
 
     def _is_credible(self, voters: VoterList) -> bool:
         """Keeps a bogus message from exhausting the versions, or from leaving the cluster without voters."""
-        state, version = self._state, self._state.voter_list.agreed.version
-        if state.settings.unsharded or not version < voters.version <= max(
+        version = self._voters.sharded_list.agreed.version
+        if self._settings.unsharded or not version < voters.version <= max(
             VERSION_MAX // 2, version + 2 * _SERIES
         ):
             return False
-        return not voters.ids or any(each in state.peers for each in voters.ids)
+        return not voters.ids or any(each in self._members.peers for each in voters.ids)
 
     # The acceptor
 
     def receive_proposal(self, source: Peer, message: VoterProposal) -> None:
-        state, saved = self._state, self._state.voter_list
+        saved = self._voters.sharded_list
         if message.version > saved.agreed.version:
             self._compare(source)
         elif message.version < saved.agreed.version:
-            state.answer(source, self._states.own())
+            self._outbox.answer(source, self._states.own())
         elif not 0 < message.ballot <= max(COUNTER_MAX, saved.ballot + EPOCH_STEP_MAX):
             return
         elif message.proposed is None or message.ballot < saved.ballot:
             if message.ballot > saved.ballot:
                 self._promise(source, message.ballot)
+                saved = self._voters.sharded_list
             is_granted = (message.ballot, source.node_id) == (saved.ballot, self._promised_to)
-            header = state.me.node_id, state.current_epoch, message.version
-            state.answer(source, VoterPromise(*header, saved.ballot, is_granted, saved.accepted))
+            header = *self._outbox.header(), message.version
+            self._outbox.answer(source, VoterPromise(*header, saved.ballot, is_granted, saved.accepted))
         elif self._is_credible(message.proposed):
             if saved.accepted != message.proposed:
-                saved.accepted = message.proposed
-                self._promise(source, message.ballot)
-            state.answer(source, self._states.own(message.ballot))
+                self._promise(source, message.ballot, message.proposed)
+            self._outbox.answer(source, self._states.own(message.ballot))
 
-    def _promise(self, proposer: Peer, ballot: int) -> None:
-        self._state.voter_list.ballot, self._promised_to = ballot, proposer.node_id
-        self._state.save(durable=True)
-        if proposer is not self._state.me:
+    def _promise(self, proposer: Peer, ballot: int, accepted: VoterList | None = None) -> None:
+        self._voters.promise(ballot, accepted)
+        self._promised_to = proposer.node_id
+        if proposer is not self._me:
             self._back_off()
 
     # The proposer
@@ -189,100 +191,100 @@ class VoterAgreement:
             self._replaced_id, self._due_ms = primary_id, None
 
     def _wanted(self) -> tuple[str, ...]:
-        state = self._state
         if self._replaced_id:
-            return tuple(sorted({state.me.node_id, *state.primary_ids} - {self._replaced_id}))
+            return tuple(sorted({self._me.node_id, *self._members.primary_ids} - {self._replaced_id}))
         # Unassigned slots suggest that our view lacks an owner.
-        is_partial = not state.primary_ids or (state.uncovered and state.settings.require_full_coverage)
-        return state.voter_list.agreed.ids if is_partial else state.primary_ids
+        is_partial = not self._members.primary_ids or (
+            self._slot_map.uncovered and self._settings.require_full_coverage
+        )
+        return self._voters.sharded_list.agreed.ids if is_partial else self._members.primary_ids
 
     def _must_propose(self) -> bool:
-        state, saved = self._state, self._state.voter_list
+        saved = self._voters.sharded_list
         if saved.accepted is not None:
             return True
         if saved.agreed.ids:
-            is_concerned = bool(state.me.owned or self._replaced_id or state.voters.include_me)
+            is_concerned = bool(self._me.owned or self._replaced_id or self._voters.include_me)
         else:
-            is_concerned = bool(state.settings.write_acks and state.members) and not (
-                state.settings.unsharded or state.is_founding
+            is_concerned = bool(self._settings.write_acks and self._members.others) and not (
+                self._settings.unsharded or self._management.is_founding
             )
         return is_concerned and self._wanted() != saved.agreed.ids
 
     def _delay_ms(self) -> int:
         """Staggers the proposers. The node whose own vote is to move goes first."""
-        state = self._state
         if self._replaced_id:
             return 0
-        if state.voters.include_me != bool(state.me.owned):
-            return state.rng.randint(DELAY_MS, 2 * DELAY_MS)
-        rank = state.primary_index(state.me.node_id)
+        if self._voters.include_me != bool(self._me.owned):
+            return self._env.rng.randint(DELAY_MS, 2 * DELAY_MS)
+        rank = self._members.primary_index(self._me.node_id)
         if rank is None:
-            rank = len(state.primary_ids)
-        return (rank + 2 * bool(state.voter_list.stated_version)) * (REPEAT_MS + state.disk_allowance_ms)
+            rank = len(self._members.primary_ids)
+        return (rank + 2 * bool(self._voters.stated_version)) * (REPEAT_MS + self._outbox.disk_allowance_ms)
 
     def _back_off(self) -> None:
         """Leaves another proposer time to finish, and more after each collision."""
         self._refusals += self._round is not None
-        wait_ms = (REPEAT_MS << min(self._refusals, 5)) + self._state.disk_allowance_ms
+        wait_ms = (REPEAT_MS << min(self._refusals, 5)) + self._outbox.disk_allowance_ms
         self._round = None
-        self._due_ms = self._state.now_ms + self._delay_ms() + self._state.rng.randint(wait_ms // 2, wait_ms)
+        self._due_ms = self._env.now_ms + self._delay_ms() + self._env.rng.randint(wait_ms // 2, wait_ms)
 
     def deadline_ms(self) -> int | None:
         if not self._must_propose():
-            return None if self._due_ms is None else self._state.now_ms
-        return self._due_ms or self._state.now_ms
+            return None if self._due_ms is None else self._env.now_ms
+        return self._due_ms or self._env.now_ms
 
     def tick(self) -> None:
-        state = self._state
-        if state.voter_list.stated_version:
+        if self._voters.stated_version:
             self._check_overrides()
-        state.awaits_voter_list = False
+        self._voters.await_list(is_due=False)
         if not self._must_propose():
             self._round = self._due_ms = None
             return
-        if not state.voter_list.stated_version:
-            if any(peer.lacks(Capability.AGREED_VOTERS) and not peer.failed for peer in state.members):
-                self._round, self._due_ms = None, state.now_ms + REPEAT_MS + self._delay_ms()
+        if not self._voters.stated_version:
+            if any(peer.lacks(Capability.AGREED_VOTERS) and not peer.failed for peer in self._members.others):
+                self._round, self._due_ms = None, self._env.now_ms + REPEAT_MS + self._delay_ms()
                 return
-            state.awaits_voter_list = True
-        self._due_ms = self._due_ms or state.now_ms + self._delay_ms()
-        if state.now_ms < self._due_ms:
+            self._voters.await_list(is_due=True)
+        self._due_ms = self._due_ms or self._env.now_ms + self._delay_ms()
+        if self._env.now_ms < self._due_ms:
             return
-        if self._round is None or state.now_ms >= self._round.ends_ms:
-            ballot = max(state.voter_list.ballot, self._highest_ballot) + 1
-            self._round = _Round(ballot, state.now_ms + state.settings.election_ms + state.disk_allowance_ms)
-            self._promise(state.me, ballot)
+        if self._round is None or self._env.now_ms >= self._round.ends_ms:
+            ballot = max(self._voters.sharded_list.ballot, self._highest_ballot) + 1
+            self._round = _Round(
+                ballot, self._env.now_ms + self._settings.election_ms + self._outbox.disk_allowance_ms
+            )
+            self._promise(self._me, ballot)
         self._send(self._round)
 
     def _check_overrides(self) -> None:
         """Gives up a list that has no majority without voters that the operator has replaced or forgotten."""
-        state, voters = self._state, self._state.voters
+        voters = self._voters
         if voters.can_reach_majority():
-            self._is_overridden &= voters.ids != state.primary_ids
-        elif SlotOwners(state).can_reach_majority():
-            lost = {*voters.failing_ids}.difference(state.primary_ids, state.removed)
-            if any(self._is_overridden or each not in state.peers for each in lost):
+            self._is_overridden &= voters.ids != self._members.primary_ids
+        elif 2 * len(self._members.failing_primaries) < len(self._members.primary_ids):
+            lost = {*voters.failing_ids}.difference(self._members.primary_ids, self._management.removed)
+            if any(self._is_overridden or each not in self._members.peers for each in lost):
                 self._suspend("too many of them were replaced or forgotten by user request")
 
     def _send(self, round_: _Round) -> None:
-        state = self._state
-        self._due_ms = state.now_ms + round_.repeat_ms
+        self._due_ms = self._env.now_ms + round_.repeat_ms
         round_.repeat_ms = min(2 * round_.repeat_ms, REPEAT_MAX_MS)
         if round_.proposed is None:
-            ids = {*state.voters.ids, *self._wanted()} - round_.promised.keys()
+            ids = {*self._voters.ids, *self._wanted()} - round_.promised.keys()
         else:
-            ids = {*state.voters.ids} - round_.accepted.keys()
-        header = state.me.node_id, state.current_epoch, state.voter_list.agreed.version
+            ids = {*self._voters.ids} - round_.accepted.keys()
+        header = *self._outbox.header(), self._voters.sharded_list.agreed.version
         # Our own answer has the others counted again, in case that fewer are needed by now.
-        for peer in map(state.peers.get, sorted({*ids, state.me.node_id})):
+        for peer in map(self._members.peers.get, sorted({*ids, self._me.node_id})):
             if peer is not None and peer.supports(Capability.AGREED_VOTERS):
-                state.send(peer, VoterProposal(*header, round_.ballot, round_.proposed))
+                self._outbox.send(peer, VoterProposal(*header, round_.ballot, round_.proposed))
 
     def receive_promise(self, source: Peer, message: VoterPromise) -> None:
-        state, round_ = self._state, self._round
+        round_ = self._round
         if (
             round_ is None
-            or message.version != state.voter_list.agreed.version
+            or message.version != self._voters.sharded_list.agreed.version
             or message.ballot < round_.ballot
         ):
             return
@@ -291,28 +293,30 @@ class VoterAgreement:
             self._back_off()
         elif not message.is_granted and round_.proposed is None:
             # Another proposer has picked the same ballot, and neither may get a majority.
-            round_.ends_ms = self._due_ms = state.now_ms + state.rng.randint(
-                DELAY_MS, REPEAT_MS + 2 * state.disk_allowance_ms
+            round_.ends_ms = self._due_ms = self._env.now_ms + self._env.rng.randint(
+                DELAY_MS, REPEAT_MS + 2 * self._outbox.disk_allowance_ms
             )
         elif round_.proposed is None:
             round_.promised[source.node_id] = message.accepted
             if self._is_quorum(round_.promised) and (chosen := self._choose(round_)) is not None:
                 round_.proposed, round_.repeat_ms = replace(chosen, ballot=round_.ballot), REPEAT_MS
-                round_.ends_ms = state.now_ms + state.settings.election_ms + state.disk_allowance_ms
+                round_.ends_ms = (
+                    self._env.now_ms + self._settings.election_ms + self._outbox.disk_allowance_ms
+                )
                 self._send(round_)
 
     def _choose(self, round_: _Round) -> VoterList | None:
         """Returns the list to propose, or None while too few of its members have answered for a majority."""
         if accepted := [each for each in round_.promised.values() if each is not None]:
             return max(accepted, key=lambda each: each.ballot)  # It may have been chosen already.
-        wanted, agreed = self._wanted(), self._state.voter_list.agreed
+        wanted, agreed = self._wanted(), self._voters.sharded_list.agreed
         if 2 * len(round_.promised.keys() & wanted) <= len(wanted):
             return None
         return VoterList(0, agreed.version + 1 if agreed.ids else self._new_series(), wanted)
 
     def _is_quorum(self, ids: Collection[str]) -> bool:
         """The first list also needs every slot owner that is not FAIL, because their views may differ."""
-        voters = self._state.voters
+        voters = self._voters
         if not (voters.keep_their_votes or all(peer.node_id in ids or peer.failed for peer in voters.peers)):
             return False
         return sum(each in voters for each in ids) >= voters.quorum

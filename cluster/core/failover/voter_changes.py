@@ -19,6 +19,7 @@ This is Raft's single-server change without a log, as in MongoDB: https://arxiv.
 from __future__ import annotations
 
 from collections.abc import Callable, Set
+from dataclasses import dataclass
 
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.in_sync import InSyncSets
@@ -26,9 +27,7 @@ from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.reelection import Reelection
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.shards import same_shard
-from starling.cluster.core.state.state import State
-from starling.cluster.core.state.voters import ListedMembers
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import VoterList, VoterListAck, VoterListUpdate
 
 SPREAD_MS = 200
@@ -36,6 +35,7 @@ REMIND_MS = 1000
 """The interval for sending the list to members that are PFAIL or FAIL."""
 
 
+@dataclass(eq=False, repr=False)
 class VoterChanges:
     """Stores and spreads the list of voters, and on the primary changes it. Idle in a sharded cluster.
 
@@ -43,24 +43,21 @@ class VoterChanges:
     the voters has its record.
     """
 
-    def __init__(
-        self,
-        state: State,
-        records: SyncRecords,
-        in_sync: InSyncSets,
-        lease: ReadLease,
-        reelection: Reelection,
-        *,
-        leaving_id: Callable[[], str],
-        has_spread_record: Callable[[], bool],
-    ) -> None:
-        self._state = state
-        self._records = records
-        self._in_sync = in_sync
-        self._lease = lease
-        self._reelection = reelection
-        self._leaving_id = leaving_id
-        self._has_spread_record = has_spread_record
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _replication: parts.Replication
+    _management: parts.Management
+    _records: SyncRecords
+    _in_sync: InSyncSets
+    _lease: ReadLease
+    _reelection: Reelection
+    _leaving_id: Callable[[], str]
+    _has_spread_record: Callable[[], bool]
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self._stored_by: set[str] = set()
         """The members that have acked our list. A primary leaves out those that have voted to replace it."""
         self._planned: VoterList | None = None
@@ -69,93 +66,87 @@ class VoterChanges:
 
     def adopt(self, voters: VoterList | None) -> None:
         """Stores a list that is newer than ours. nodes.conf is fsynced before anything else is sent."""
-        state, known = self._state, self._state.voters.listed
+        known = self._voters.unsharded_list
         if voters is None or known is None or not voters.ids or voters.recency <= known.recency:
             return
-        state.voters = ListedMembers(
-            state, VoterList(voters.ballot, voters.version, tuple(sorted({*voters.ids})))
-        )
-        state.save(durable=True)
+        self._voters.adopt_unsharded(voters)
         self._stored_by, self._next_ms = set(), 0
         if known.ids != voters.ids:
             self._lease.voters_changed()
             text = f"The voters are now {', '.join(voters.ids)}"
-            state.emit(ClusterEvent("notice", text, "voters", voters=voters.ids))
+            self._outbox.emit(ClusterEvent("notice", text, "voters", voters=voters.ids))
 
     def has_left(self, node_id: str) -> bool:
         """Returns whether no list that can still win an election needs this member's vote."""
-        voters = self._state.voters
-        return voters.listed is None or (node_id not in voters and self._is_agreed())
+        voters = self._voters
+        return voters.unsharded_list is None or (node_id not in voters and self._is_agreed())
 
     def drop_unreachable(self) -> None:
         """Gives up the voters that do not answer, without agreement, for CLUSTER FAILOVER TAKEOVER. This node
         must have just taken a new config epoch.
         """
-        state, known = self._state, self._state.voters.listed
+        known = self._voters.unsharded_list
         assert known is not None
-        ids = {state.me.node_id, *filter(self._is_up, known.ids)}
-        state.trace("warning", "Giving up the voters that are not reachable (user request).")
-        self.adopt(VoterList(max(state.me.config_epoch, known.ballot), known.version + 1, tuple(sorted(ids))))
+        ids = {self._me.node_id, *filter(self._is_up, known.ids)}
+        self._outbox.trace("warning", "Giving up the voters that are not reachable (user request).")
+        self.adopt(VoterList(max(self._me.config_epoch, known.ballot), known.version + 1, tuple(sorted(ids))))
 
     def receive(self, source: Peer, message: VoterListUpdate) -> None:
-        state = self._state
         self.adopt(message.voters)
-        if state.voters.listed is not None and state.voters.listed.recency == message.voters.recency:
+        if (
+            self._voters.unsharded_list is not None
+            and self._voters.unsharded_list.recency == message.voters.recency
+        ):
             is_fenced = self._is_fenced(source)
-            state.answer(
-                source, VoterListAck(state.me.node_id, state.current_epoch, message.voters, is_fenced)
-            )
+            self._outbox.answer(source, VoterListAck(*self._outbox.header(), message.voters, is_fenced))
 
     def _is_fenced(self, primary: Peer) -> bool:
         return not primary.owned or self._records.has_voted_against(primary)
 
     def receive_ack(self, source: Peer, message: VoterListAck) -> None:
-        state = self._state
-        if message.voters != state.voters.listed:
+        if message.voters != self._voters.unsharded_list:
             return
-        if not (message.is_fenced and state.me.owned):
+        if not (message.is_fenced and self._me.owned):
             self._stored_by.add(source.node_id)
         elif self._planned is not None and self._is_agreed() and not self._may_issue(self._planned):
             # The change needs this voter, whose vote in a lost election stands until we win a later one.
             self._reelection.start_soon()
 
     def _lacking(self) -> list[Peer]:
-        if self._state.voters.listed is None or not self._state.voters.ids:
+        if self._voters.unsharded_list is None or not self._voters.ids:
             return []
-        return [peer for peer in self._state.members if peer.node_id not in self._stored_by]
+        return [peer for peer in self._members.others if peer.node_id not in self._stored_by]
 
     def deadline_ms(self) -> int | None:
-        state = self._state
         wanted = self._next_list()
         if wanted != self._planned or (wanted is not None and self._may_issue(wanted)):
-            return state.now_ms
-        return max(state.now_ms, self._next_ms) if self._lacking() else None
+            return self._env.now_ms
+        return max(self._env.now_ms, self._next_ms) if self._lacking() else None
 
     def tick(self) -> None:
-        state = self._state
         if (wanted := self._next_list()) != self._planned:
             # A voter may have died since its last ack, and a change that relies on it could never be undone.
             self._planned, self._stored_by, self._next_ms = wanted, set(), 0
         if wanted is not None and self._may_issue(wanted):
             self.adopt(wanted)
             self._planned = None
-        if state.voters.listed is None or state.now_ms < self._next_ms:
+        if self._voters.unsharded_list is None or self._env.now_ms < self._next_ms:
             return
-        self._next_ms = state.now_ms + SPREAD_MS
-        if state.me.owned and state.voters.listed.ballot > state.me.config_epoch:
+        self._next_ms = self._env.now_ms + SPREAD_MS
+        if self._me.owned and self._voters.unsharded_list.ballot > self._me.config_epoch:
             # The list's author has won a later election, and may have died before anyone heard its claim.
             self._reelection.start_soon()
-        reminds = state.now_ms >= self._next_reminder_ms
+        reminds = self._env.now_ms >= self._next_reminder_ms
         if reminds:
-            self._next_reminder_ms = state.now_ms + REMIND_MS
+            self._next_reminder_ms = self._env.now_ms + REMIND_MS
         for peer in self._lacking():
             if reminds or not peer.failing:
-                state.send(peer, VoterListUpdate(state.me.node_id, state.current_epoch, state.voters.listed))
+                self._outbox.send(peer, VoterListUpdate(*self._outbox.header(), self._voters.unsharded_list))
 
     def _next_list(self) -> VoterList | None:
         """Returns the list that this primary should issue next, or None."""
-        state, me, known = self._state, self._state.me, self._state.voters.listed
-        if known is None or not known.ids or not me.owned or state.is_founding:
+        me, known = self._me, self._voters.unsharded_list
+        if known is None or not known.ids or not me.owned or self._management.is_founding:
             return None
         if known.ballot != me.config_epoch:
             return (
@@ -170,36 +161,43 @@ class VoterChanges:
 
     def _may_issue(self, wanted: VoterList) -> bool:
         """A change needs the current list to be agreed, and a majority of the new one to be there."""
-        state = self._state
-        present = [each for each in wanted.ids if each in self._stored_by or each == state.me.node_id]
-        return wanted.ids == state.voters.ids or (self._is_agreed() and 2 * len(present) > len(wanted.ids))
+        present = [each for each in wanted.ids if each in self._stored_by or each == self._me.node_id]
+        return wanted.ids == self._voters.ids or (self._is_agreed() and 2 * len(present) > len(wanted.ids))
 
     def _is_agreed(self) -> bool:
-        state, known = self._state, self._state.voters.listed
-        if known is None or known.ballot != state.me.config_epoch:
+        known = self._voters.unsharded_list
+        if known is None or known.ballot != self._me.config_epoch:
             return False
-        if state.is_comparing_data or self._is_fenced(state.me):
+        if self._replication.is_comparing_data or self._is_fenced(self._me):
             return False
-        stored_by = dict.fromkeys((state.me.node_id, *self._stored_by), ())
-        return state.voters.is_majority(stored_by) and self._in_sync.is_on_majority()
+        stored_by = dict.fromkeys((self._me.node_id, *self._stored_by), ())
+        return self._voters.is_majority(stored_by) and self._in_sync.is_on_majority()
 
     def _is_up(self, node_id: str) -> bool:
-        peer = self._state.peers.get(node_id)
+        peer = self._members.peers.get(node_id)
         return peer is not None and not peer.failing
 
     def _wanted(self, ids: Set[str]) -> Set[str]:
         """Returns the voters after the next change, which is none if they match the shard's members."""
-        state, me = self._state, self._state.me.node_id
-        shard = {me, *state.replica_index.of(me)} - {self._leaving_id()}
-        size = (state.config.shape if state.config.shape.shards else state.settings.shape).size
+        me = self._me.node_id
+        shard = {me, *self._members.replica_index.of(me)} - {self._leaving_id()}
+        size = (
+            self._management.config.shape
+            if self._management.config.shape.shards
+            else self._env.settings.shape
+        ).size
         # A primary that we have replaced claims its slots until it returns as a replica.
         gone = [
-            each for each in sorted(ids - shard) if not (peer := state.member(each)) or self._is_spare(peer)
+            each
+            for each in sorted(ids - shard)
+            if not (peer := self._members.get(each)) or self._is_spare(peer)
         ]
         ready = [
-            each for each in sorted(shard - ids) if self._is_up(each) and not state.peers[each].is_loading
+            each
+            for each in sorted(shard - ids)
+            if self._is_up(each) and not self._members.peers[each].is_loading
         ]
-        dead = [each for each in sorted(ids) if (peer := state.member(each)) and peer.fail_holds()]
+        dead = [each for each in sorted(ids) if (peer := self._members.get(each)) and peer.fail_holds()]
         if gone:
             return ids - {gone[0]}
         if dead and len(ids) + bool(ready) > size:
@@ -209,4 +207,4 @@ class VoterChanges:
 
     def _is_spare(self, peer: Peer) -> bool:
         # After our restart, a primary that we have replaced has no claims, because nodes.conf omits them.
-        return not (peer.is_replica or peer.claims or same_shard(self._state, peer, self._state.me))
+        return not (peer.is_replica or peer.claims or self._members.same_shard(peer, self._me))

@@ -26,12 +26,15 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 
+from starling.cluster.core.data.statistics import GossipStats
 from starling.cluster.core.data.view_hash import is_count, part_bounds, parts_for
+from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.codec import fact_bytes
 from starling.protocol.gossip.messages import (
     ClaimFact,
@@ -66,29 +69,43 @@ MEMBERS_PER_PART = 8
 ANSWER_BYTES_MAX = 512 << 10
 
 
+@dataclass(eq=False, repr=False)
 class AntiEntropy:
     """Reconciles this node's view of the cluster with another node's, as the initiator or the responder.
 
     The `merge` callback applies one received update to our view and returns whether it was new.
     """
 
-    def __init__(
-        self, state: State, round_trip: RoundTrip, gossip: Gossip, merge: Callable[[Fact, Peer], bool]
-    ) -> None:
-        self._state = state
-        self._gossip = gossip
-        self._merge = merge
-        self._round_trip = round_trip
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _stats: GossipStats
+    _round_trip: RoundTrip
+    _gossip: Gossip
+    _merge: Callable[[Fact, Peer], bool]
+
+    def __post_init__(self) -> None:
         self._differences = 0
         self._differing_since_ms = 0
         self._pulled_ms = -PULL_PERIOD_MS
         self._away = False
         self._standing, self._standing_since_ms = (0, 0), 0
 
+    def _count_comparison(self, view: int) -> None:
+        differed = self._stats.differs_long
+        self._stats.compared(self._env.now_ms, equal=view == self._members.view_hash)
+        if differed and not self._stats.differs_long:
+            self._outbox.emit(ClusterEvent("verbose", "Views of the cluster agree again", "views-agree"))
+        elif self._stats.differs_long and not differed:
+            self._outbox.emit(
+                ClusterEvent("verbose", "Views of the cluster have differed for a long time", "views-differ")
+            )
+
     def compare(self, peer: Peer, view: int) -> None:
         """Compares a member's view hash with ours, and reconciles the views if they keep differing."""
-        now_ms = self._state.now_ms
-        if view == self._state.view_hash:
+        self._count_comparison(view)
+        now_ms = self._env.now_ms
+        if view == self._members.view_hash:
             self._differences = max(0, self._differences - 1)
             return
         if not self._differences:
@@ -104,9 +121,9 @@ class AntiEntropy:
 
     def _is_standing(self, view: int) -> bool:
         """Watches one pair of differing hashes at a time, and returns whether this one has lasted."""
-        pair, age_ms = (self._state.view_hash, view), self._state.now_ms - self._standing_since_ms
+        pair, age_ms = (self._members.view_hash, view), self._env.now_ms - self._standing_since_ms
         if pair != self._standing and age_ms > 2 * STANDING_MS:
-            self._standing, self._standing_since_ms, age_ms = pair, self._state.now_ms, 0
+            self._standing, self._standing_since_ms, age_ms = pair, self._env.now_ms, 0
         return pair == self._standing and age_ms >= STANDING_MS
 
     def was_away(self) -> None:
@@ -117,9 +134,9 @@ class AntiEntropy:
 
     def pull(self, peer: Peer) -> None:
         """Starts to reconcile our view with a member's, by sending it our hashes."""
-        self._pulled_ms = self._state.now_ms
+        self._pulled_ms = self._env.now_ms
         self._away = False
-        self._differences, self._standing_since_ms = 0, self._state.now_ms
+        self._differences, self._standing_since_ms = 0, self._env.now_ms
         self._ask(peer, spread=False)
 
     def exchange(self, peer: Peer) -> None:
@@ -131,32 +148,30 @@ class AntiEntropy:
         self._ask(peer, spread=True)
 
     def _ask(self, peer: Peer, *, spread: bool) -> None:
-        state = self._state
-        hashes = state.view.parts(parts_for(len(state.member_ids), MEMBERS_PER_PART))
-        state.send(peer, ViewRequest(state.me.node_id, state.current_epoch, hashes, spread), reliable=True)
+        hashes = self._members.view.parts(parts_for(len(self._members.ids), MEMBERS_PER_PART))
+        self._outbox.send(peer, ViewRequest(*self._outbox.header(), hashes, spread), reliable=True)
 
     def receive_request(self, source: Peer, message: ViewRequest) -> None:
-        state = self._state
         count = len(message.hashes)
         if not is_count(count):
             return
-        ours = state.view.parts(count)
+        ours = self._members.view.parts(count)
         differing = [part for part in range(count) if ours[part] != message.hashes[part]]
         # Start at a random part, so that nodes that ask at the same time get different parts and can get the
         # rest from each other.
-        first = state.rng.randrange(len(differing)) if differing else 0
-        parts: list[int] = []
+        first = self._env.rng.randrange(len(differing)) if differing else 0
+        sent: list[int] = []
         facts: list[Fact] = []
         bytes_left = ANSWER_BYTES_MAX
         for part in differing[first:] + differing[:first]:
             found = list(self._facts(part, count))
             bytes_left -= sum(map(fact_bytes, found))
-            if parts and bytes_left < 0:
+            if sent and bytes_left < 0:
                 break
-            parts.append(part)
+            sent.append(part)
             facts += found
-        more = len(parts) < len(differing)
-        self._send_view(source, facts, count, tuple(parts), more=more, spread=message.spread)
+        more = len(sent) < len(differing)
+        self._send_view(source, facts, count, tuple(sent), more=more, spread=message.spread)
 
     def receive_view(self, source: Peer, message: View) -> None:
         """Merges the membership, slot and FAIL updates that a member has sent from its view of the cluster.
@@ -193,7 +208,7 @@ class AntiEntropy:
         peer: Peer,
         facts: Iterable[Fact],
         count: int,
-        parts: tuple[int, ...],
+        indexes: tuple[int, ...],
         *,
         more: bool,
         spread: bool,
@@ -205,23 +220,22 @@ class AntiEntropy:
         """
         order = (MemberFact, ClaimFact, FailFact)
         ordered = tuple(sorted(facts, key=lambda fact: order.index(type(fact))))
-        state = self._state
-        view = View(state.me.node_id, state.current_epoch, ordered, count, parts, more, spread)
-        state.send(peer, view, reliable=True)
+        view = View(*self._outbox.header(), ordered, count, indexes, more, spread)
+        self._outbox.send(peer, view, reliable=True)
 
     def _facts(self, part: int, count: int) -> Iterator[Fact]:
-        ids = self._state.member_ids
+        ids = self._members.ids
         begin, end = part_bounds(part, count)
         for node_id in ids[bisect_left(ids, begin) : bisect_left(ids, end)]:
-            peer = self._state.peers.peek(node_id)
+            peer = self._members.peers.peek(node_id)
             yield peer.member_fact()
             yield peer.claim_fact()
             if peer.fail_holds():
                 yield peer.fail_fact()
 
 
-def _are_valid_parts(parts: tuple[int, ...], count: int) -> bool:
+def _are_valid_parts(indexes: tuple[int, ...], count: int) -> bool:
     """Returns whether a peer's message names distinct, existing parts of a cluster view that is split into
     `count` parts. We reply for each part, so repeats could make our reply huge.
     """
-    return len(set(parts)) == len(parts) and all(part < count for part in parts)
+    return len(set(indexes)) == len(indexes) and all(part < count for part in indexes)

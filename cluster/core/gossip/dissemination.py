@@ -47,10 +47,12 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
+from starling.cluster.core.data.rumor_trace import RumorTrace
+from starling.cluster.core.data.statistics import GossipStats
 from starling.cluster.core.gossip.delegation import Arc, Duty, Names, Part, Ring, covers, split
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, RUMORS_BYTES, RUMORS_MAX, rumor_bytes
 from starling.protocol.gossip.messages import (
     FACT_KINDS,
@@ -135,22 +137,29 @@ class _Batch:
     sends: int = 1
 
 
+@dataclass(eq=False, repr=False)
 class Gossip:
     """Sends, forwards and acks rumors: gossip messages about a node's address, slots or failure.
 
     The `merge` callback applies a received update to our view of the cluster and returns whether it was new.
     """
 
-    def __init__(self, state: State, round_trip: RoundTrip, merge: Callable[[Fact, Peer], bool]) -> None:
-        self._state = state
-        self._merge = merge
-        self._round_trip = round_trip
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _stats: GossipStats
+    _rumor_trace: RumorTrace
+    _round_trip: RoundTrip
+    _merge: Callable[[Fact, Peer], bool]
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self._spreading: dict[FactKey, Spreading] = {}
         self._open: list[tuple[Spreading, Duty]] = []
         self._batches: dict[int, _Batch] = {}
         self._due: list[tuple[int, int]] = []
         self._number = 0
-        self._swept_ms = state.now_ms
+        self._swept_ms = self._env.now_ms
         self._hashed: tuple[tuple[str, ...], int] = ((), 0)
         self._period = 0
         self._started = [0, 0]
@@ -204,14 +213,14 @@ class Gossip:
     def _begin(self, fact: Fact) -> Spreading:
         self._sweep()
         self._count_started(1)
-        self._state.stats.rumors += 1
-        periods = max(PERIODS_MIN, 2 * math.ceil(math.log2(len(self._state.member_ids))))
-        spreading = Spreading(fact, self._state.now_ms + periods * PERIOD_MS)
+        self._stats.rumors += 1
+        periods = max(PERIODS_MIN, 2 * math.ceil(math.log2(len(self._members.ids))))
+        spreading = Spreading(fact, self._env.now_ms + periods * PERIOD_MS)
         self._spreading[fact_key(fact)] = spreading
         return spreading
 
     def _count_started(self, count: int) -> None:
-        period = self._state.now_ms // PERIOD_MS
+        period = self._env.now_ms // PERIOD_MS
         if period != self._period:
             self._started = [0, self._started[0] if period == self._period + 1 else 0]
             self._period = period
@@ -222,7 +231,7 @@ class Gossip:
         return max(self._started) > BUSY_RUMORS
 
     def _is_own_claim(self, fact: Fact) -> bool:
-        return isinstance(fact, ClaimFact) and fact.node_id == self._state.me.node_id
+        return isinstance(fact, ClaimFact) and fact.node_id == self._me.node_id
 
     def _is_resharding(self) -> bool:
         """Returns whether one of a rapid series of our own claims is waiting to be sent."""
@@ -232,7 +241,7 @@ class Gossip:
 
     def _sweep(self) -> None:
         """Drops the gossip updates whose time for spreading is over. It scans at most once a second."""
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         if now_ms - self._swept_ms >= PERIODS_MIN * PERIOD_MS:
             self._swept_ms = now_ms
             self._spreading = {
@@ -241,7 +250,7 @@ class Gossip:
 
     def _current(self, key: FactKey) -> Spreading | None:
         spreading = self._spreading.get(key)
-        return spreading if spreading is not None and self._state.now_ms < spreading.expires_ms else None
+        return spreading if spreading is not None and self._env.now_ms < spreading.expires_ms else None
 
     def _is_current(self, spreading: Spreading) -> bool:
         return self._current(fact_key(spreading.fact)) is spreading
@@ -256,7 +265,7 @@ class Gossip:
         return new is not None
 
     def _all_members(self, fact: Fact) -> Duty:
-        member_ids = self._state.member_ids
+        member_ids = self._members.ids
         if len(member_ids) > BITMAP_MEMBERS and self._is_busy():
             return Ring(0)
         if len(member_ids) > BITMAP_MEMBERS:
@@ -275,7 +284,7 @@ class Gossip:
         This node is left out. The node that the update is about is left out too, unless the update marks it
         FAIL. For other updates, that node is either the author or a suspect that does not answer.
         """
-        me = self._state.me.node_id
+        me = self._me.node_id
         author = fact.node_id if isinstance(fact, MemberFact | ClaimFact | SuspectFact) else ""
         others = [node_id for node_id in ids if node_id not in (me, author)]
         start = bisect_left(others, me)
@@ -291,11 +300,8 @@ class Gossip:
         )
         for at in order:
             acks[at] = self._receive(source, message.rumors[at])
-        state = self._state
-        answer = RumorAcks(
-            state.me.node_id, state.current_epoch, message.number, self._members_hash(), tuple(acks)
-        )
-        state.answer(source, answer)
+        answer = RumorAcks(*self._outbox.header(), message.number, self._members_hash(), tuple(acks))
+        self._outbox.answer(source, answer)
 
     def _receive(self, source: Peer, rumor: Rumor) -> RumorAck:
         fact = rumor.fact
@@ -303,7 +309,7 @@ class Gossip:
             # Ack without agreeing to forward the rumor, so that the sender reaches those members itself.
             return RumorAck(has_fact=True, notified=0)
         news = self._merge(fact, source)
-        if fact.node_id not in self._state.peers:
+        if fact.node_id not in self._members.peers:
             # The subject is not a known member yet. A negative ack makes the sender retry.
             return RumorAck(has_fact=False, notified=0)
         current = self._current(fact_key(fact))
@@ -312,7 +318,7 @@ class Gossip:
                 # Our view has a newer version, so this rumor ends here.
                 return RumorAck(has_fact=True, notified=ALL)
             current = self._begin(fact)
-            self._state.rumor_trace.add(self._state.now_ms, fact, source.node_id)
+            self._rumor_trace.add(self._env.now_ms, fact, source.node_id)
             first = True
         elif current.fact.version > fact.version:
             return RumorAck(has_fact=True, notified=ALL)
@@ -322,13 +328,13 @@ class Gossip:
         if rumor.member_list_hash:
             return self._accept_bitmap(source, current, rumor, first=first)
         if rumor.until:
-            self._accept_duty(current, Arc(self._state.me.node_id, rumor.until))
+            self._accept_duty(current, Arc(self._me.node_id, rumor.until))
         elif news:
             self._accept_duty(current, self._all_members(fact))
         return RumorAck(has_fact=True, notified=ALL)
 
     def _accept_bitmap(self, source: Peer, current: Spreading, rumor: Rumor, *, first: bool) -> RumorAck:
-        member_ids = self._state.member_ids
+        member_ids = self._members.ids
         if len(member_ids) > BITMAP_MEMBERS or rumor.member_list_hash != self._members_hash():
             return RumorAck(has_fact=True, notified=0)
         if first:
@@ -336,14 +342,14 @@ class Gossip:
             current.has |= notified
             rest = tuple(node_id for node_id in member_ids if node_id not in notified)
             self._accept_duty(current, self._names(current.fact, rest))
-        me = self._bitmap({self._state.me.node_id})
+        me = self._bitmap({self._me.node_id})
         before, until = 2 * me - 1, self._bitmap({source.node_id}) - 1
         behind = until & ~before if before <= until else until | ~before
         return RumorAck(has_fact=True, notified=me | self._bitmap(current.names) & behind)
 
     def _holds(self, fact: Fact) -> bool:
         """Returns whether our view already contains exactly this version of an update."""
-        peer = self._state.peers[fact.node_id]
+        peer = self._members.peers[fact.node_id]
         match fact:
             case MemberFact():
                 return fact.incarnation == peer.incarnation
@@ -360,7 +366,7 @@ class Gossip:
             return
         del self._batches[message.number]
         if sent.sends == 1:
-            self._round_trip.sample(self._state.now_ms - sent.sent_ms)
+            self._round_trip.sample(self._env.now_ms - sent.sent_ms)
         for (spreading, part), ack in zip(sent.items, message.acks, strict=True):
             if self._is_current(spreading):
                 self._acknowledged(sent, spreading, part, ack, message.member_list_hash)
@@ -374,7 +380,7 @@ class Gossip:
             self._try_again(sent, spreading, part)
         if isinstance(part, Names):
             if members_hash == self._members_hash():
-                ids = self._state.member_ids
+                ids = self._members.ids
                 spreading.has.update(ids[index] for index in range(len(ids)) if ack.notified >> index & 1)
             part = spreading.open_names(part)
             if not part.ids:
@@ -411,56 +417,57 @@ class Gossip:
         This runs only on the timer and not after each received message, because a stalled node would
         otherwise resend gossip whose acks are already waiting in its socket.
         """
-        while (due_ms := self._repeat_ms()) is not None and due_ms <= self._state.now_ms:
+        while (due_ms := self._repeat_ms()) is not None and due_ms <= self._env.now_ms:
             _, number = heapq.heappop(self._due)
             self._repeat(number, self._batches.pop(number))
 
     def flush(self) -> None:
         """Sends the queued gossip updates, batching several into each datagram."""
-        if not self._open or self._state.now_ms < self._held_until_ms:
+        if not self._open or self._env.now_ms < self._held_until_ms:
             return
         if self._is_resharding():
-            self._held_until_ms = self._state.now_ms + PERIOD_MS
+            self._held_until_ms = self._env.now_ms + PERIOD_MS
         elif self._is_busy():
-            me = self._state.me.node_id
+            me = self._me.node_id
             has_others_news = any(spreading.fact.node_id != me for spreading, _ in self._open)
-            self._held_until_ms = self._state.now_ms + (GATHER_MS if has_others_news else PERIOD_MS)
+            self._held_until_ms = self._env.now_ms + (GATHER_MS if has_others_news else PERIOD_MS)
         duties, self._open = self._open, []
-        parts: dict[tuple[Duty, bool], list[Part]] = {}
+        splits: dict[tuple[Duty, bool], list[Part]] = {}
         loads: dict[str, list[tuple[Spreading, Names | Arc]]] = {}
         for spreading, duty in duties:
             if spreading.is_unsent:
                 spreading.is_unsent = False
-                self._state.rumor_trace.add(self._state.now_ms, spreading.fact)
+                self._rumor_trace.add(self._env.now_ms, spreading.fact)
             if isinstance(duty, Names):
                 duty = spreading.open_names(duty)
             # Rumors with the same duty are split the same way, so that they share datagrams.
             key = (duty, isinstance(spreading.fact, SuspectFact))
-            if key not in parts:
+            if key not in splits:
                 # Members that may be dead are not sent suspicions about other members.
                 is_leaf = _never if key[1] else self._is_leaf
-                fanout, member_ids = self._state.settings.gossip_fanout, self._state.member_ids
-                parts[key] = split(duty, fanout, member_ids, self._can_forward, is_leaf)
-            for forwarder, part in parts[key]:
+                fanout, member_ids = self._env.settings.gossip_fanout, self._members.ids
+                splits[key] = split(duty, fanout, member_ids, self._can_forward, is_leaf)
+            for forwarder, part in splits[key]:
                 loads.setdefault(forwarder, []).append((spreading, part))
         for forwarder, items in loads.items():
             self._send(forwarder, items)
 
     def _can_forward(self, node_id: str) -> bool:
-        state = self._state
-        return node_id != state.me.node_id and node_id in state.peers and not self._is_suspect(node_id)
+        return (
+            node_id != self._me.node_id and node_id in self._members.peers and not self._is_suspect(node_id)
+        )
 
     def _is_leaf(self, node_id: str) -> bool:
         """Returns whether a member is suspected but not FAIL, and so gets gossip but forwards none."""
-        peer = self._state.failing.get(node_id)
+        peer = self._members.failing.get(node_id)
         return self._is_suspect(node_id) and (peer is None or not peer.fail_holds())
 
     def _is_suspect(self, node_id: str) -> bool:
-        peer = self._state.failing.get(node_id)
+        peer = self._members.failing.get(node_id)
         if peer is not None and peer.seems_down():
             return True
         rumor = self._current((FACT_KINDS[SuspectFact], node_id))
-        return rumor is not None and rumor.fact.version >= self._state.peers.peek(node_id).incarnation
+        return rumor is not None and rumor.fact.version >= self._members.peers.peek(node_id).incarnation
 
     def _repeat(self, number: int, sent: _Batch) -> None:
         items = [item for item in sent.items if self._is_current(item[0])]
@@ -468,7 +475,7 @@ class Gossip:
         # choose new forwarders for them.
         self._open += [item for item in items if sent.forwarder in item[0].has]
         items = [item for item in items if sent.forwarder not in item[0].has]
-        if self._state.member(sent.forwarder) is None:
+        if self._members.get(sent.forwarder) is None:
             # The forwarder has been forgotten, but the members that it was to forward to still need the
             # rumor.
             self._open += items
@@ -497,26 +504,25 @@ class Gossip:
             size = rumor_bytes(rumor)
             is_full = size > bytes_left or len(batch) == RUMORS_MAX
             if batch and is_full and not (len(batch) == 1 and _share_link(rumors[0], rumor)):
-                self._send_batch(_Batch(forwarder, batch, self._state.now_ms, 0), rumors)
+                self._send_batch(_Batch(forwarder, batch, self._env.now_ms, 0), rumors)
                 batch, rumors, bytes_left = [], [], DATAGRAM_BYTES_MAX - RUMORS_BYTES
             batch.append(item)
             rumors.append(rumor)
             bytes_left -= size
-        self._send_batch(_Batch(forwarder, batch, self._state.now_ms, 0), rumors)
+        self._send_batch(_Batch(forwarder, batch, self._env.now_ms, 0), rumors)
 
     def _send_batch(self, sent: _Batch, rumors: Iterable[Rumor], number: int = 0) -> None:
-        state = self._state
-        peer = state.member(sent.forwarder)
+        peer = self._members.get(sent.forwarder)
         if peer is None:
             return
         number = self._await_ack(sent, number)
-        state.send(peer, Rumors(state.me.node_id, state.current_epoch, number, tuple(rumors)))
+        self._outbox.send(peer, Rumors(*self._outbox.header(), number, tuple(rumors)))
 
     def _await_ack(self, sent: _Batch, number: int = 0) -> int:
         """Starts a batch's ack timeout, and returns the number to be acked: a new one if `number` is 0."""
         if not number:
             number = self._number = self._number % 0xFFFFFFFF + 1
-        sent.due_ms = self._state.now_ms + self._round_trip.timeout_ms(sent.sends)
+        sent.due_ms = self._env.now_ms + self._round_trip.timeout_ms(sent.sends)
         self._batches[number] = sent
         heapq.heappush(self._due, (sent.due_ms, number))
         return number
@@ -525,7 +531,7 @@ class Gossip:
         if isinstance(part, Arc):
             return Rumor(spreading.fact, until=part.until)
         recipients = self._bitmap(set(part.ids))
-        everyone = (1 << len(self._state.member_ids)) - 1
+        everyone = (1 << len(self._members.ids)) - 1
         return Rumor(spreading.fact, self._members_hash(), everyone & ~recipients & ALL)
 
     # The member list
@@ -534,7 +540,7 @@ class Gossip:
         """Returns a nonzero hash of the member ids, by which two nodes check that they read a bitmap of
         members the same way. Returns 0 if the cluster is too large for gossip to use such bitmaps.
         """
-        member_ids = self._state.member_ids
+        member_ids = self._members.ids
         if len(member_ids) > BITMAP_MEMBERS:
             return 0
         if self._hashed[0] is not member_ids:
@@ -544,7 +550,7 @@ class Gossip:
     def _bitmap(self, ids: set[str]) -> int:
         bitmap = 0
         for node_id in ids:
-            index = self._state.member_index(node_id)
+            index = self._members.index(node_id)
             if index is not None and index < BITMAP_MEMBERS:
                 bitmap |= 1 << index
         return bitmap

@@ -29,43 +29,49 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from starling.cluster.core.effects import Address, ClusterEvent, Resolve
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import AddressHint, Rumor, Rumors
 
 
+@dataclass(eq=False, repr=False)
 class Addresses:
     """Tracks the addresses at which members were observed, and updates this node's own address."""
 
-    def __init__(self, state: State, announcer: Announcer, prober: Prober) -> None:
-        self._state = state
-        self._announcer = announcer
-        self._prober = prober
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _announcer: Announcer
+    _prober: Prober
+
+    def __post_init__(self) -> None:
         self._observed_hosts: dict[str, str] = {}
         self._moved_ms: int | None = None
 
     def learn(self, host: str) -> None:
         """Adopts `host` as this node's address, unless cluster-announce-ip is set or `host` is unusable."""
-        state, me = self._state, self._state.me
-        if state.settings.announce_ip or host == me.host or not _is_usable_address(host):
+        me = self._members.me
+        if self._env.settings.announce_ip or host == me.host or not _is_usable_address(host):
             return
         if me.host and not is_loopback(me.host):
-            timeout_ms = state.settings.node_timeout_ms
-            if is_loopback(host) and not all(is_loopback(peer.host) for peer in state.members):
+            timeout_ms = self._env.settings.node_timeout_ms
+            if is_loopback(host) and not all(is_loopback(peer.host) for peer in self._members.others):
                 return
-            if self._moved_ms is not None and state.now_ms - self._moved_ms < timeout_ms:
+            if self._moved_ms is not None and self._env.now_ms - self._moved_ms < timeout_ms:
                 return
-            self._moved_ms = state.now_ms
-        is_news, me.host = bool(me.host), host
+            self._moved_ms = self._env.now_ms
+        is_news = bool(me.host)
+        self._announcer.set_host(host)
         text = f"IP address for this node updated to {host}"
         if is_news:
-            state.emit(ClusterEvent("warning", text, "address", me.node_id, address=me.client_address))
+            self._outbox.emit(ClusterEvent("warning", text, "address", me.node_id, address=me.client_address))
         else:
-            state.trace("warning", text)
+            self._outbox.trace("warning", text)
         self._announcer.member()
 
     def observed_at(self, peer: Peer, host: str) -> None:
@@ -91,11 +97,11 @@ class Addresses:
         if observed != peer.host:
             self._send_observed_address(peer, observed)
         if peer.hostname:
-            self._state.emit(Resolve(peer.node_id, peer.hostname))
+            self._outbox.emit(Resolve(peer.node_id, peer.hostname))
 
     def hostname_resolved(self, node_id: str, hosts: Iterable[str]) -> None:
         """Tries to reach a member at the addresses that its hostname has resolved to."""
-        peer = self._state.member(node_id)
+        peer = self._members.get(node_id)
         if peer is not None:
             for host in hosts:
                 if host != peer.host:
@@ -105,24 +111,22 @@ class Addresses:
         self._observed_hosts.pop(node_id, None)
 
     def _send_observed_address(self, peer: Peer, host: str) -> None:
-        state, address = self._state, Address(host, peer.bus_port)
-        hint = AddressHint(state.me.node_id, state.current_epoch, peer.node_id, host)
+        address = Address(host, peer.bus_port)
+        hint = AddressHint(*self._outbox.header(), peer.node_id, host)
         self.send_own_address(address)
-        state.send(address, hint, reliable=True)
+        self._outbox.send(address, hint, reliable=True)
 
     def send_own_address(self, to: Address) -> None:
         """Sends this node's address to a member that may have an outdated one, and that then gossips it."""
-        state = self._state
-        rumor = Rumor(state.me.member_fact())
-        state.send(to, Rumors(state.me.node_id, state.current_epoch, 0, (rumor,)), reliable=True)
+        rumor = Rumor(self._members.me.member_fact())
+        self._outbox.send(to, Rumors(*self._outbox.header(), 0, (rumor,)), reliable=True)
 
     def receive(self, source: Address, message: AddressHint) -> None:
         """Adopts the IP address at which a member reached us, and replies with the one we now announce."""
-        state = self._state
-        if message.target_id != state.me.node_id:
+        if message.target_id != self._members.me.node_id:
             return
         self.learn(message.host)
-        peer = state.peers[message.sender]
+        peer = self._members.peers[message.sender]
         for address in dict.fromkeys((source[:2], (peer.host, peer.bus_port))):
             self.send_own_address(Address(*address))
 

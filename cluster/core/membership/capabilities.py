@@ -24,7 +24,7 @@ from dataclasses import dataclass, replace
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import ClientEndpoint, StandalonePorts
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Probe, RumorAcks, Rumors
 
@@ -62,31 +62,34 @@ class _Query:
     tries: int = 0
 
 
+@dataclass(eq=False, repr=False)
 class CapabilityExchange:
     """Asks other members which optional cluster bus features they support, and answers their queries."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+
+    def __post_init__(self) -> None:
         self._queries: dict[str, _Query] = {}
         self._due: list[tuple[int, str]] = []
         """A heap of (time at which to send a capability query, node id). It may hold outdated entries."""
         self._number = 0
-        self._batch_ms = state.now_ms
+        self._batch_ms = self._env.now_ms
         self._batch_size = 0
 
     def ask_all(self) -> None:
         """Asks every member for its capabilities at startup, because nodes.conf does not store them."""
-        for peer in self._state.members:
-            self._ask(peer, self._state.now_ms)
+        for peer in self._members.others:
+            self._ask(peer, self._env.now_ms)
             self._queries[peer.node_id].number |= AFTER_START
 
     def update(self) -> None:
         """Asks the founding members of an unsharded cluster for what the first layout does not contain."""
-        state = self._state
-        if state.settings.relay_key:
-            for peer in state.members:
+        if self._env.settings.relay_key:
+            for peer in self._members.others:
                 if peer.relay_key is None and peer.node_id not in self._queries:
-                    self._ask(peer, state.now_ms)
+                    self._ask(peer, self._env.now_ms)
 
     def member_changed(self, peer: Peer) -> None:
         """Asks a member for its supported features if it has just joined, or if its new incarnation number
@@ -95,12 +98,12 @@ class CapabilityExchange:
         is_outdated = bool(peer.capabilities) and peer.incarnation > peer.capabilities_valid_until
         if peer.capabilities is None or is_outdated or peer.node_id in self._queries:
             # All members learn of the change at once, so they stagger their queries to avoid a flood.
-            batch_index = (self._state.member_index(self._state.me.node_id) or 0) // BATCH
-            self._ask(peer, self._state.now_ms + batch_index * BATCH_PERIOD_MS)
+            batch_index = (self._members.index(self._members.me.node_id) or 0) // BATCH
+            self._ask(peer, self._env.now_ms + batch_index * BATCH_PERIOD_MS)
 
     def probed_by(self, peer: Peer, probe: Probe) -> None:
         if peer.capabilities and probe.number < FIRST_PROBE_NUMBER:
-            self._ask(peer, self._state.now_ms)
+            self._ask(peer, self._env.now_ms)
         else:
             self.heard_from(peer)
 
@@ -109,36 +112,35 @@ class CapabilityExchange:
         has just proved reachable.
         """
         if peer.node_id in self._queries:
-            self._ask(peer, self._state.now_ms)
+            self._ask(peer, self._env.now_ms)
 
     def forget(self, node_id: str) -> None:
         self._queries.pop(node_id, None)
 
     def receive_query(self, source: Peer, message: Rumors) -> None:
-        state, me = self._state, self._state.me
-        valid_until = max(state.saved_incarnation, me.incarnation)
+        me = self._members.me
+        valid_until = max(self._members.saved_incarnation, me.incarnation)
         flags = int(me.capabilities or 0)
-        answer = RumorAcks(
-            me.node_id, state.current_epoch, message.number, 0, (), flags, valid_until, *me.client_endpoint
-        )
+        sender, epoch = self._outbox.header()
+        answer = RumorAcks(sender, epoch, message.number, 0, (), flags, valid_until, *me.client_endpoint)
         ports = me.standalone_ports
         answer = replace(
             answer,
             standalone_port=ports.port,
             standalone_tls_port=ports.tls_port,
-            relay_key=state.settings.relay_key,
+            relay_key=self._env.settings.relay_key,
             sentinel_port=ports.sentinel_port,
             sentinel_tls_port=ports.sentinel_tls_port,
             replica_port=ports.replica_port,
             replica_tls_port=ports.replica_tls_port,
         )
-        state.answer(source, answer)
+        self._outbox.answer(source, answer)
         if source.lacks(Capability.EXTENSIBLE):
             source.capabilities = None
             # An answer that is still on its way may be from before the upgrade.
             self.forget(source.node_id)
         if source.capabilities is None or message.number & AFTER_START:
-            self._ask(source, state.now_ms, is_urgent=True)
+            self._ask(source, self._env.now_ms, is_urgent=True)
 
     def receive_answer(self, source: Peer, message: RumorAcks) -> None:
         query = self._queries.get(source.node_id)
@@ -163,7 +165,7 @@ class CapabilityExchange:
         )
         if source.client_endpoint != endpoint:
             source.client_endpoint = endpoint
-            self._state.save()
+            self._outbox.save()
 
     def deadline_ms(self) -> int | None:
         while self._due:
@@ -175,15 +177,14 @@ class CapabilityExchange:
         return None
 
     def tick(self) -> None:
-        state = self._state
-        while (due_ms := self.deadline_ms()) is not None and due_ms <= state.now_ms:
+        while (due_ms := self.deadline_ms()) is not None and due_ms <= self._env.now_ms:
             _, node_id = heapq.heappop(self._due)
             query = self._queries[node_id]
-            message = Rumors(state.me.node_id, state.current_epoch, query.number, ())
-            state.send(state.peers[node_id], message, reliable=query.tries >= DATAGRAM_TRIES)
+            message = Rumors(*self._outbox.header(), query.number, ())
+            self._outbox.send(self._members.peers[node_id], message, reliable=query.tries >= DATAGRAM_TRIES)
             query.due_ms = None
             if query.tries + 1 < TRIES_MAX:
-                query.due_ms = state.now_ms + (RETRY_MS << query.tries)
+                query.due_ms = self._env.now_ms + (RETRY_MS << query.tries)
                 heapq.heappush(self._due, (query.due_ms, node_id))
             query.tries += 1
 
@@ -192,11 +193,10 @@ class CapabilityExchange:
         our own shard are queried at once, and others in rate-limited batches.
         """
         query = self._queries.get(peer.node_id)
-        state = self._state
         if query is not None and query.due_ms is not None and not is_urgent:
             return
-        if is_urgent or state.shard_id(peer) == state.shard_id(state.me):
-            due_ms = state.now_ms
+        if is_urgent or self._members.shard_id(peer) == self._members.shard_id(self._members.me):
+            due_ms = self._env.now_ms
         else:
             due_ms = max(earliest_ms, self._next_batch_ms())
         self._number = self._number % (AFTER_START - 1) + 1
@@ -205,7 +205,7 @@ class CapabilityExchange:
         heapq.heappush(self._due, (due_ms, peer.node_id))
 
     def _next_batch_ms(self) -> int:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         if self._batch_size >= BATCH or now_ms >= self._batch_ms + BATCH_PERIOD_MS:
             self._batch_ms = max(now_ms, self._batch_ms + BATCH_PERIOD_MS)
             self._batch_size = 0

@@ -32,8 +32,7 @@ from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import shards
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.discovery import MeetRefused
 from starling.protocol.gossip.messages import ClaimFact, Meet, MemberFact, Message, Welcome, is_credible
 from starling.protocol.values import value
@@ -76,29 +75,29 @@ class MembershipListener:
     """Called with the id of a member that CLUSTER FORGET or RESET has removed."""
 
 
+@dataclass(eq=False, repr=False)
 class Membership:
     """Runs handshakes, and adds, updates and removes members."""
 
-    def __init__(
-        self,
-        state: State,
-        gossip: Gossip,
-        announcer: Announcer,
-        addresses: Addresses,
-        slots: Slots,
-        roles: Roles,
-        anti_entropy: AntiEntropy,
-        listener: MembershipListener,
-    ) -> None:
-        self._state = state
-        self._gossip = gossip
-        self._announcer = announcer
-        self._addresses = addresses
-        self._slots = slots
-        self._roles = roles
-        self._anti_entropy = anti_entropy
-        self._listener = listener
-        self.password_check = PasswordCheck(state)
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _management: parts.Management
+    _gossip: Gossip
+    _announcer: Announcer
+    _addresses: Addresses
+    _slots: Slots
+    _roles: Roles
+    _anti_entropy: AntiEntropy
+    _listener: MembershipListener
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
+        self.password_check = PasswordCheck(
+            self._env, self._outbox, self._members, self._epochs, self._management
+        )
         self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
         self._next_warning_ms = 0
@@ -128,31 +127,30 @@ class Membership:
             host = ""
         if not host or not (0 < command.port < 65536 and 0 < command.bus_port < 65536):
             raise CommandRefused(f"ERR Invalid node address specified: {command.host}:{command.port}")
-        if self._state.is_founding or self._state.retired_id:
+        if self._management.is_founding or self._management.retired_id:
             raise CommandRefused("ERR This node is founding a cluster or has just been removed from one")
         self._offered_id = ""
         self._start_handshake(host, command)
 
     def join(self, address: Address, cluster_id: str) -> None:
         """Starts a handshake with a member that discovery has found, unless one is under way."""
-        state = self._state
-        if len(state.peers) == len(state.member_ids):
+        if len(self._members.peers) == len(self._members.ids):
             text = f"Joining cluster {cluster_id or 'without an id'} through {address.host}:{address.port}"
-            state.trace("notice" if state.is_blank else "verbose", f"{text} (cluster bus)")
+            self._outbox.trace("notice" if self._management.is_blank else "verbose", f"{text} (cluster bus)")
             self._offered_id = cluster_id
             self._start_handshake(address.host, MeetCommand(address.host, 0, address.port))
 
     def _start_handshake(self, host: str, command: MeetCommand) -> None:
-        for peer in self._state.peers.values():
+        for peer in self._members.peers.values():
             if peer.handshake and self._is_at(peer, host, command):
-                peer.handshake_since_ms = self._state.now_ms
+                peer.handshake_since_ms = self._env.now_ms
                 return
         peer = Peer(
-            make_node_id(self._state.rng), host, command.port, command.bus_port, handshake=True,
-            handshake_since_ms=self._state.now_ms,
+            make_node_id(self._env.rng), host, command.port, command.bus_port, handshake=True,
+            handshake_since_ms=self._env.now_ms,
         )  # fmt: skip
-        self._state.add(peer)
-        self._next_meet_ms = self._state.now_ms
+        self._members.add(peer)
+        self._next_meet_ms = self._env.now_ms
 
     @staticmethod
     def _is_at(peer: Peer, host: str, command: MeetCommand) -> bool:
@@ -162,11 +160,11 @@ class Membership:
         return self._next_meet_ms
 
     def tick(self) -> None:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         if self._next_meet_ms is None or now_ms < self._next_meet_ms:
             return
         self._next_meet_ms = None
-        timeout_ms = max(self._state.settings.node_timeout_ms, HANDSHAKE_MIN_MS)
+        timeout_ms = max(self._settings.node_timeout_ms, HANDSHAKE_MIN_MS)
         for table in (self._expired, self._unconfirmed):
             for key in [key for key, each in table.items() if each.until_ms <= now_ms]:
                 del table[key]
@@ -174,11 +172,11 @@ class Membership:
             each.is_awaiting_welcome = True
             self._send_meet(each.placeholder)
             self._next_meet_ms = now_ms + CONFIRM_PERIOD_MS
-        for peer in [peer for peer in self._state.peers.values() if peer.handshake]:
+        for peer in [peer for peer in self._members.peers.values() if peer.handshake]:
             if now_ms - peer.handshake_since_ms > timeout_ms:
-                self._state.remove(peer)
+                self._members.remove(peer)
                 self._expired[peer.node_id] = _Handshake(peer, now_ms + LATE_WELCOME_MS)
-                if self._state.settings.unsharded and peer.port and not self.password_check.has_failed:
+                if self._settings.unsharded and peer.port and not self.password_check.has_failed:
                     reason = "it does not answer. It may be down, or too old to know cluster-unsharded."
                     self._warn(peer.host, peer.bus_port, reason)
             else:
@@ -186,38 +184,37 @@ class Membership:
                 self._next_meet_ms = now_ms + MEET_PERIOD_MS
 
     def _send_meet(self, placeholder: Peer) -> None:
-        state, me = self._state, self._state.me
-        cluster_id = self._offered_id if state.is_blank else state.cluster_id
+        me = self._me
+        cluster_id = self._offered_id if self._management.is_blank else self._management.cluster_id
         meet = Meet(
-            me.node_id,
-            state.current_epoch,
+            *self._outbox.header(),
             me.member_fact(),
             me.claim_fact(),
             placeholder.host,
             placeholder.node_id,
             cluster_id,
-            is_joining=bool(cluster_id) and not state.primary_ids,
-            is_unsharded=state.settings.unsharded,
+            is_joining=bool(cluster_id) and not self._members.primary_ids,
+            is_unsharded=self._settings.unsharded,
         )
-        state.send(placeholder, meet, reliable=True)
-        if not me.host and state.now_ms - placeholder.handshake_since_ms >= MEET_PERIOD_MS:
+        self._outbox.send(placeholder, meet, reliable=True)
+        if not me.host and self._env.now_ms - placeholder.handshake_since_ms >= MEET_PERIOD_MS:
             # The reply can only go to our source address, which a TCP proxy in front of the other node hides.
-            state.send(placeholder, meet)
+            self._outbox.send(placeholder, meet)
 
     def receive_meet(self, source: Address, message: Meet) -> None:
         """Answers another node's CLUSTER MEET with a Welcome message that carries this node's id, address and
         slots. A sender that is not a member yet becomes one with its next message.
         """
-        if message.sender == self._state.me.node_id or not self._is_valid_introduction(message):
+        if message.sender == self._me.node_id or not self._is_valid_introduction(message):
             return
         if not self._may_join(message):
             self._refuse(source, message)
             return
         if not self._is_admitted(source, message):
             return
-        if not self._state.me.host:
+        if not self._me.host:
             self._addresses.learn(message.target_host)
-        peer = self._state.member(message.sender)
+        peer = self._members.get(message.sender)
         if peer is not None:
             self._add_member(source, message)
             announced = peer.host, peer.bus_port
@@ -226,10 +223,9 @@ class Membership:
             if len(self._applicants) > APPLICANTS_MAX:
                 del self._applicants[next(iter(self._applicants))]
             announced = message.member.host or source.host, message.member.bus_port
-        me = self._state.me
+        me = self._me
         answer = Welcome(
-            me.node_id,
-            self._state.current_epoch,
+            *self._outbox.header(),
             me.member_fact(),
             me.claim_fact(),
             source.host,
@@ -243,79 +239,85 @@ class Membership:
         # Reply to both addresses. The announced one may be reachable only from the sender's old network, and
         # the source address may belong to a NAT gateway.
         for address in dict.fromkeys(((source.host, source.port), announced)):
-            self._state.send(Address(*address), answer, reliable=True)
+            self._outbox.send(Address(*address), answer, reliable=True)
 
     def _may_join(self, message: Meet | Welcome) -> bool:
         """Returns whether a handshake with the sender keeps clusters with different ids apart."""
-        state, theirs = self._state, message.cluster_id
-        if state.is_founding or state.retired_id or message.is_unsharded != state.settings.unsharded:
+        theirs = message.cluster_id
+        if (
+            self._management.is_founding
+            or self._management.retired_id
+            or message.is_unsharded != self._settings.unsharded
+        ):
             return False
-        if theirs == state.cluster_id:
+        if theirs == self._management.cluster_id:
             return True
-        if state.is_blank:
+        if self._management.is_blank:
             # A joiner may reach us in place of a wiped member. We would take the id of a cluster that neither
             # of us knows, and that may no longer exist.
             return not (isinstance(message, Meet) and message.is_joining)
         # While a cluster that was formed by hand is getting its id, only some of its members have it.
-        return not (theirs and state.cluster_id) and state.member(message.sender) is not None
+        return not (theirs and self._management.cluster_id) and self._members.get(message.sender) is not None
 
     def _is_admitted(self, source: Address, message: Meet | Welcome) -> bool:
         """The cluster checks the node that joins it, whichever of them has sent the Meet."""
-        state = self._state
-        is_for_cluster = state.primary_ids or (isinstance(message, Meet) and message.is_joining)
-        return not (state.cluster_id and is_for_cluster) or self.password_check.admits(source, message)
+        is_for_cluster = self._members.primary_ids or (isinstance(message, Meet) and message.is_joining)
+        return not (self._management.cluster_id and is_for_cluster) or self.password_check.admits(
+            source, message
+        )
 
     def _refuse(self, source: Address, message: Meet) -> None:
-        state = self._state
         host, port = message.member.host or source.host, message.member.bus_port
         # An earlier release repeats its Meet, and cannot log the reason itself.
-        if message.is_unsharded != state.settings.unsharded and state.now_ms >= self._next_warning_ms:
-            self._next_warning_ms = state.now_ms + WARNING_PERIOD_MS
+        if message.is_unsharded != self._settings.unsharded and self._env.now_ms >= self._next_warning_ms:
+            self._next_warning_ms = self._env.now_ms + WARNING_PERIOD_MS
             self._warn(host, port, f"it {other_kind(is_unsharded=message.is_unsharded)}.")
-        if not (state.is_founding or state.retired_id):  # Those states pass, and the Meet is repeated.
+        if not (
+            self._management.is_founding or self._management.retired_id
+        ):  # Those states pass, and the Meet is repeated.
             refusal = MeetRefused(
-                state.me.node_id, state.current_epoch, message.handshake, state.cluster_id,
-                state.settings.unsharded,
+                *self._outbox.header(), message.handshake,
+                self._management.cluster_id,
+                self._settings.unsharded,
             )  # fmt: skip
             self._reply(source, (host, port), refusal)
 
     def receive_refusal(self, message: MeetRefused) -> None:
         """Repeats the Meet with the other node's cluster id if this node is blank, and otherwise gives up."""
-        state = self._state
-        placeholder = state.peers.get(message.handshake)
+        placeholder = self._members.peers.get(message.handshake)
         if placeholder is None or not placeholder.handshake:
             return
-        if message.is_unsharded != state.settings.unsharded:
+        if message.is_unsharded != self._settings.unsharded:
             self._give_up(placeholder, message)
-        elif not message.cluster_id and not state.primary_ids:
-            state.remove(placeholder)  # The member that we meant to join has been wiped.
-        elif state.is_blank and not self._offered_id:
-            self._offered_id, self._next_meet_ms = message.cluster_id, state.now_ms
-        elif message.cluster_id != (self._offered_id if state.is_blank else state.cluster_id):
+        elif not message.cluster_id and not self._members.primary_ids:
+            self._members.remove(placeholder)  # The member that we meant to join has been wiped.
+        elif self._management.is_blank and not self._offered_id:
+            self._offered_id, self._next_meet_ms = message.cluster_id, self._env.now_ms
+        elif message.cluster_id != (
+            self._offered_id if self._management.is_blank else self._management.cluster_id
+        ):
             self._give_up(placeholder, message)
 
     def _give_up(self, placeholder: Peer, answer: MeetRefused | Welcome) -> None:
-        state = self._state
-        if placeholder.node_id not in state.peers:
+        if placeholder.node_id not in self._members.peers:
             return
-        state.remove(placeholder)
-        if answer.is_unsharded != state.settings.unsharded:
+        self._members.remove(placeholder)
+        if answer.is_unsharded != self._settings.unsharded:
             reason = f"it {other_kind(is_unsharded=answer.is_unsharded)}."
         else:
             reason = (
                 f"its cluster id is {answer.cluster_id or 'not set'}, and ours is "
-                f"{state.cluster_id or 'not set'}. Only a blank node of a release with cluster ids can join "
-                "a cluster that has one."
+                f"{self._management.cluster_id or 'not set'}. Only a blank node of a release with "
+                "cluster ids can join a cluster that has one."
             )
         self._warn(placeholder.host, placeholder.bus_port, reason)
 
     def _warn(self, host: str, bus_port: int, reason: str) -> None:
         text = f"Can't meet the node at {host}:{bus_port} (cluster bus): {reason}"
-        self._state.emit(ClusterEvent("warning", text, "other-cluster"))
+        self._outbox.emit(ClusterEvent("warning", text, "other-cluster"))
 
     def receive_welcome(self, source: Address, message: Welcome) -> None:
         """Adds the sender as a member if its Welcome message is the reply to a CLUSTER MEET of this node."""
-        state = self._state
         placeholder = self._placeholder_for(message)
         if placeholder is None or not self._is_valid_introduction(message):
             return
@@ -324,37 +326,33 @@ class Membership:
             return
         if not self._is_admitted(source, message):
             return
-        if placeholder.node_id in state.peers:
-            state.remove(placeholder)
+        if placeholder.node_id in self._members.peers:
+            self._members.remove(placeholder)
         self._cancel_expired(placeholder)
-        if message.sender == state.me.node_id:
+        if message.sender == self._me.node_id:
             return
-        if not state.me.host:
+        if not self._me.host:
             self._addresses.learn(message.seen_host)
         self._add_member(source, message)
-        member = state.member(message.sender)
+        member = self._members.get(message.sender)
         if member is None:
             return
-        handshake = _Handshake(placeholder, state.now_ms + LATE_WELCOME_MS)
+        handshake = _Handshake(placeholder, self._env.now_ms + LATE_WELCOME_MS)
         # A node that was paused answers many Meets at once, and one view exchange is enough.
         self._unconfirmed.setdefault(member.node_id, handshake).is_awaiting_welcome = False
         if self._next_meet_ms is None:
-            self._next_meet_ms = state.now_ms + CONFIRM_PERIOD_MS
+            self._next_meet_ms = self._env.now_ms + CONFIRM_PERIOD_MS
         self._anti_entropy.exchange(member)
         if member.host != placeholder.host:
             self._addresses.observed_at(member, placeholder.host)
 
     def _placeholder_for(self, message: Welcome) -> Peer | None:
         """Returns the Peer that CLUSTER MEET created for the sender of a Welcome, or None if unexpected."""
-        placeholder = self._state.peers.get(message.handshake)
+        placeholder = self._members.peers.get(message.handshake)
         if placeholder is not None:
             return placeholder if placeholder.handshake else None
         past = self._expired.get(message.handshake) or self._unconfirmed.get(message.sender)
-        if (
-            past is None
-            or past.placeholder.node_id != message.handshake
-            or past.until_ms <= self._state.now_ms
-        ):
+        if past is None or past.placeholder.node_id != message.handshake or past.until_ms <= self._env.now_ms:
             return None
         return past.placeholder if past.is_awaiting_welcome and not self._is_banned(message.sender) else None
 
@@ -375,7 +373,7 @@ class Membership:
         applicant = self._applicants.pop(message.sender, None)
         if applicant is not None and self._may_join(applicant[1]):
             self._add_member(*applicant)
-        return self._state.member(message.sender)
+        return self._members.get(message.sender)
 
     def _is_valid_introduction(self, message: Meet | Welcome) -> bool:
         """Returns whether a CLUSTER MEET handshake message describes its own sender, and its epoch and
@@ -383,21 +381,20 @@ class Membership:
         """
         ids = (message.member.node_id, message.claim.node_id)
         facts = (message.member, message.claim)
-        epoch = self._state.current_epoch
+        epoch = self._epochs.current
         return ids == (message.sender,) * 2 and all(is_credible(fact, epoch) for fact in facts)
 
     def _add_member(self, source: Address, message: Meet | Welcome) -> None:
         fact = message.member
         self._banned.pop(fact.node_id, None)
-        if message.cluster_id and self._state.is_blank:
-            self._state.cluster_id = message.cluster_id
-            self._state.save(durable=True)
-        self._state.sees_epoch(message.epoch)
+        if message.cluster_id and self._management.is_blank:
+            self._management.join(message.cluster_id)
+        self._epochs.see(message.epoch)
         if self.merge(fact, source.host):
             # Save before the other node relies on it. A node that restarted without any member would stay
             # alone.
-            self._state.save(now=True, durable=len(self._state.members) == 1)
-            member = self._state.peers[fact.node_id]
+            self._outbox.save(now=True, durable=len(self._members.others) == 1)
+            member = self._members.peers[fact.node_id]
             self._gossip.spread(member.member_fact(), (fact.node_id,))
         if self._listener.merge_claim(message.claim):
             self._gossip.spread(message.claim, (fact.node_id,))
@@ -410,23 +407,24 @@ class Membership:
 
         `source_host` is the source address of the message, if the member sent the record itself.
         """
-        state = self._state
-        if fact.node_id == state.me.node_id:
-            if fact.incarnation > state.me.incarnation:
+        if fact.node_id == self._me.node_id:
+            if fact.incarnation > self._me.incarnation:
                 self._announcer.member(above=fact.incarnation)
             return False
         if self._is_banned(fact.node_id):
             return False
-        peer = state.peers.get(fact.node_id)
+        peer = self._members.peers.get(fact.node_id)
         host = fact.host or source_host
         if peer is None:
             peer = Peer(
                 fact.node_id, host, fact.port, fact.bus_port, fact.hostname, fact.tls_port, reachable=True
             )
-            state.add(peer)
+            self._members.add(peer)
             text = f"Node {peer.node_id} has joined at {peer.client_address}"
-            state.emit(ClusterEvent("verbose", text, "joined", peer.node_id, address=peer.client_address))
-            state.emit(ServingChanged())
+            self._outbox.emit(
+                ClusterEvent("verbose", text, "joined", peer.node_id, address=peer.client_address)
+            )
+            self._outbox.emit(ServingChanged())
         elif fact.incarnation <= peer.incarnation:
             return False
         self._update(peer, fact, host)
@@ -435,7 +433,7 @@ class Membership:
 
     def merge_and_spread(self, fact: MemberFact) -> None:
         """Applies the address that a member has sent about itself outside gossip, and gossips it if new."""
-        if is_credible(fact, self._state.current_epoch) and self.merge(fact):
+        if is_credible(fact, self._epochs.current) and self.merge(fact):
             self._gossip.spread(fact, (fact.node_id,))
 
     def _update(self, peer: Peer, fact: MemberFact, host: str) -> None:
@@ -448,19 +446,19 @@ class Membership:
         peer.no_address = not peer.host
         peer.hostname = fact.hostname
         peer.no_failover = fact.no_failover
-        self._state.rehash(peer)
-        self._state.save()
+        self._members.rehash(peer)
+        self._outbox.save()
         if (peer.host, peer.port, peer.tls_port) != before:
             address = peer.client_address
             text = f"Address updated for node {peer.node_id}, now {address}"
-            self._state.emit(ClusterEvent("notice", text, "address", peer.node_id, address=address))
+            self._outbox.emit(ClusterEvent("notice", text, "address", peer.node_id, address=address))
             self._roles.emit_role()
 
     def _is_banned(self, node_id: str) -> bool:
-        if node_id in self._state.removed:
+        if node_id in self._management.removed:
             return True
         until_ms = self._banned.get(node_id)
-        if until_ms is not None and until_ms <= self._state.now_ms:
+        if until_ms is not None and until_ms <= self._env.now_ms:
             del self._banned[node_id]
             return False
         return until_ms is not None
@@ -472,46 +470,44 @@ class Membership:
 
         As in Redis, only this node forgets the member, and it ignores gossip about it for a minute.
         """
-        state = self._state
-        peer = state.peers.get(node_id)
+        peer = self._members.peers.get(node_id)
         if peer is None:
             raise CommandRefused(f"ERR Unknown node {node_id}")
-        if peer is state.me:
+        if peer is self._me:
             raise CommandRefused("ERR I tried hard but I can't forget myself...")
-        if state.me.is_replica and state.me.primary_id == node_id:
+        if self._me.is_replica and self._me.primary_id == node_id:
             raise CommandRefused("ERR Can't forget my master!")
-        self._banned[node_id] = state.now_ms + FORGET_BAN_MS
+        self._banned[node_id] = self._env.now_ms + FORGET_BAN_MS
         self._cancel_expired(peer)
         self._unconfirmed.pop(node_id, None)
         self._applicants.pop(node_id, None)
         self._remove(peer)
-        state.save(now=True)
+        self._outbox.save(now=True)
 
     def drop_removed(self) -> None:
-        """Forgets the members that the cluster has removed for good. Call it after changing `State.removed`.
+        """Forgets the members that the cluster has removed for good.
 
         A replica keeps its own primary, because nodes.conf must name it. It is dropped by a later call.
         """
-        state = self._state
-        for node_id in sorted(state.removed):
+        for node_id in sorted(self._management.removed):
             self._unconfirmed.pop(node_id, None)
             self._applicants.pop(node_id, None)
-            peer = state.member(node_id)
-            if peer is not None and node_id != state.me.primary_id:
+            peer = self._members.get(node_id)
+            if peer is not None and node_id != self._me.primary_id:
                 self._remove(peer)
-                state.save(now=True)
+                self._outbox.save(now=True)
 
     def _remove(self, peer: Peer) -> None:
         self._redirect_open_slots(peer)
-        self._state.remove(peer)
+        self._members.remove(peer)
         self._gossip.forget(peer.node_id)
         self._listener.forgotten(peer.node_id)
         self._slots.drop_peer(peer)
         text = f"Node {peer.node_id} was forgotten"
-        self._state.emit(
+        self._outbox.emit(
             ClusterEvent("verbose", text, "forgotten", peer.node_id, address=peer.client_address)
         )
-        self._state.emit(ServingChanged())
+        self._outbox.emit(ServingChanged())
 
     def _redirect_open_slots(self, peer: Peer) -> None:
         """Points the slots that are migrating to or from a forgotten node at another member of its shard.
@@ -519,55 +515,46 @@ class Membership:
         That member may have the keys, since `--cluster del-node` can forget a replica just as it is promoted.
         The migration is cancelled if the shard has no other member.
         """
-        state = self._state
-        if peer.node_id in state.marks.node_ids():
+        if peer.node_id in self._slot_map.marks.node_ids():
             rest = [
-                each for each in state.members if each is not peer and shards.same_shard(state, each, peer)
+                each
+                for each in self._members.others
+                if each is not peer and self._members.same_shard(each, peer)
             ]
             other = min(rest, key=lambda each: (each.failed, each.is_replica), default=None)
-            state.marks.redirect(peer.node_id, None if other is None else other.node_id)
+            self._slot_map.marks.redirect(peer.node_id, None if other is None else other.node_id)
 
     def reset(self, command: Reset) -> None:
         """Runs CLUSTER RESET. Raises CommandRefused."""
-        state = self._state
-        me = state.me
+        me = self._me
         if not me.is_replica and command.keys:
             raise CommandRefused("ERR CLUSTER RESET can't be called with master nodes containing keys")
         if me.is_replica:
-            state.set_primary(me, None)
+            self._members.set_primary(me, None)
             self._roles.emit_role()
-            if not state.retired_id:  # A removed node sets its data aside instead.
-                state.emit(DataDiscarded())
-        state.save(durable=True)
+            if not self._management.retired_id:  # A removed node sets its data aside instead.
+                self._outbox.emit(DataDiscarded())
+        self._outbox.save(durable=True)
         self._roles.abandon_failover()
         self._slots.clear()
         self._gossip.clear()
         # Former members accept any message with our id, so with that id we could mix two clusters.
-        is_hard = command.hard or bool(state.cluster_id)
-        state.cluster_id = self._offered_id = ""
-        state.is_founding, state.is_committed, state.founding_seeds = False, False, ()
+        is_hard = command.hard or bool(self._management.cluster_id)
+        self._management.leave()
+        self._offered_id = ""
         for table in (self._expired, self._unconfirmed, self._applicants):
             table.clear()
-        for peer in [peer for peer in state.peers.values() if peer is not me]:
-            state.remove(peer)
+        for peer in [peer for peer in self._members.peers.values() if peer is not me]:
+            self._members.remove(peer)
             self._listener.forgotten(peer.node_id)
-        # Take a new shard id, because the old shard may still use this node's id as its own.
-        me.shard_id = make_node_id(state.rng)
         if is_hard:
-            self._take_new_identity()
+            self._epochs.reset()
+        self._roles.leave_shard(takes_new_id=is_hard)
         # No member is left to receive this announcement, but its version overrides our old claim at the next
         # handshake.
         self._announcer.claim()
-        state.save(durable=True)
+        self._outbox.save(durable=True)
         # Redis logs only a hard reset.
         level, how = ("notice", "hard") if is_hard else ("verbose", "soft")
         text = f"Node {how} reset, now I'm {me.node_id}"
-        state.emit(ClusterEvent(level, text, "reset", me.node_id, address=me.client_address))
-
-    def _take_new_identity(self) -> None:
-        state = self._state
-        state.reset_epochs()
-        state.remove(state.me)
-        state.me.node_id = state.me.shard_id
-        state.me.shard_id = ""
-        state.add(state.me)
+        self._outbox.emit(ClusterEvent(level, text, "reset", me.node_id, address=me.client_address))

@@ -14,7 +14,7 @@ from typing import Final
 
 from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.standing import address_of, reply
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.discovery import (
     FOUNDING_NODES_MAX,
@@ -47,11 +47,17 @@ def _proof(password_hash: bytes, prover_id: str, verifier_id: str) -> bytes:
     return hmac.digest(password_hash, f"starling join {prover_id} {verifier_id}".encode(), "sha256")
 
 
+@dataclass(eq=False, repr=False)
 class PasswordCheck:
     """Both sides of the check."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _epochs: parts.Epochs
+    _management: parts.Management
+
+    def __post_init__(self) -> None:
         self._applicants: dict[str, _Applicant] = {}
         self._refusing_until_ms = self._refused_until_ms = 0
         self._next_log_ms = self._next_warning_ms = 0
@@ -59,50 +65,54 @@ class PasswordCheck:
     @property
     def has_failed(self) -> bool:
         """Whether this node has just refused another, or was refused."""
-        return self._state.now_ms < max(self._refusing_until_ms, self._refused_until_ms)
+        return self._env.now_ms < max(self._refusing_until_ms, self._refused_until_ms)
 
     # The node that asks
 
     def admits(self, source: Address, message: Message) -> bool:
         """Returns whether the sender may become a member. If it has yet to prove that, asks it to."""
-        state, sender, passwords = self._state, message.sender, self._state.settings.passwords
-        if passwords is None or sender in state.peers:
+        sender, passwords = message.sender, self._env.settings.passwords
+        if passwords is None or sender in self._members.peers:
             return True
         accepted = passwords.accepted()
         if accepted == [] or self._has_older_member():
             return True
         if accepted is None:
             return False
-        applicant = self._applicants.setdefault(sender, _Applicant(state.now_ms))
+        applicant = self._applicants.setdefault(sender, _Applicant(self._env.now_ms))
         if len(self._applicants) > FOUNDING_NODES_MAX:
             del self._applicants[next(iter(self._applicants))]
-        if any(_proof(each, sender, state.me.node_id) in (applicant.proofs or ()) for each in accepted):
+        if any(
+            _proof(each, sender, self._members.me.node_id) in (applicant.proofs or ()) for each in accepted
+        ):
             return True
         is_refused = applicant.proofs is not None
-        me = state.me
+        me = self._members.me
         host = message.target_host if isinstance(message, Hello | Meet) else me.host
         request = PasswordRequest(
-            me.node_id, state.current_epoch, state.cluster_id, host, me.bus_port, is_refused
+            *self._outbox.header(), self._management.cluster_id, host, me.bus_port, is_refused
         )
-        reply(state, source, message, request)
-        if is_refused or state.now_ms - applicant.asked_ms >= SILENCE_MS:
-            self._refusing_until_ms = state.now_ms + REFUSAL_MS
+        reply(self._outbox, source, message, request)
+        if is_refused or self._env.now_ms - applicant.asked_ms >= SILENCE_MS:
+            self._refusing_until_ms = self._env.now_ms + REFUSAL_MS
             self._warn(address_of(source, message), applicant)
         return False
 
     def _has_older_member(self) -> bool:
         """Such a member admits any node anyway, and a node of its release could send no proof."""
-        return any(peer.lacks(Capability.PASSWORD_CHECK) and not peer.failing for peer in self._state.members)
+        return any(
+            peer.lacks(Capability.PASSWORD_CHECK) and not peer.failing for peer in self._members.others
+        )
 
     def _warn(self, address: Address, applicant: _Applicant) -> None:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         if now_ms < max(applicant.next_log_ms, self._next_warning_ms):
             return
         applicant.next_log_ms, self._next_warning_ms = now_ms + LOG_PERIOD_MS, now_ms + 1000
         reason = f"it knows no valid password. If it should join, give it {_REMEDY}."
         if applicant.proofs is None:
             reason = "it does not prove that it knows a password. If it runs 1.0 or earlier, upgrade it."
-        self._state.trace(
+        self._outbox.trace(
             "warning", f"Refusing the node at {address.host}:{address.port} (cluster bus): {reason}"
         )
 
@@ -115,29 +125,32 @@ class PasswordCheck:
     @property
     def refusal(self) -> str:
         """Says that another node has just refused this one, or is ""."""
-        is_refused = self._state.now_ms < self._refused_until_ms
+        is_refused = self._env.now_ms < self._refused_until_ms
         return f"is refused, and needs {_REMEDY}" if is_refused else ""
 
     def receive_request(self, source: Address, request: PasswordRequest) -> None:
-        state, passwords = self._state, self._state.settings.passwords
+        passwords = self._env.settings.passwords
         if passwords is None or not self._may_answer(request):
             return
-        my_id = state.me.node_id
+        my_id = self._members.me.node_id
         proofs = tuple(_proof(each, my_id, request.sender) for each in passwords.known()[:PROOFS_MAX])
         # The request may have come through a proxy, whose address leads nowhere.
         for address in dict.fromkeys((source[:2], (request.host or source.host, request.bus_port))):
-            state.send(Address(*address), PasswordProof(my_id, state.current_epoch, proofs), reliable=True)
+            self._outbox.send(
+                Address(*address), PasswordProof(my_id, self._epochs.current, proofs), reliable=True
+            )
         if request.is_refused:
-            self._refused_until_ms = state.now_ms + REFUSAL_MS
-            if state.now_ms >= self._next_log_ms:
-                self._next_log_ms = state.now_ms + LOG_PERIOD_MS
+            self._refused_until_ms = self._env.now_ms + REFUSAL_MS
+            if self._env.now_ms >= self._next_log_ms:
+                self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
                 who = f"The node at {request.host or source.host}:{request.bus_port} (cluster bus)"
-                state.trace("warning", f"{who} refuses this node. Give this node {_REMEDY}.")
+                self._outbox.trace("warning", f"{who} refuses this node. Give this node {_REMEDY}.")
 
     def _may_answer(self, request: PasswordRequest) -> bool:
         """A proof allows guessing the password offline, so a member sends none out of its cluster."""
-        state = self._state
-        if state.is_blank:
-            return bool(request.cluster_id) or request.sender in state.seed_ids
-        is_same_cluster = bool(state.cluster_id) and request.cluster_id == state.cluster_id
-        return is_same_cluster or request.sender in state.peers
+        if self._management.is_blank:
+            return bool(request.cluster_id) or request.sender in self._management.seed_ids
+        is_same_cluster = (
+            bool(self._management.cluster_id) and request.cluster_id == self._management.cluster_id
+        )
+        return is_same_cluster or request.sender in self._members.peers

@@ -36,9 +36,9 @@ from starling.cluster.core.effects import Address
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.membership.tcp_fallback import TcpFallback
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.gossip.health import DEFAULT_PRIORITY, NodeHealth
+from starling.protocol.gossip.health import DEFAULT_PRIORITY
 from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectAck, Probe, ProbeRequest
 from starling.protocol.values import value
 
@@ -109,22 +109,29 @@ class ProbeListener:
     """Called when a periodic probe goes to a member that is PFAIL or FAIL."""
 
 
+@dataclass(eq=False, repr=False)
 class Prober:
     """Sends and answers direct and indirect probes, and reports the outcomes to a ProbeListener."""
 
-    def __init__(self, state: State, round_trip: RoundTrip, listener: ProbeListener) -> None:
-        self._state = state
-        self._listener = listener
-        self._round_trip = round_trip
-        self._tcp_fallback = TcpFallback(state)
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _replication: parts.Replication
+    _round_trip: RoundTrip
+    _listener: ProbeListener
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
+        self._tcp_fallback = TcpFallback(self._env, self._outbox)
         self._round: list[str] = []
-        self._next_ms = state.now_ms
+        self._next_ms = self._env.now_ms
         self._waiting: dict[str, _PendingProbe] = {}
         # These two heaps may hold outdated entries. They avoid scanning all pending probes on every tick.
         self._due: list[tuple[int, str]] = []
         self._unanswered: list[tuple[int, str]] = []
         self._missed: set[str] = set()
-        self._sampled_ms = state.now_ms - state.settings.node_timeout_ms
+        self._sampled_ms = self._env.now_ms - self._settings.node_timeout_ms
         self._sample: list[str] = []
         self._sample_due_ms = 0
         self._indirect_requests: dict[str, dict[str, int]] = {}
@@ -145,7 +152,7 @@ class Prober:
         """Returns the members that have left a probe unanswered for `timeout_ms` and are not PFAIL yet."""
         found: dict[str, Peer] = {}
         while (peer := self._longest_unanswered()) is not None:
-            if peer.ping_sent_ms > self._state.now_ms - timeout_ms:
+            if peer.ping_sent_ms > self._env.now_ms - timeout_ms:
                 break
             heapq.heappop(self._unanswered)
             found[peer.node_id] = peer
@@ -162,14 +169,14 @@ class Prober:
         while self._unanswered:
             since_ms, node_id = self._unanswered[0]
             if node_id in self._waiting:
-                peer = self._state.member(node_id)
+                peer = self._members.get(node_id)
                 if peer is not None and peer.ping_sent_ms == since_ms and not peer.suspected:
                     return peer
             heapq.heappop(self._unanswered)
         return None
 
     def tick(self) -> None:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         while self._due and self._due[0][0] <= now_ms:
             due_ms, node_id = heapq.heappop(self._due)
             wait = self._waiting.get(node_id)
@@ -187,7 +194,7 @@ class Prober:
                     self._listener.probed_suspect(peer)
 
     def _period_ms(self) -> int:
-        return max(PERIOD_MIN_MS, min(PERIOD_MAX_MS, self._state.settings.node_timeout_ms // 2))
+        return max(PERIOD_MIN_MS, min(PERIOD_MAX_MS, self._settings.node_timeout_ms // 2))
 
     def _retry_ms(self, tries: int, *, indirect: bool) -> int:
         """Returns the delay before the next probe of a member that has not acked.
@@ -196,39 +203,40 @@ class Prober:
         and otherwise a quarter of the node timeout.
         """
         trip_ms = self._round_trip.timeout_ms(1)
-        slow_ms = max(RETRY_MIN_MS, self._state.settings.node_timeout_ms // 4, trip_ms)
+        slow_ms = max(RETRY_MIN_MS, self._settings.node_timeout_ms // 4, trip_ms)
         if tries > self._tries_max() or not indirect:
             return slow_ms
         return min(slow_ms, max(RETRY_MIN_MS, RETRY_TRIPS * trip_ms))
 
     def _tries_max(self) -> int:
         """Returns the number of unanswered probes after which this node gossips a suspicion."""
-        return 2 + round(math.log10(len(self._state.member_ids)) / 2)
+        return 2 + round(math.log10(len(self._members.ids)) / 2)
 
     def _next_members(self) -> list[Peer]:
-        state = self._state
-        members = state.members
+        members = self._members.others
         if not members:
             return []
         # `members` excludes this node, so our own index points at our successor on the ring.
-        index = (state.member_index(state.me.node_id) or 0) % len(members)
+        index = (self._members.index(self._me.node_id) or 0) % len(members)
         chosen = {members[index].node_id: members[index]}
-        for _ in range(2 * state.settings.gossip_fanout):
-            if len(chosen) == min(state.settings.gossip_fanout, len(members)):
+        for _ in range(2 * self._settings.gossip_fanout):
+            if len(chosen) == min(self._settings.gossip_fanout, len(members)):
                 break
-            other = self._next_round_robin() if len(members) < SMALL_CLUSTER else state.rng.choice(members)
+            other = (
+                self._next_round_robin() if len(members) < SMALL_CLUSTER else self._env.rng.choice(members)
+            )
             if other is not None:
                 chosen[other.node_id] = other
         return list(chosen.values())
 
     def _next_round_robin(self) -> Peer | None:
         while self._round:
-            peer = self._state.member(self._round.pop())
+            peer = self._members.get(self._round.pop())
             if peer is not None:
                 return peer
-        self._round = [peer.node_id for peer in self._state.members]
-        self._state.rng.shuffle(self._round)
-        return self._state.member(self._round.pop()) if self._round else None
+        self._round = [peer.node_id for peer in self._members.others]
+        self._env.rng.shuffle(self._round)
+        return self._members.get(self._round.pop()) if self._round else None
 
     def probe(self, peer: Peer, *, indirect: bool = False, keeps_retry: bool = False) -> None:
         """Sends a probe. If the member is PFAIL or FAIL the probe says so, which lets it refute that.
@@ -236,81 +244,82 @@ class Prober:
         With `indirect`, a missing ack leads to indirect probes and then to a gossiped suspicion. Frequent
         probes need `keeps_retry`, or they would forever put off the retry that falls back to TCP.
         """
-        state = self._state
         is_pending = peer.ping_sent_ms != 0
         if not is_pending:
-            peer.ping_sent_ms = state.now_ms
+            peer.ping_sent_ms = self._env.now_ms
         is_first = peer.node_id not in self._waiting
         wait = self._waiting.setdefault(peer.node_id, _PendingProbe())
         message = self._message(peer)
-        wait.sent_ms[message.number] = state.now_ms
+        wait.sent_ms[message.number] = self._env.now_ms
         wait.tries += 1
         wait.indirect |= indirect
         if is_first or wait.probed_by_link or not keeps_retry:
-            wait.due_ms = state.now_ms + self._retry_ms(wait.tries, indirect=wait.indirect)
+            wait.due_ms = self._env.now_ms + self._retry_ms(wait.tries, indirect=wait.indirect)
             heapq.heappush(self._due, (wait.due_ms, peer.node_id))
         if (is_first or not is_pending) and not peer.suspected:
             heapq.heappush(self._unanswered, (peer.ping_sent_ms, peer.node_id))
-        state.send(peer, message)
+        self._outbox.send(peer, message)
         if self._tcp_fallback.should_retry_udp(peer):
             attempt = self._message(peer)
             self._tcp_fallback.retried_udp(peer, attempt.number)
-            state.send(Address(peer.host, peer.bus_port), attempt)
+            self._outbox.send(Address(peer.host, peer.bus_port), attempt)
 
     def probe_both_ways(self, peer: Peer) -> None:
         """Probes a member over UDP and over TCP, which shows whether it refuses connections."""
         self.probe(peer)
-        if peer.node_id not in self._state.by_link:
+        if peer.node_id not in self._outbox.by_link:
             self._send_by_link(peer, self._waiting[peer.node_id])
 
     def _send_by_link(self, peer: Peer, wait: _PendingProbe) -> int:
         message = self._message(peer)
         wait.sent_ms = {message.number: None} | wait.sent_ms
-        self._state.send(peer, message, reliable=True)
+        self._outbox.send(peer, message, reliable=True)
         return message.number
 
     def _message(self, peer: Peer) -> Probe:
-        state = self._state
         number = self.next_number
         self.next_number = number + 1 if number < 0xFFFFFFFF else FIRST_PROBE_NUMBER
+        sender, epoch = self._outbox.header()
         return Probe(
-            state.me.node_id,
-            state.current_epoch,
+            sender,
+            epoch,
             number,
-            state.view_hash,
-            state.offset,
+            self._members.view_hash,
+            self._replication.offset,
             accusation(peer),
             *(self._own_health() if peer.supports(Capability.EXTENSIBLE) else _NO_HEALTH),
         )
 
     def _own_health(self) -> tuple[int, int, bool]:
-        me = self._state.me
+        me = self._me
         return me.health, me.priority, me.link_down
 
     def announce_health(self, coordinator_id: str) -> None:
         """Probes the members that choose this shard's primary, if our health or priority is news to them."""
-        state, me = self._state, self._state.me
+        me = self._me
         is_default = not (me.health or me.link_down) and me.priority == DEFAULT_PRIORITY
         news = None if is_default else (*self._own_health(), me.primary_id, coordinator_id)
         if news != self._announced:
             self._announced = news
             primary_id = me.primary_id or me.node_id
-            ids = sorted({primary_id, coordinator_id, *state.replica_index.of(primary_id)})
+            ids = sorted({primary_id, coordinator_id, *self._members.replica_index.of(primary_id)})
             # In an unsharded cluster, spares too describe this node to Sentinel clients.
             self.probe_all(
-                state.members if state.settings.unsharded else filter(None, map(state.member, ids))
+                self._members.others
+                if self._settings.unsharded
+                else filter(None, map(self._members.get, ids))
             )
 
     def probe_all(self, peers: Iterable[Peer]) -> None:
         for peer in peers:
-            if peer is not self._state.me:
+            if peer is not self._me:
                 self.probe(peer)
 
     def restart_waiting(self) -> None:
         """Restarts all probe timeouts after this node stalled, since the acks may still be unread."""
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         for node_id in self._waiting:
-            peer = self._state.member(node_id)
+            peer = self._members.get(node_id)
             if peer is not None and not peer.suspected:
                 peer.ping_sent_ms = now_ms
                 heapq.heappush(self._unanswered, (now_ms, node_id))
@@ -319,10 +328,10 @@ class Prober:
         self._next_ms = min(self._next_ms, now_ms)
 
     def _retry(self, node_id: str, wait: _PendingProbe) -> None:
-        peer = self._state.member(node_id)
+        peer = self._members.get(node_id)
         if peer is not None and not wait.probed_by_link:
             wait.probed_by_link = True
-            if node_id not in self._state.by_link:
+            if node_id not in self._outbox.by_link:
                 self._tcp_fallback.sent_by_link(peer, self._send_by_link(peer, wait))
         if peer is None or peer.suspected or peer.failed:
             # Stop retrying. The periodic probes will reach this member again.
@@ -343,26 +352,24 @@ class Prober:
 
     def _miss(self, peer: Peer) -> None:
         """Records an unanswered probe. If several members are silent, checks whether we are partitioned."""
-        state = self._state
         self._missed.add(peer.node_id)
-        if len(self._missed) < min(MISSED_MIN, len(state.members)):
+        if len(self._missed) < min(MISSED_MIN, len(self._members.others)):
             return
-        if state.now_ms - self._sampled_ms >= state.settings.node_timeout_ms:
-            self._sampled_ms = state.now_ms
+        if self._env.now_ms - self._sampled_ms >= self._settings.node_timeout_ms:
+            self._sampled_ms = self._env.now_ms
             others = self._unprobed_primaries()
             if len(others) > SAMPLE:
-                others = state.rng.sample(others, SAMPLE)
+                others = self._env.rng.sample(others, SAMPLE)
                 self._sample = [peer.node_id for peer in others]
-                self._sample_due_ms = state.now_ms + self._retry_ms(1, indirect=True)
+                self._sample_due_ms = self._env.now_ms + self._retry_ms(1, indirect=True)
             self.probe_all(others)
 
     def _unprobed_primaries(self) -> list[Peer]:
         """Returns the primaries that are neither being probed nor already PFAIL or FAIL."""
-        state = self._state
         return [
             primary
-            for primary in state.voters.peers
-            if primary.node_id not in self._waiting and primary.node_id not in state.failing
+            for primary in self._voters.peers
+            if primary.node_id not in self._waiting and primary.node_id not in self._members.failing
         ]
 
     def _end_sample(self) -> None:
@@ -372,41 +379,40 @@ class Prober:
         self._sample.clear()
 
     def _request_indirect_probes(self, peer: Peer) -> None:
-        state = self._state
-        members = state.members
-        for index in state.rng.sample(range(len(members)), min(HELPERS + 1, len(members))):
+        members = self._members.others
+        for index in self._env.rng.sample(range(len(members)), min(HELPERS + 1, len(members))):
             helper = members[index]
             if helper is not peer and helper.reachable:
-                state.send(helper, ProbeRequest(state.me.node_id, state.current_epoch, peer.node_id))
+                self._outbox.send(helper, ProbeRequest(*self._outbox.header(), peer.node_id))
 
     def receive_probe(
         self, source: Peer, message: Probe, *, stale: bool, voted_out: tuple[str, ...], promise_ms: int
     ) -> None:
-        _note_status(source, message)
-        state = self._state
+        source.note_status(message)
+        sender, epoch = self._outbox.header()
         answer = Ack(
-            state.me.node_id,
-            state.current_epoch,
+            sender,
+            epoch,
             message.number,
-            state.view_hash,
-            state.offset,
+            self._members.view_hash,
+            self._replication.offset,
             accusation(source),
             stale,
             voted_out,
             promise_ms,
-            state.voter_list.stated_version if message.number >= FIRST_PROBE_NUMBER else 0,
+            self._voters.stated_version if message.number >= FIRST_PROBE_NUMBER else 0,
             *(self._own_health() if message.number >= FIRST_PROBE_NUMBER else _NO_HEALTH),
         )
-        state.answer(source, answer)
+        self._outbox.answer(source, answer)
 
     def receive_ack(self, source: Peer, message: Ack) -> None:
-        _note_status(source, message)
-        source.pong_received_ms = self._state.now_ms
+        source.note_status(message)
+        source.pong_received_ms = self._env.now_ms
         wait = self._waiting.get(source.node_id)
         sent_ms = wait.sent_ms.get(message.number) if wait is not None else None
         if wait is not None and sent_ms is not None:
             # Also sample an ack that arrives after a retry, or the timeout would never adapt to slow acks.
-            self._round_trip.sample(self._state.now_ms - sent_ms)
+            self._round_trip.sample(self._env.now_ms - sent_ms)
             if not message.stale:
                 self._listener.confirmed(source, sent_ms, message)
         # A probe sent to another member's address is acked by the node that is there now. That node is alive,
@@ -420,10 +426,10 @@ class Prober:
         if not is_at_its_address:
             return
         for requester_id in self._indirect_requests.pop(source.node_id, ()):
-            requester = self._state.member(requester_id)
+            requester = self._members.get(requester_id)
             if requester is not None:
-                indirect_ack = IndirectAck(self._state.me.node_id, self._state.current_epoch, source.node_id)
-                self._state.send(requester, indirect_ack)
+                indirect_ack = IndirectAck(*self._outbox.header(), source.node_id)
+                self._outbox.send(requester, indirect_ack)
 
     def forget(self, node_id: str) -> None:
         """Drops the TCP fallback state of a member that has been removed."""
@@ -439,16 +445,15 @@ class Prober:
 
     def _is_alive(self, peer: Peer) -> None:
         peer.ping_sent_ms = 0
-        peer.reachable = True
         self._waiting.pop(peer.node_id, None)
         self._missed.discard(peer.node_id)
         self._listener.alive(peer)
 
     def receive_request(self, source: Peer, message: ProbeRequest) -> None:
-        target = self._state.member(message.target_id)
+        target = self._members.get(message.target_id)
         if target is None or target is source:
             return
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         if len(self._indirect_requests) >= INDIRECT_TARGETS_MAX:
             self._indirect_requests = {
                 target_id: requesters
@@ -457,23 +462,14 @@ class Prober:
             }
         requesters = self._indirect_requests.get(target.node_id, {})
         if len(self._indirect_requests) < INDIRECT_TARGETS_MAX and len(requesters) < REQUESTERS_MAX:
-            requesters[source.node_id] = now_ms + self._state.settings.node_timeout_ms
+            requesters[source.node_id] = now_ms + self._settings.node_timeout_ms
             self._indirect_requests[target.node_id] = requesters
             self.probe(target)
 
     def receive_indirect_ack(self, source: Peer, message: IndirectAck) -> None:
-        peer = self._state.member(message.target_id)
+        peer = self._members.get(message.target_id)
         if peer is not None and peer is not source and peer.node_id in self._waiting:
             self._is_alive(peer)
-
-
-def _note_status(source: Peer, message: Probe | Ack) -> None:
-    source.replication_offset = message.offset
-    if message.offset >= source.missed_offset:
-        source.missed_ms = 0
-    source.priority, source.link_down = message.priority, message.link_down
-    if source.health != message.health:
-        source.health = NodeHealth(message.health)
 
 
 def accusation(peer: Peer) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.core.effects import Address
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.discovery import Hello, Phase, Profile, Standing
 from starling.protocol.gossip.messages import Meet, MemberFact, Message, Welcome
@@ -12,20 +12,26 @@ _UNSHARDED = ":cluster-unsharded"
 """Ends the cluster name of an unsharded node, so that even releases without the directive stay apart."""
 
 
-def phase_of(state: State) -> Phase:
-    if state.is_founding:
-        return Phase.COMMITTED if state.is_committed else Phase.SEATED
+def phase_of(members: parts.Members, slot_map: parts.SlotMap, management: parts.Management) -> Phase:
+    if management.is_founding:
+        return Phase.COMMITTED if management.is_committed else Phase.SEATED
     # A lone node that has loaded a stray RDB file owns some slots, but is no cluster.
-    if state.primary_ids and (state.members or not state.uncovered):
+    if members.primary_ids and (members.others or not slot_map.uncovered):
         return Phase.MEMBER
-    return Phase.BLANK if state.is_blank else Phase.OCCUPIED
+    return Phase.BLANK if management.is_blank else Phase.OCCUPIED
 
 
-def standing_of(state: State, seeds_hash: int) -> Standing:
-    settings = state.settings
+def standing_of(
+    env: parts.Environment,
+    members: parts.Members,
+    slot_map: parts.SlotMap,
+    management: parts.Management,
+    seeds_hash: int,
+) -> Standing:
+    settings = env.settings
     return Standing(
-        phase_of(state),
-        state.cluster_id,
+        phase_of(members, slot_map, management),
+        management.cluster_id,
         settings.cluster_name + _UNSHARDED * settings.unsharded,
         seeds_hash,
         settings.shape,
@@ -33,11 +39,11 @@ def standing_of(state: State, seeds_hash: int) -> Standing:
     )
 
 
-def profile_of(state: State) -> Profile:
-    me = state.me
+def profile_of(env: parts.Environment, members: parts.Members) -> Profile:
+    me = members.me
     return Profile(
-        me.node_id, me.incarnation, state.settings.announce_ip, me.port, me.tls_port, me.bus_port,
-        me.hostname, me.no_failover, int(me.capabilities or 0), state.saved_incarnation, *me.client_endpoint,
+        me.node_id, me.incarnation, env.settings.announce_ip, me.port, me.tls_port, me.bus_port, me.hostname,
+        me.no_failover, int(me.capabilities or 0), members.saved_incarnation, *me.client_endpoint,
     )  # fmt: skip
 
 
@@ -58,10 +64,10 @@ def address_of(source: Address, message: Message) -> Address:
     return source
 
 
-def reply(state: State, source: Address, message: Message, answer: Message) -> None:
+def reply(outbox: parts.Outbox, source: Address, message: Message, answer: Message) -> None:
     """Answers a node that need not be a member, at its source address and at the one that it announces."""
     for address in dict.fromkeys((source, address_of(source, message))):
-        state.send(address, answer, reliable=source.by_link)
+        outbox.send(address, answer, reliable=source.by_link)
 
 
 def has_same_seeds(ours: Standing, theirs: Standing) -> bool:

@@ -22,6 +22,7 @@ same list. This is slower, but does not wait for the lists to converge.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from itertools import islice
 
 from starling.cluster.core.data.view_hash import digest
@@ -31,7 +32,7 @@ from starling.cluster.core.membership.failure_reports import ReportTable, bits
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import (
     COUNTER_MAX,
     FailFact,
@@ -58,31 +59,37 @@ large cluster has thousands.
 """
 
 
+@dataclass(eq=False, repr=False)
 class Suspicion:
     """Maintains the PFAIL and FAIL flags of all members, and exchanges failure reports."""
 
-    def __init__(self, state: State, gossip: Gossip, announcer: Announcer, prober: Prober) -> None:
-        self._state = state
-        self._gossip = gossip
-        self._announcer = announcer
-        self._prober = prober
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _gossip: Gossip
+    _announcer: Announcer
+    _prober: Prober
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
         self._reports = ReportTable()
         self._next_ms: int | None = None
         self._wait_ms = REPORT_PERIOD_MS
         self._returning: dict[str, Peer] = {}
         self._member_ids: tuple[str, ...] = ()
         self._members_hash = 0
-        self._listed = state.voters
+        self._listed = self._voters
         self._is_voter = False
         self._rechecks = 0
-        self._rechecks_since_ms = state.now_ms
+        self._rechecks_since_ms = self._env.now_ms
         self._primaries: tuple[tuple[str, ...], tuple[str, ...], int] = ((), (), 0)
 
     def failure_reports(self, node_id: str) -> int:
         """Returns how many other primaries report a member as PFAIL, for CLUSTER COUNT-FAILURE-REPORTS."""
         self._end_old_rounds()
-        peer = self._state.peers.get(node_id)
-        return 0 if peer is None else (self._voters(peer) & ~self._reports.own).bit_count()
+        peer = self._members.peers.get(node_id)
+        return 0 if peer is None else (self._reporters(peer) & ~self._reports.own).bit_count()
 
     def voters_of(self, peer: Peer) -> list[str]:
         """Returns the ids of the primaries that made a member FAIL, or none if the members have changed."""
@@ -103,7 +110,7 @@ class Suspicion:
     # Timers
 
     def deadline_ms(self) -> int | None:
-        settings = self._state.settings
+        settings = self._settings
         waits = [
             wait
             for wait in (self._prober.silent_ms(settings.node_timeout_ms), self._next_ms)
@@ -113,9 +120,9 @@ class Suspicion:
         return min(waits, default=None)
 
     def tick(self) -> None:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         self._report_after_promotion()
-        for peer in self._prober.silent(self._state.settings.node_timeout_ms):
+        for peer in self._prober.silent(self._settings.node_timeout_ms):
             self._suspect(peer)
         for peer in list(self._returning.values()):
             self.clear_if_back(peer)
@@ -128,11 +135,11 @@ class Suspicion:
 
         Only the reports of slot-owning primaries count.
         """
-        was_voter, self._is_voter = self._is_voter, self._state.voters.include_me
+        was_voter, self._is_voter = self._is_voter, self._voters.include_me
         # A new list of voters may need fewer reports than the old one.
-        was_listed, self._listed = self._listed, self._state.voters
+        was_listed, self._listed = self._listed, self._voters
         if self._is_voter and (not was_voter or was_listed is not self._listed):
-            for peer in [each for each in self._state.failing.values() if each.suspected]:
+            for peer in [each for each in self._members.failing.values() if each.suspected]:
                 self._report(peer)
 
     def gossip_silence(self, peer: Peer) -> None:
@@ -145,114 +152,109 @@ class Suspicion:
 
         If this node owns slots, it probes the member itself, so that it can file a failure report.
         """
-        peer = self._state.member(fact.node_id)
+        peer = self._members.get(fact.node_id)
         if peer is None or fact.incarnation < peer.incarnation or peer.fail_holds():
             return False
         self._check(peer)
         return True
 
     def _check(self, peer: Peer) -> None:
-        if self._state.voters.include_me and not peer.suspected and not peer.ping_sent_ms:
+        if self._voters.include_me and not peer.suspected and not peer.ping_sent_ms:
             self._prober.probe(peer)
 
     def _suspect(self, peer: Peer) -> None:
         peer.suspected = True
-        self._state.failure_flags_changed(peer)
+        self._members.failure_flags_changed(peer)
         peer.reachable = False
         text = f"*** NODE {peer.node_id} possibly failing"
-        waited_ms = self._state.now_ms - peer.ping_sent_ms if peer.ping_sent_ms else 0
-        self._state.emit(ClusterEvent("debug", text, "pfail", peer.node_id, waited_ms=waited_ms))
-        self._state.emit(ServingChanged())
+        waited_ms = self._env.now_ms - peer.ping_sent_ms if peer.ping_sent_ms else 0
+        self._outbox.emit(ClusterEvent("debug", text, "pfail", peer.node_id, waited_ms=waited_ms))
+        self._outbox.emit(ServingChanged())
         self._prober.probe(peer)
         self._report(peer)
 
     def _report(self, peer: Peer) -> None:
-        if self._state.voters.include_me and not peer.fail_holds():
+        if self._voters.include_me and not peer.fail_holds():
             self._sync_member_list()
-            self._reports.add_own(peer.node_id, peer.incarnation, self._state.now_ms)
+            self._reports.add_own(peer.node_id, peer.incarnation, self._env.now_ms)
             self._send_reports_soon()
         self._count(peer)
 
     def is_alive(self, peer: Peer) -> None:
         """Clears PFAIL and withdraws our failure report after a member's direct or indirect ack."""
+        peer.reachable = True
         if peer.suspected:
             self._clear_pfail(peer)
             self._reports.withdraw(peer.node_id)
 
     def _clear_pfail(self, peer: Peer) -> None:
         peer.suspected = False
-        self._state.failure_flags_changed(peer)
-        self._state.emit(
+        self._members.failure_flags_changed(peer)
+        self._outbox.emit(
             ClusterEvent("debug", f"Node {peer.node_id} answers again", "pfail-cleared", peer.node_id)
         )
-        self._state.emit(ServingChanged())
+        self._outbox.emit(ServingChanged())
 
     # Failure reports
 
     def _send_reports_soon(self) -> None:
         self._wait_ms = REPORT_PERIOD_MS
-        soon_ms = self._state.now_ms + GATHER_MS
+        soon_ms = self._env.now_ms + GATHER_MS
         self._next_ms = soon_ms if self._next_ms is None else min(self._next_ms, soon_ms)
 
     def _sync_member_list(self) -> None:
-        state = self._state
-        if self._member_ids is state.member_ids:
+        if self._member_ids is self._members.ids:
             return
-        index = state.member_index(state.me.node_id)
-        self._reports.renumber(self._member_ids, state.member_ids, 0 if index is None else 1 << index)
-        self._member_ids = state.member_ids
-        self._members_hash = digest("".join(state.member_ids))
+        index = self._members.index(self._me.node_id)
+        self._reports.renumber(self._member_ids, self._members.ids, 0 if index is None else 1 << index)
+        self._member_ids = self._members.ids
+        self._members_hash = digest("".join(self._members.ids))
 
     def _primaries_bitmap(self) -> int:
         """Returns a bitmap over the sorted member ids that marks the primaries that own slots."""
-        ids = self._state.voters.ids
+        ids = self._voters.ids
         before, member_ids, bitmap = self._primaries
         if member_ids is not self._member_ids:
             before, bitmap = (), 0
         if before is not ids:
             for node_id in set(before) ^ set(ids):
-                index = self._state.member_index(node_id)
+                index = self._members.index(node_id)
                 bitmap ^= 1 << index if index is not None else 0
             self._primaries = (ids, self._member_ids, bitmap)
         return bitmap
 
-    def _voters(self, peer: Peer) -> int:
+    def _reporters(self, peer: Peer) -> int:
         self._sync_member_list()
         return self._reports.voters(peer.node_id, peer.incarnation) & self._primaries_bitmap()
 
     def _end_old_rounds(self) -> None:
-        now_ms = self._state.now_ms
-        if (
-            self._reports.expire(now_ms - 2 * self._state.settings.node_timeout_ms + 1, now_ms)
-            and self._reports
-        ):
+        now_ms = self._env.now_ms
+        if self._reports.expire(now_ms - 2 * self._settings.node_timeout_ms + 1, now_ms) and self._reports:
             self._send_reports_soon()
 
     def _exchange(self) -> None:
         """Sends all known failure reports to cluster-gossip-fanout random primaries that own slots."""
-        state = self._state
         self._sync_member_list()
         self._end_old_rounds()
         self._next_ms = None
-        groups = self._reports.groups(state.now_ms) if state.voters.include_me else ()
+        groups = self._reports.groups(self._env.now_ms) if self._voters.include_me else ()
         if not self._reports:
             return
-        self._next_ms = state.now_ms + self._wait_ms
-        self._wait_ms = min(2 * self._wait_ms, max(REPORT_PERIOD_MS, state.settings.node_timeout_ms // 2))
-        index = state.member_index(state.me.node_id) or 0
-        message = FailureReports(state.me.node_id, state.current_epoch, self._members_hash, index, groups)
+        self._next_ms = self._env.now_ms + self._wait_ms
+        self._wait_ms = min(2 * self._wait_ms, max(REPORT_PERIOD_MS, self._settings.node_timeout_ms // 2))
+        index = self._members.index(self._me.node_id) or 0
+        message = FailureReports(*self._outbox.header(), self._members_hash, index, groups)
         for peer in self._some_voters() if groups else []:
-            state.send(peer, message)
+            self._outbox.send(peer, message)
 
     def _some_voters(self) -> list[Peer]:
-        state = self._state
         chosen: dict[str, Peer] = {}
-        count = state.settings.gossip_fanout
+        count = self._settings.gossip_fanout
         # Draw at random instead of filtering the list, which may have thousands of entries.
         for _ in range(4 * count):
-            node_id = state.rng.choice(state.voters.ids)
-            if node_id not in chosen and node_id not in state.failing and state.member(node_id):
-                chosen[node_id] = state.peers[node_id]
+            node_id = self._env.rng.choice(self._voters.ids)
+            if node_id not in chosen and node_id not in self._members.failing and self._members.get(node_id):
+                chosen[node_id] = self._members.peers[node_id]
                 if len(chosen) == count:
                     break
         return list(chosen.values())
@@ -265,25 +267,24 @@ class Suspicion:
         """
         if message.member_list_hash == self._members_hash:
             return voters & ((1 << len(self._member_ids)) - 1)
-        index = self._state.member_index(source.node_id)
+        index = self._members.index(source.node_id)
         return 1 << index if index is not None and voters >> message.sender_index & 1 else 0
 
     def receive_reports(self, source: Peer, message: FailureReports) -> None:
         """Merges received failure reports, and probes the suspects that this node is not probing yet."""
-        state = self._state
         self._sync_member_list()
         self._end_old_rounds()
         for group in message.groups:
             voters = self._translate_voters(source, message, group.voters)
             for report in group.reports:
-                if report.node_id == state.me.node_id:
+                if report.node_id == self._me.node_id:
                     self.refute(report.incarnation)
                     continue
-                peer = state.member(report.node_id)
+                peer = self._members.get(report.node_id)
                 if peer is None or report.incarnation < peer.incarnation or peer.fail_holds():
                     continue
-                if report.age_ms < 2 * state.settings.node_timeout_ms and report.incarnation < COUNTER_MAX:
-                    if voters and self._reports.merge(report.node_id, report, voters, state.now_ms):
+                if report.age_ms < 2 * self._settings.node_timeout_ms and report.incarnation < COUNTER_MAX:
+                    if voters and self._reports.merge(report.node_id, report, voters, self._env.now_ms):
                         self._send_reports_soon()
                     self._check(peer)
                     self._count(peer)
@@ -291,8 +292,8 @@ class Suspicion:
     def _count(self, peer: Peer) -> None:
         if not peer.suspected or peer.fail_holds():
             return
-        voters = self._voters(peer)
-        if voters.bit_count() < self._state.voters.quorum:
+        voters = self._reporters(peer)
+        if voters.bit_count() < self._voters.quorum:
             return
         self._declare_fail(peer, voters, "timeout")
 
@@ -301,11 +302,11 @@ class Suspicion:
     def mark_crashed(self, peer: Peer, voter_ids: Iterable[str]) -> None:
         """Marks a member as FAIL because it refuses the connections of this majority of the voters."""
         self._sync_member_list()
-        voters = sum(1 << index for index in map(self._state.member_index, voter_ids) if index is not None)
+        voters = sum(1 << index for index in map(self._members.index, voter_ids) if index is not None)
         self._declare_fail(peer, voters, "refused")
 
     def _declare_fail(self, peer: Peer, voters: int, evidence: Evidence) -> None:
-        size = len(self._state.voters.ids)
+        size = len(self._voters.ids)
         fact = FailFact(peer.node_id, peer.incarnation, size, self._members_hash, voters)
         reason = "it refuses the connections of a majority" if evidence == "refused" else "quorum reached"
         self._fail(peer, fact, f"Marking node {peer.node_id} as failing ({reason}).", evidence)
@@ -315,21 +316,21 @@ class Suspicion:
         # Do not renumber for a changed member list here, which costs O(members). The event then names no
         # voters, but the events of other nodes do.
         voters = tuple(islice(self._names(fact.voters, fact.member_list_hash), VOTERS_NAMED))
-        self._state.emit(
+        self._outbox.emit(
             ClusterEvent("notice", reason, "fail", peer.node_id, voters=voters, evidence=evidence)
         )
         peer.failed = True
         peer.reachable = False
-        peer.failed_since_ms = self._state.now_ms
+        peer.failed_since_ms = self._env.now_ms
         peer.failed_incarnation = fact.incarnation
         peer.failed_primary_count = fact.primary_count
         peer.failed_members_hash = fact.member_list_hash
         peer.failed_voters = fact.voters
-        self._state.failure_flags_changed(peer)
+        self._members.failure_flags_changed(peer)
         self._reports.close(peer.node_id)
-        self._state.rehash(peer)
-        self._state.save()
-        self._state.emit(ServingChanged())
+        self._members.rehash(peer)
+        self._outbox.save()
+        self._outbox.emit(ServingChanged())
 
     def merge_fail(self, fact: FailFact, source: Peer) -> bool:
         """Applies a gossiped FAIL of a member if a majority of primaries reported the failure, and returns
@@ -337,10 +338,10 @@ class Suspicion:
         """
         if not fact.primary_count // 2 < fact.voters.bit_count() <= fact.primary_count:
             return False
-        if fact.node_id == self._state.me.node_id:
+        if fact.node_id == self._me.node_id:
             self.refute(fact.incarnation)
             return False
-        peer = self._state.member(fact.node_id)
+        peer = self._members.get(fact.node_id)
         if peer is None or fact.incarnation < peer.incarnation or peer.fail_holds():
             return False
         self._fail(peer, fact, f"FAIL message received from {source.node_id} about {peer.node_id}")
@@ -348,7 +349,7 @@ class Suspicion:
 
     def refute(self, incarnation: int) -> None:
         """Refutes a suspicion or FAIL of this node at `incarnation` by announcing a higher incarnation."""
-        if self._state.me.incarnation <= incarnation < COUNTER_MAX:
+        if self._me.incarnation <= incarnation < COUNTER_MAX:
             self._announcer.member(above=incarnation)
 
     def answer_accuser(self, accuser: Peer, incarnation: int) -> None:
@@ -361,9 +362,8 @@ class Suspicion:
 
     def send_member_fact(self, peer: Peer) -> None:
         """Sends our address and incarnation directly to a member, which gossips them if they are new."""
-        state = self._state
-        rumor = Rumor(state.me.member_fact())
-        state.answer(peer, Rumors(state.me.node_id, state.current_epoch, 0, (rumor,)))
+        rumor = Rumor(self._me.member_fact())
+        self._outbox.answer(peer, Rumors(*self._outbox.header(), 0, (rumor,)))
 
     def came_back(self, peer: Peer) -> None:
         """Clears the suspicion and failure reports against a member that has raised its incarnation."""
@@ -381,7 +381,7 @@ class Suspicion:
             self.clear_if_back(peer)
 
     def _recheck(self, peer: Peer) -> None:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         if now_ms - self._rechecks_since_ms >= RECHECK_PERIOD_MS:
             self._rechecks, self._rechecks_since_ms = 0, now_ms
         self._rechecks += 1
@@ -398,7 +398,7 @@ class Suspicion:
             self._returning.pop(peer.node_id, None)
             return
         if peer.owned:
-            if self._state.now_ms - peer.failed_since_ms < self._state.settings.takeover_ms:
+            if self._env.now_ms - peer.failed_since_ms < self._settings.takeover_ms:
                 return
             reason = "is reachable again and nobody is serving its slots after some time"
         else:
@@ -406,11 +406,11 @@ class Suspicion:
                 "replica is reachable again" if peer.is_replica else "master without slots is reachable again"
             )
         text = f"Clear FAIL state for node {peer.node_id}: {reason}."
-        self._state.emit(ClusterEvent("notice", text, "fail-cleared", peer.node_id))
+        self._outbox.emit(ClusterEvent("notice", text, "fail-cleared", peer.node_id))
         peer.failed = False
         peer.failed_voters = 0
         self._returning.pop(peer.node_id, None)
-        self._state.failure_flags_changed(peer)
-        self._state.rehash(peer)
-        self._state.save()
-        self._state.emit(ServingChanged())
+        self._members.failure_flags_changed(peer)
+        self._members.rehash(peer)
+        self._outbox.save()
+        self._outbox.emit(ServingChanged())

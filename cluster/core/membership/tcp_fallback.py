@@ -11,18 +11,23 @@ ends when one of the periodic UDP retries is answered.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 
 LOST_MAX = 3
 TRY_PERIOD_MS = 30_000
 
 
+@dataclass(eq=False, repr=False)
 class TcpFallback:
-    """Tracks the members that answer probes only over TCP (`State.by_link`), and retries UDP for them."""
+    """Tracks the members that answer probes only over TCP (`Outbox.by_link`), and retries UDP for them."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _env: parts.Environment
+    _outbox: parts.Outbox
+
+    def __post_init__(self) -> None:
         self._by_link: dict[str, int] = {}
         self._lost: dict[str, int] = {}
         self._tried_ms: dict[str, int] = {}
@@ -35,11 +40,11 @@ class TcpFallback:
     def should_retry_udp(self, peer: Peer) -> bool:
         """Returns whether it is time to retry UDP for a member that is reached over TCP."""
         tried_ms = self._tried_ms.get(peer.node_id)
-        return tried_ms is not None and self._state.now_ms - tried_ms >= TRY_PERIOD_MS
+        return tried_ms is not None and self._env.now_ms - tried_ms >= TRY_PERIOD_MS
 
     def retried_udp(self, peer: Peer, number: int) -> None:
         """Records a UDP probe sent to a member that is reached over TCP."""
-        self._tried_ms[peer.node_id] = self._state.now_ms
+        self._tried_ms[peer.node_id] = self._env.now_ms
         self._tries[peer.node_id] = number
 
     def answered(self, peer: Peer, number: int) -> bool:
@@ -49,11 +54,11 @@ class TcpFallback:
         retry. Returns True if the caller should probe again at once, to retest UDP before switching to TCP.
         """
         node_id = peer.node_id
-        if node_id in self._state.by_link:
+        if node_id in self._outbox.by_link:
             if self._tries.get(node_id) == number:
                 self.forget(node_id)
-                if not self._state.by_link:
-                    self._state.trace("notice", "Datagrams (UDP) reach all nodes again.")
+                if not self._outbox.by_link:
+                    self._outbox.trace("notice", "Datagrams (UDP) reach all nodes again.")
             return False
         if self._by_link.pop(node_id, None) != number:
             self._lost.pop(node_id, None)
@@ -61,17 +66,17 @@ class TcpFallback:
         self._lost[node_id] = self._lost.get(node_id, 0) + 1
         if self._lost[node_id] < LOST_MAX:
             return True
-        if not self._state.by_link:
-            self._state.trace(
+        if not self._outbox.by_link:
+            self._outbox.trace(
                 "warning",
                 f"Node {node_id} at {peer.host} answers at cluster bus port {peer.bus_port} by TCP, not by "
                 "UDP. Falling back to TCP for such nodes. Allow UDP on the bus ports to reduce overhead.",
             )
-        self._state.by_link.add(node_id)
-        self._tried_ms[node_id] = self._state.now_ms
+        self._outbox.use_tcp(node_id)
+        self._tried_ms[node_id] = self._env.now_ms
         return False
 
     def forget(self, node_id: str) -> None:
-        self._state.by_link.discard(node_id)
+        self._outbox.use_udp(node_id)
         for table in (self._by_link, self._lost, self._tried_ms, self._tries):
             table.pop(node_id, None)

@@ -9,17 +9,25 @@ become distinct once nodes stop taking them without agreement.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import COUNTER_MAX
 
 
+@dataclass(eq=False, repr=False)
 class ConfigEpoch:
-    def __init__(self, state: State, announcer: Announcer) -> None:
-        self._state = state
-        self._announcer = announcer
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _epochs: parts.Epochs
+    _announcer: Announcer
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self.collided_epoch: int | None = None
         """Our config epoch while another primary has the same one, otherwise None.
 
@@ -32,8 +40,8 @@ class ConfigEpoch:
         The caller announces the change. Comparing with currentEpoch is enough, because every config epoch
         that this node learns of raises currentEpoch.
         """
-        epoch = self._state.me.config_epoch
-        if epoch != 0 and epoch == self._state.current_epoch:
+        epoch = self._me.config_epoch
+        if epoch != 0 and epoch == self._epochs.current:
             return False
         self.take_next()
         return True
@@ -43,18 +51,20 @@ class ConfigEpoch:
 
         A restarted replica has its primary's epoch, because nodes.conf lists it with that one.
         """
-        if not self.take_greatest() and self._state.me.config_epoch <= primary.config_epoch:
+        if not self.take_greatest() and self._me.config_epoch <= primary.config_epoch:
             self.take_next()
 
     def take_next(self) -> None:
-        self._state.me.config_epoch = self._state.new_epoch()
-        self._state.save(durable=True)
+        self._epochs.set_config_epoch(self._epochs.start())
+
+    def end_collision(self) -> None:
+        self.collided_epoch = None
 
     def outbid(self, other: Peer) -> bool:
         """Takes and announces a new config epoch unless ours already beats `other`'s. Returns whether
         it did.
         """
-        if self._state.me.config_epoch > other.config_epoch:
+        if self._me.config_epoch > other.config_epoch:
             return False
         self.take_next()
         self._announcer.claim()
@@ -63,45 +73,41 @@ class ConfigEpoch:
     def bump(self) -> str:
         """Runs CLUSTER BUMPEPOCH and returns its status reply."""
         if not self.take_greatest():
-            return f"STILL {self._state.me.config_epoch}"
-        self._state.trace(
-            "warning", f"New configEpoch set to {self._state.me.config_epoch} without an election"
-        )
+            return f"STILL {self._me.config_epoch}"
+        self._outbox.trace("warning", f"New configEpoch set to {self._me.config_epoch} without an election")
         self._announcer.claim()
-        return f"BUMPED {self._state.me.config_epoch}"
+        return f"BUMPED {self._me.config_epoch}"
 
     def assign(self, epoch: int) -> None:
         """Runs CLUSTER SET-CONFIG-EPOCH, which needs a lone node with config epoch 0. Raises
         CommandRefused.
         """
-        state = self._state
         if not 0 <= epoch <= COUNTER_MAX:
             raise CommandRefused(f"ERR Invalid config epoch specified: {epoch}")
-        if len(state.peers) > 1:
+        if len(self._members.peers) > 1:
             raise CommandRefused(
                 "ERR The user can assign a config epoch only when the node does not know any other node."
             )
-        if state.me.config_epoch != 0:
+        if self._me.config_epoch != 0:
             raise CommandRefused("ERR Node config epoch is already non-zero")
-        state.me.config_epoch = epoch
-        state.raise_epoch(epoch)
-        state.trace("warning", f"configEpoch set to {epoch} via CLUSTER SET-CONFIG-EPOCH")
+        self._epochs.set_config_epoch(epoch)
+        self._outbox.trace("warning", f"configEpoch set to {epoch} via CLUSTER SET-CONFIG-EPOCH")
         self._announcer.claim()
 
     def settle_collision(self, other: Peer) -> None:
         """Resolves a config epoch collision with another slot owner, if this node has the smaller id."""
-        me = self._state.me
+        me = self._me
         if not (me.claims and other.claims) or me.config_epoch != other.config_epoch:
             return
         if other.node_id < me.node_id:
             return
-        if self._state.settings.write_acks:
+        if self._env.settings.write_acks:
             # This node may have been replaced without knowing it. A greater epoch would then take the slots
             # back and lose the new owner's acknowledged writes, so a majority must grant the epoch.
             self.collided_epoch = me.config_epoch
             return
         self.take_next()
-        self._state.trace(
+        self._outbox.trace(
             "verbose",
             f"configEpoch collision with node {other.node_id}. Updating my configEpoch to {me.config_epoch}",
         )

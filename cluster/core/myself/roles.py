@@ -3,22 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
+from starling.cluster.core.admin_commands import CommandRefused, Replicate
 from starling.cluster.core.effects import RoleChanged, ServingChanged
 from starling.cluster.core.myself.announce import Announcer
-from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.peers import Peer, make_node_id
+from starling.cluster.core.state import parts
+from starling.cluster.core.state.member_list import SharedView
 
 
+@dataclass(eq=False, repr=False)
 class Roles:
     """Makes this node a primary or a replica, and announces the change. The `abandon_failover` callback ends
     any election or manual failover that is in progress.
     """
 
-    def __init__(self, state: State, announcer: Announcer, abandon_failover: Callable[[], None]) -> None:
-        self._state = state
-        self._announcer = announcer
-        self.abandon_failover = abandon_failover
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _votes: parts.Votes
+    _replication: parts.Replication
+    _announcer: Announcer
+    abandon_failover: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self._reported: RoleChanged | None = None
 
     def replicate(self, primary: Peer, *, same_data: bool = False) -> None:
@@ -26,40 +38,31 @@ class Roles:
 
         `same_data` means that `primary` has taken over this node's shard, so the data here is still usable.
         """
-        me = self._state.me
-        if not me.is_replica and same_data and self._has_all_acknowledged_writes():
-            self._state.synced = True
-        elif not me.is_replica or (primary.node_id != me.primary_id and not same_data):
-            self._disown_data()
+        me = self._me
+        has_all_writes = self._has_all_acknowledged_writes()
+        self._replication.follow(primary.node_id, same_data=same_data, has_all_writes=has_all_writes)
         if not same_data and primary.node_id != me.primary_id:
             me.is_loading = True
-        me.is_loading |= self._state.is_comparing_data
-        if primary.node_id != me.primary_id:
-            self._state.linked_to = ""
-        self._state.set_primary(me, primary.node_id)
-        me.claims, me.shard_id = 0, ""
-        self._state.marks.close_all()
-        self._state.served_id = ""
+        me.is_loading |= self._replication.is_comparing_data
+        self._members.set_primary(me, primary.node_id)
+        self._members.set_my_claims(0)
+        me.shard_id = ""
+        self._slot_map.marks.close_all()
         self.abandon_failover()
         # After a power cut a replica must not come back as a primary, with its shard's keys.
-        self._state.save(durable=True)
+        self._outbox.save(durable=True)
         self._announcer.claim()
         self.emit_role()
 
-    def _disown_data(self) -> None:
-        """Keeps this node from being elected with its present data, also after a restart."""
-        state = self._state
-        state.synced, state.saved_data, state.restored_ms = False, None, None
-
-    def replicate_successor(self, successor: Peer) -> None:
-        """Becomes a replica of the node that has taken over this shard."""
+    def replicate_successor(self, successor: Peer, *, same_data: bool = True) -> None:
+        """Becomes a replica of the node that has taken over this shard, or only its slots."""
         text = f"Configuration change detected. Reconfiguring myself as a replica of {successor.node_id}"
-        self._state.trace("warning", text)
-        self.replicate(successor, same_data=True)
+        self._outbox.trace("warning", text)
+        self.replicate(successor, same_data=same_data)
 
     def set_loading(self, is_loading: bool) -> None:
         """Announces whether this replica lacks usable data, so that clients are not sent here to read."""
-        me = self._state.me
+        me = self._me
         if me.is_replica and is_loading != me.is_loading:
             me.is_loading = is_loading
             self._announcer.claim_unsaved()
@@ -72,51 +75,89 @@ class Roles:
         those writes. If its successor has acknowledged newer writes, the voting primaries know that and
         refuse to elect it.
         """
-        record = self._state.sync_records.get(self._state.me.node_id)
-        is_intact = self._state.has_proven_data or not self._state.is_comparing_data
+        record = self._votes.records.get(self._me.node_id)
+        is_intact = self._replication.has_proven_data or not self._replication.is_comparing_data
         return record is not None and bool(record.members) and is_intact
 
-    def promote(self, claims: int, config_epoch: int) -> None:
+    def promote(self, claims: int) -> None:
         """Makes this replica the primary of its shard, and announces that it claims the slots in the bitmap
         `claims`. The caller updates the table of slot owners.
         """
-        me = self._state.me
-        me.shard_id = self._state.shard_id(me)
-        self._state.set_primary(me, None)
-        me.is_loading, self._state.data_source, self._state.restored_ms = False, None, None
-        me.claims = claims
-        me.config_epoch = config_epoch
+        me = self._me
+        me.shard_id = self._members.shard_id(me)
+        self._members.set_primary(me, None)
+        me.is_loading = False
+        self._replication.promoted()
+        self._members.set_my_claims(claims)
         self._announcer.claim()
         self.emit_role()
 
     def become_spare(self, shard_id: str) -> None:
         """Makes this replica a primary without slots, in a new shard. The caller has its data deleted."""
-        state, me = self._state, self._state.me
+        me = self._me
         self.abandon_failover()
-        state.set_primary(me, None)
+        self._members.set_primary(me, None)
         me.shard_id, me.is_loading = shard_id, False
-        self._disown_data()
-        state.save(durable=True)
+        self._replication.disown_data()
+        self._outbox.save(durable=True)
         self._announcer.claim()
         self.emit_role()
+
+    def take_seat(self, view: SharedView) -> None:
+        """Takes the members of a new cluster, and this node's role in it. The caller announces that."""
+        self._me.shard_id, self._me.is_loading = "", False
+        self._epochs.see(view.current_epoch)
+        self._epochs.set_config_epoch(view.peers[self._me.node_id].config_epoch)
+        self._replication.await_sync()
+        self._members.adopt_view(view)
+        self._slot_map.adopt_view(view)
+
+    def leave_shard(self, *, takes_new_id: bool) -> None:
+        """Takes a new shard id for CLUSTER RESET, because the old shard may be named after this node."""
+        new_id = make_node_id(self._env.rng)
+        self._me.shard_id = "" if takes_new_id else new_id
+        if takes_new_id:
+            self._members.take_new_id(new_id)
+
+    def execute(self, command: Replicate) -> None:
+        """Runs CLUSTER REPLICATE. Raises CommandRefused."""
+        primary = self._members.peers.get(command.node_id)
+        if primary is None or primary.handshake:
+            raise CommandRefused(f"ERR Unknown node {command.node_id}")
+        if primary is self._me:
+            raise CommandRefused("ERR Can't replicate myself")
+        if primary.is_replica:
+            raise CommandRefused("ERR I can only replicate a master, not a replica.")
+        if not self._me.is_replica and (self._me.owned or command.keys):
+            raise CommandRefused("ERR To set a master the node must be empty and without assigned slots.")
+        self.replicate(primary)
+
+    def leave_replica_chain(self) -> None:
+        """If our primary has itself become a replica, starts replicating from its primary instead."""
+        primary = self._members.my_primary()
+        if primary is not None and primary.is_replica and primary.primary_id != self._me.node_id:
+            above = self._members.peers.get(primary.primary_id or "")
+            if above is not None and not above.is_replica:
+                self._outbox.trace("notice", "I'm a sub-replica! Reconfiguring myself from my grandmaster.")
+                self.replicate(above)
 
     def emit_role(self) -> None:
         """Notifies the server (with RoleChanged) if this node's primary, or that primary's address, has
         changed.
         """
-        primary = self._state.primary()
+        primary = self._members.my_primary()
         if primary is None:
             role = RoleChanged(None, None, None)
         else:
             role = RoleChanged(
                 primary.node_id,
                 primary.host,
-                primary.port_for(by_tls=self._state.settings.replicates_by_tls),
+                primary.port_for(by_tls=self._env.settings.replicates_by_tls),
             )
         if role != self._reported:
             self._reported = role
-            self._state.emit(role)
-            self._state.emit(ServingChanged())
+            self._outbox.emit(role)
+            self._outbox.emit(ServingChanged())
 
     def begin(self) -> None:
         """Notifies the server at startup if this node is a replica, because the server starts as a

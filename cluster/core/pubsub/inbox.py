@@ -10,10 +10,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from starling.cluster.core.data.statistics import GossipStats
 from starling.cluster.core.effects import Deliver
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, memory_bytes
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Publication, Published, ShardBatch
 
@@ -60,15 +61,19 @@ class _Stream:
     wait_ends_ms: int = 0
 
 
+@dataclass(eq=False, repr=False)
 class Inbox:
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _stats: GossipStats
+
+    def __post_init__(self) -> None:
         self._streams: dict[tuple[str, bool], _Stream] = {}
         self._waiting: dict[tuple[str, bool], _Stream] = {}
 
     def take(self, source: Peer, message: Published) -> None:
         """Delivers messages in the order of publication, and buffers those that follow a missing one."""
-        settings = self._state.settings
+        settings = self._env.settings
         key = message.origin, isinstance(message, ShardBatch)
         stream = self._streams.get(key)
         if stream is None or stream.life < message.life:
@@ -81,7 +86,7 @@ class Inbox:
         for number, publication in enumerate(message.publications, message.first):
             item = _Item(publication, message.part, message.parts, (message.replication_id, message.offset))
             if number < stream.next or number in stream.held:
-                self._state.stats.duplicates += 1
+                self._stats.note_duplicates(1)
             elif number == stream.next:
                 self._deliver(stream, item)
             else:
@@ -99,7 +104,7 @@ class Inbox:
         return min((stream.wait_ends_ms for stream in self._waiting.values()), default=None)
 
     def tick(self) -> None:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         for key, stream in list(self._waiting.items()):
             if now_ms - stream.wait_ends_ms > LATE_MS:
                 stream.wait_ends_ms = now_ms + GAP_MS
@@ -108,7 +113,7 @@ class Inbox:
                     self._skip_to(stream, min(stream.held))
                 else:
                     # The rest of a large message has not come.
-                    self._state.stats.publish_gaps += 1
+                    self._stats.publish_gaps += 1
                     stream.fragments.clear()
                 self._update_wait(key, stream, has_advanced=True)
 
@@ -121,13 +126,13 @@ class Inbox:
         if not stream.held and not stream.fragments:
             self._waiting.pop(key, None)
         elif has_advanced or key not in self._waiting:
-            stream.wait_ends_ms = self._state.now_ms + stream.wait_ms
+            stream.wait_ends_ms = self._env.now_ms + stream.wait_ms
             self._waiting[key] = stream
 
     def _skip_to(self, stream: _Stream, number: int) -> None:
         """Gives up on the missing messages below `number`, and delivers those that waited behind them."""
         while stream.next < number:
-            self._state.stats.publish_gaps += stream.has_begun
+            self._stats.publish_gaps += stream.has_begun
             stream.fragments.clear()
             stream.next = min(number, min(stream.held, default=number))
             self._deliver_held(stream)
@@ -151,4 +156,4 @@ class Inbox:
             publication = Publication(
                 b"".join(each.channel for each in fragments), b"".join(each.message for each in fragments)
             )
-        self._state.emit(Deliver(publication.channel, publication.message, stream.sharded, item.after))
+        self._outbox.emit(Deliver(publication.channel, publication.message, stream.sharded, item.after))

@@ -23,13 +23,14 @@ from dataclasses import dataclass, field, replace
 from operator import itemgetter
 
 from starling.cluster.core.admin_commands import Publish
+from starling.cluster.core.data.statistics import GossipStats
 from starling.cluster.core.effects import Deliver
 from starling.cluster.core.gossip.delegation import Arc, split
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.inbox import Inbox
 from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, PublishOutbox
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX
@@ -73,14 +74,20 @@ class _Receiver:
     last_dropped: tuple[object, ...] = ()
 
 
+@dataclass(eq=False, repr=False)
 class Publishing:
     """Sends our clients' messages, forwards those of other nodes, and delivers them to our subscribers."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _stats: GossipStats
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
         # Separate from the probes' estimate, because these acknowledgements are delayed on purpose.
         self._round_trip = RoundTrip()
-        self._inbox = Inbox(state)
+        self._inbox = Inbox(self._env, self._outbox, self._stats)
         self._life = 0
         self._next = {False: 1, True: 1}
         """The next sequence number for PUBLISH (key False) and SPUBLISH (key True)."""
@@ -109,23 +116,23 @@ class Publishing:
             return None
         written = self.unsent.copy()
         self.unsent.clear()
-        state, me = self._state, self._state.me.node_id
+        me = self._me.node_id
         # A `life` identifies one run of the process. An incarnation works, because restarts never reuse one.
-        self._life = self._life or state.me.incarnation
+        self._life = self._life or self._me.incarnation
         for sharded in dict.fromkeys(map(itemgetter(2), written)):
             direct_ids = self._direct_ids(sharded=sharded)
             if direct_ids == []:
                 continue
             publications = [bus.Publication(*each[:2]) for each in written if each[2] == sharded]
             kind = bus.ShardBatch if sharded else bus.Published
-            for batch, part, parts in _frames(publications):
+            for batch, part, fragments in _frames(publications):
                 first = self._next[sharded]
                 self._next[sharded] += len(batch)
-                message = kind(me, 0, me, self._life, first, batch, 0, me, 0, part, parts, *after)
+                message = kind(me, 0, me, self._life, first, batch, 0, me, 0, part, fragments, *after)
                 if direct_ids is None:
-                    self._forward(message, Arc(me, state.member_ids[(state.member_index(me) or 0) - 1]))
+                    self._forward(message, Arc(me, self._members.ids[(self._members.index(me) or 0) - 1]))
                 for node_id in direct_ids or ():
-                    self._send_to_leaf(state.peers[node_id], message)
+                    self._send_to_leaf(self._members.peers[node_id], message)
         return self.deadline_ms()
 
     def _direct_ids(self, *, sharded: bool) -> list[str] | None:
@@ -134,24 +141,22 @@ class Publishing:
 
         Returns None if the cluster is so large that a PUBLISH is forwarded through other nodes.
         """
-        state = self._state
-        ids: Iterable[str] = state.member_ids
+        ids: Iterable[str] = self._members.ids
         if sharded:
-            primary_id = state.me.primary_id or state.me.node_id
-            ids = (primary_id, *state.replica_index.of(primary_id))
-        elif len(state.member_ids) > DIRECT_NODES_MAX:
+            primary_id = self._me.primary_id or self._me.node_id
+            ids = (primary_id, *self._members.replica_index.of(primary_id))
+        elif len(self._members.ids) > DIRECT_NODES_MAX:
             return None
-        return [node_id for node_id in ids if state.member(node_id) is not None]
+        return [node_id for node_id in ids if self._members.get(node_id) is not None]
 
     # Sending
 
     def _forward(self, message: bus.Published, duty: Arc) -> None:
         """Forwards a frame to the id range `duty`, split among a few members that each forward a share."""
-        state = self._state
         leaves: list[Peer] = []
 
         def can_forward(node_id: str) -> bool:
-            peer = state.member(node_id)
+            peer = self._members.get(node_id)
             if peer is None:
                 return False
             if peer.failing or self._is_silent(node_id) or not _can_receive(peer, message):
@@ -159,9 +164,9 @@ class Publishing:
                 return False
             return True
 
-        for node_id, part in split(duty, state.settings.gossip_fanout, state.member_ids, can_forward):
+        for node_id, part in split(duty, self._settings.gossip_fanout, self._members.ids, can_forward):
             assert isinstance(part, Arc)
-            self._enqueue(state.peers[node_id], message, part.until)
+            self._enqueue(self._members.peers[node_id], message, part.until)
         for peer in leaves:
             self._send_to_leaf(peer, message)
 
@@ -170,7 +175,6 @@ class Publishing:
         return receiver is not None and receiver.outbox.timeouts >= TIMEOUTS_BEFORE_BYPASS
 
     def _send_to_leaf(self, peer: Peer, message: bus.Published) -> None:
-        state = self._state
         if peer.fail_holds():
             self._count_dropped(peer.node_id, message)
         elif _can_receive(peer, message):
@@ -182,37 +186,35 @@ class Publishing:
             )
         else:
             for each in message.publications:
-                plain = bus.ShardPublished(state.me.node_id, state.current_epoch, each.channel, each.message)
-                state.send(peer, plain, reliable=True)
+                plain = bus.ShardPublished(*self._outbox.header(), each.channel, each.message)
+                self._outbox.send(peer, plain, reliable=True)
 
     def _receiver(self, node_id: str) -> _Receiver:
         receiver = self._receivers.get(node_id)
         if receiver is None:
             # A random start, so that a restarted sender does not reuse numbers.
-            receiver = self._receivers[node_id] = _Receiver(PublishOutbox(self._state.rng.getrandbits(48)))
+            receiver = self._receivers[node_id] = _Receiver(PublishOutbox(self._env.rng.getrandbits(48)))
         return receiver
 
     def _enqueue(self, peer: Peer, message: bus.Published, until: str) -> None:
-        state = self._state
         outbox = self._receiver(peer.node_id).outbox
         numbered = type(message)(
-            state.me.node_id, state.current_epoch, message.origin, message.life, message.first,
-            message.publications, outbox.next_number, until, 0, message.part, message.parts,
-            message.replication_id, message.offset,
+            *self._outbox.header(), message.origin, message.life, message.first, message.publications,
+            outbox.next_number, until, 0, message.part, message.parts, message.replication_id, message.offset,
         )  # fmt: skip
         outbox.add(numbered)
         self._fill_window(peer, outbox)
-        if 0 < state.settings.link_sendbuf_limit < outbox.backlog_bytes:
+        if 0 < self._settings.link_sendbuf_limit < outbox.backlog_bytes:
             self._warn(
                 f"Dropping published messages for {peer.node_id}: cluster-link-sendbuf-limit is exceeded."
             )
-            state.stats.sendbuf_overflows += 1
-            state.stats.overflowed_frames += len(outbox.in_flight) + len(outbox.backlog)
+            self._stats.sendbuf_overflows += 1
+            self._stats.overflowed_frames += len(outbox.in_flight) + len(outbox.backlog)
             self._give_up(peer.node_id, outbox)
 
     def _fill_window(self, peer: Peer, outbox: PublishOutbox) -> None:
-        window_bytes = min(WINDOW_BYTES, self._state.settings.link_sendbuf_limit or WINDOW_BYTES)
-        frames = outbox.fill_window(self._state.now_ms, window_bytes)
+        window_bytes = min(WINDOW_BYTES, self._settings.link_sendbuf_limit or WINDOW_BYTES)
+        frames = outbox.fill_window(self._env.now_ms, window_bytes)
         if outbox.in_flight:
             self._waiting[peer.node_id] = outbox
         else:
@@ -226,7 +228,7 @@ class Publishing:
                 message = replace(message, floor=self._floor(peer.node_id, message))
             # A member that was downgraded cannot parse the frames queued before that. _time_out() drops them.
             if _can_receive(peer, message):
-                self._state.send(peer, message, reliable=True)
+                self._outbox.send(peer, message, reliable=True)
 
     def _floor(self, node_id: str, message: bus.Published) -> int:
         """Returns the lowest sequence number that the member `node_id` should still wait for from this
@@ -234,10 +236,10 @@ class Publishing:
 
         Pub/Sub messages with lower numbers have already been acked or dropped.
         """
-        state, receiver = self._state, self._receivers[node_id]
+        receiver = self._receivers[node_id]
         kind, origin = type(message), message.origin
-        if origin == state.me.node_id and (
-            kind is bus.ShardBatch or len(state.member_ids) <= DIRECT_NODES_MAX
+        if origin == self._me.node_id and (
+            kind is bus.ShardBatch or len(self._members.ids) <= DIRECT_NODES_MAX
         ):
             # There is no other path, so only what is still in flight can come.
             in_flight = (frame.message for frame in receiver.outbox.in_flight.values())
@@ -249,7 +251,7 @@ class Publishing:
         receiver = self._receivers.get(source.node_id)
         if receiver is None:
             return
-        outbox, now_ms = receiver.outbox, self._state.now_ms
+        outbox, now_ms = receiver.outbox, self._env.now_ms
         last = outbox.in_flight.get(message.last)
         if last is not None and not last.is_retransmitted and not outbox.timeouts:
             self._round_trip.sample(now_ms - last.sent_ms)
@@ -257,13 +259,14 @@ class Publishing:
         self._fill_window(source, outbox)
 
     def _time_out(self, peer: Peer, outbox: PublishOutbox) -> None:
-        state = self._state
         oldest = next(iter(outbox.in_flight.values()))
-        is_lost = outbox.timeouts and state.now_ms - outbox.progress_ms > 2 * state.settings.node_timeout_ms
+        is_lost = (
+            outbox.timeouts and self._env.now_ms - outbox.progress_ms > 2 * self._settings.node_timeout_ms
+        )
         if is_lost or peer.fail_holds() or not _can_receive(peer, oldest.message):
             self._give_up(peer.node_id, outbox)
             return
-        frames = outbox.time_out(state.now_ms)
+        frames = outbox.time_out(self._env.now_ms)
         if outbox.timeouts == TIMEOUTS_BEFORE_BYPASS:
             self._bypass(peer.node_id, outbox.frames())
         self._transmit(peer, frames)
@@ -288,15 +291,15 @@ class Publishing:
         identity = type(message), message.origin, message.life, message.first - message.part
         if identity != receiver.last_dropped:
             receiver.last_dropped = identity
-            self._state.stats.publish_dropped += len(message.publications)
+            self._stats.publish_dropped += len(message.publications)
         if type(message) is bus.Published:
             end = message.life, message.first + len(message.publications)
             receiver.dropped[message.origin] = max(end, receiver.dropped.get(message.origin, end))
 
     def _warn(self, text: str) -> None:
-        if self._state.now_ms >= self._next_log_ms:
-            self._next_log_ms = self._state.now_ms + LOG_PERIOD_MS
-            self._state.trace("warning", text)
+        if self._env.now_ms >= self._next_log_ms:
+            self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
+            self._outbox.trace("warning", text)
 
     # Receiving
 
@@ -304,21 +307,20 @@ class Publishing:
         """Delivers an SPUBLISH that arrived in the old, unacknowledged format. A sender uses that format if
         it runs the oldest supported release, or does not know yet that this node supports the newer one.
         """
-        self._state.emit(Deliver(message.channel, message.message, sharded=True))
+        self._outbox.emit(Deliver(message.channel, message.message, sharded=True))
 
     def receive(self, source: Peer, message: bus.Published) -> None:
-        state = self._state
         if not self._is_news(source, message.number):
-            state.stats.duplicates += len(message.publications)
+            self._stats.note_duplicates(len(message.publications))
             return
-        if message.origin == state.me.node_id:
+        if message.origin == self._me.node_id:
             return
-        if message.until != state.me.node_id and type(message) is bus.Published:
-            self._forward(message, Arc(state.me.node_id, message.until))
-        if state.member(message.origin) is not None and message.life <= bus.COUNTER_MAX:
+        if message.until != self._me.node_id and type(message) is bus.Published:
+            self._forward(message, Arc(self._me.node_id, message.until))
+        if self._members.get(message.origin) is not None and message.life <= bus.COUNTER_MAX:
             self._inbox.take(source, message)
         else:
-            state.stats.publish_dropped += len(message.publications)
+            self._stats.publish_dropped += len(message.publications)
 
     def _is_news(self, source: Peer, number: int) -> bool:
         """Schedules the ack for a received Pub/Sub frame, and returns False if the frame is a known
@@ -334,15 +336,14 @@ class Publishing:
                 self._send_ack(source.node_id)
             first = number
         self._runs[source.node_id] = (first, number if is_news else last)
-        self._acks_due.setdefault(source.node_id, self._state.now_ms + ACK_DELAY_MS)
+        self._acks_due.setdefault(source.node_id, self._env.now_ms + ACK_DELAY_MS)
         return is_news
 
     def _send_ack(self, node_id: str) -> None:
-        state = self._state
         del self._acks_due[node_id]
-        peer = state.member(node_id)
+        peer = self._members.get(node_id)
         if peer is not None:
-            state.send(peer, bus.PublishAck(state.me.node_id, state.current_epoch, *self._runs[node_id]))
+            self._outbox.send(peer, bus.PublishAck(*self._outbox.header(), *self._runs[node_id]))
 
     # Timers
 
@@ -359,12 +360,12 @@ class Publishing:
         return max(WAIT_MIN_MS, ROUND_TRIPS * self._round_trip.timeout_ms(1))
 
     def tick(self) -> None:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         for node_id in [node_id for node_id, due_ms in self._acks_due.items() if due_ms <= now_ms]:
             self._send_ack(node_id)
         for node_id, outbox in list(self._waiting.items()):
             if outbox.in_flight and outbox.deadline_ms(self._timeout_ms()) <= now_ms:
-                self._time_out(self._state.peers[node_id], outbox)
+                self._time_out(self._members.peers[node_id], outbox)
         self._inbox.tick()
 
     def forget(self, node_id: str) -> None:

@@ -7,6 +7,7 @@ that version or a later one.
 from __future__ import annotations
 
 from collections import defaultdict
+from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.core.coordination.timing import REPEAT_MS
@@ -15,7 +16,7 @@ from starling.cluster.core.data.shared_io import SharedChanged
 from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.shared.store import Store
 from starling.cluster.core.shared.transfer import Transfer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.shared_messages import StampReply, StampRequest
@@ -27,22 +28,26 @@ BATCH: Final = 64
 """How many voters are asked at once, so that their replies fit into the UDP buffer."""
 
 
+@dataclass(eq=False, repr=False)
 class CatchUp:
     """While `is_current` is False, the server must not serve clients."""
 
-    def __init__(
-        self, state: State, messenger: Messenger, witnesses: Witnesses, store: Store, transfer: Transfer
-    ) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._witnesses = witnesses
-        self._store = store
-        self._transfer = transfer
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _management: parts.Management
+    _messenger: Messenger
+    _witnesses: Witnesses
+    _store: Store
+    _transfer: Transfer
+
+    def __post_init__(self) -> None:
         self.is_current = True
         self.due_ms: int | None = None
         self.needed: Stamp | None = None
         """The version to wait for, once a majority has answered."""
-        self._is_needed = self._is_new = not state.members
+        self._is_needed = self._is_new = not self._members.others
         self._was_primary = self._had_majority = True
         self._nonce = self._cursor = self._forced_until_ms = 0
         self._repeat_ms = FIRST_REPEAT_MS
@@ -62,39 +67,37 @@ class CatchUp:
             self.begin()
 
     def took_over(self) -> None:
-        self._forced_until_ms = self._state.now_ms + TAKEOVER_MS
+        self._forced_until_ms = self._env.now_ms + TAKEOVER_MS
 
     @property
     def is_forced(self) -> bool:
         """Whether an operator has just given up what only absent members have, by a takeover."""
-        return self._state.now_ms < self._forced_until_ms
+        return self._env.now_ms < self._forced_until_ms
 
     def update(self) -> None:
-        state = self._state
-        if state.cluster_id:
+        if self._management.cluster_id:
             self._notice_changes()
         if not self._is_needed:
             return
-        if state.is_founding and self._is_new:
+        if self._management.is_founding and self._is_new:
             self._finish()
-        elif not state.cluster_id:
+        elif not self._management.cluster_id:
             # Nothing is shared without a cluster id, but a lone node may yet join a cluster that has one.
-            self._is_needed = not (state.primary_ids and state.members)
-            self._set(is_current=not (state.settings.seeds and state.is_blank))
+            self._is_needed = not (self._members.primary_ids and self._members.others)
+            self._set(is_current=not (self._env.settings.seeds and self._management.is_blank))
         elif self.needed is not None and self.needed <= self._store.stamp:
             self._finish()
         else:
             self._set(is_current=False)
-            if state.primary_ids if self.due_ms is None else state.now_ms >= self.due_ms:
+            if self._members.primary_ids if self.due_ms is None else self._env.now_ms >= self.due_ms:
                 self._ask()
 
     def _notice_changes(self) -> None:
-        state = self._state
-        is_primary = not state.me.is_replica and bool(state.me.owned)
+        is_primary = not self._members.me.is_replica and bool(self._members.me.owned)
         # The failover votes have brought the record of a majority, so a promotion costs no round trip.
-        if is_primary and not self._was_primary and state.autopilot_saved.record.shared > self._store.stamp:
+        if is_primary and not self._was_primary and self._management.saved.record.shared > self._store.stamp:
             self.begin()
-        has_majority = not state.failing or state.voters.can_reach_majority()
+        has_majority = not self._members.failing or self._voters.can_reach_majority()
         if has_majority and not self._had_majority:
             self.was_away()
         self._was_primary, self._had_majority = is_primary, has_majority
@@ -107,23 +110,21 @@ class CatchUp:
     def _set(self, *, is_current: bool) -> None:
         if is_current != self.is_current:
             self.is_current = is_current
-            self._state.emit_first(SharedChanged())
+            self._outbox.emit_first(SharedChanged())
 
     def _ask(self) -> None:
-        state, me = self._state, self._state.me
+        me = self._members.me
         if self.due_ms is None:
-            self._nonce = digest(f"{me.node_id} {me.incarnation} {state.now_ms}")
+            self._nonce = digest(f"{me.node_id} {me.incarnation} {self._env.now_ms}")
             self._repeat_ms = FIRST_REPEAT_MS
-        self.due_ms = state.now_ms + self._repeat_ms
+        self.due_ms = self._env.now_ms + self._repeat_ms
         self._repeat_ms = min(2 * self._repeat_ms, REPEAT_MS)
-        # This node's list of voters may be outdated or missing.
-        ids = state.member_ids if state.settings.unsharded else {*state.voters.ids, *state.primary_ids}
-        peers = list(filter(None, map(state.member, sorted(ids))))
+        peers = list(filter(None, map(self._members.get, sorted(self._voters.possible_ids()))))
         self._older = {each.node_id for each in peers if each.lacks(Capability.SHARED_STATE)}
         self._cursor = self._cursor + BATCH if self._cursor + BATCH < len(peers) else 0
         for peer in peers[self._cursor : self._cursor + BATCH]:
             if peer.supports(Capability.SHARED_STATE):
-                state.send(peer, StampRequest(*self._messenger.header(), self._nonce))
+                self._outbox.send(peer, StampRequest(*self._messenger.header(), self._nonce))
         self.receive_reply(self._reply(self._nonce))
         self.update()
 
@@ -131,8 +132,8 @@ class CatchUp:
         self._messenger.answer(request.sender, self._reply(request.nonce))
 
     def _reply(self, nonce: int) -> StampReply:
-        state, record = self._state, self._state.autopilot_saved.record
-        quorum = state.voters.quorum if state.voters.include_me and state.voter_list.accepted is None else 0
+        record = self._management.saved.record
+        quorum = self._voters.quorum if self._voters.include_me and not self._voters.are_changing else 0
         header, witness = self._messenger.header(), self._witnesses.witness()
         return StampReply(*header, nonce, witness, quorum, self._store.stamp, *record.version, record.shared)
 
@@ -150,7 +151,7 @@ class CatchUp:
 
     def _is_majority(self) -> bool:
         """Returns whether the answers are a majority by their senders' view of the voters."""
-        voters = self._state.voters
+        voters = self._voters
         older = {each for each in self._older if each in voters or not voters.ids}
         views: dict[tuple[int, int], list[StampReply]] = defaultdict(list)
         for reply in self._replies.values():

@@ -23,7 +23,7 @@ from starling.cluster.core.data.shared_content import (
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.shared.forwarder import PENDING_BYTES_MAX, TIMEOUT_MS
 from starling.cluster.core.shared.member import SharedMember
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import NOTHING_SHARED, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.protocol.gossip.fields import MalformedFrame, Reader
@@ -54,23 +54,26 @@ class _Request:
     agreed_ms: int | None = None
 
 
+@dataclass(eq=False, repr=False)
 class Editor:
     """Lives for one term."""
 
-    def __init__(
-        self, state: State, messenger: Messenger, witnesses: Witnesses, polling: Polling, member: SharedMember
-    ) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._witnesses = witnesses
-        self._polling = polling
-        self._member = member
-        self._store = member.store
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _management: parts.Management
+    _messenger: Messenger
+    _witnesses: Witnesses
+    _polling: Polling
+    _member: SharedMember
+
+    def __post_init__(self) -> None:
+        self._store = self._member.store
         self._requests: dict[int, _Request] = {}
         self._replies: dict[int, EditReply] = {}
         """The latest answers, so that a late duplicate of a refused request is not applied."""
         self._draft = NO_STAMP
-        self._drafted_ms = self._available_ms = state.now_ms
+        self._drafted_ms = self._available_ms = self._env.now_ms
         self.warning = ""
 
     @property
@@ -96,15 +99,15 @@ class Editor:
             edits = decode_edits(Reader(encryption.decrypt(request.encrypted)))
         except MalformedFrame:
             return False
-        expires_ms = self._state.now_ms + TIMEOUT_MS
+        expires_ms = self._env.now_ms + TIMEOUT_MS
         self._requests[request_id] = _Request(request.sender, edits, len(request.encrypted), expires_ms)
         return True
 
     def advance(self, agreed: Stamp) -> Stamp:
         """Takes the stamp of the latest record, which must be agreed, and returns that of the next one."""
-        reports = filter(None, map(self._polling.recent_report, self._state.member_ids))
+        reports = filter(None, map(self._polling.recent_report, self._members.ids))
         statuses = {each.sender: each.condition.shared for each in reports}
-        statuses[self._state.me.node_id] = self._store.status
+        statuses[self._members.me.node_id] = self._store.status
         newest = max(each.agreed for each in statuses.values())
         if newest > agreed:
             # A takeover, or a coordinator of an earlier release, has lost the stamp that members still have.
@@ -133,23 +136,22 @@ class Editor:
                 f"no reachable member has version {agreed.version} of the shared users and settings"
             )
             return False
-        self._available_ms = self._state.now_ms
+        self._available_ms = self._env.now_ms
         return self._member.transfer.obtain(agreed, holder_id)
 
     def _holder(self, stamp: Stamp, statuses: dict[str, SharedStatus]) -> str:
         if self._store.find(stamp) is not None:
-            return self._state.me.node_id
+            return self._members.me.node_id
         holders = [node_id for node_id, each in statuses.items() if stamp in (each.agreed, each.staged)]
-        return self._state.rng.choice(holders) if holders else ""
+        return self._env.rng.choice(holders) if holders else ""
 
     def _replace_lost(self, lost: Stamp, newest: Stamp, statuses: dict[str, SharedStatus]) -> None:
         """Continues from the newest surviving version, once no absent member can be expected to return."""
-        state = self._state
         for request_id, request in list(self._requests.items()):
-            if state.now_ms >= request.expires_ms:
+            if self._env.now_ms >= request.expires_ms:
                 del self._requests[request_id]
-        is_complete = len(statuses) == len(state.member_ids) and not self._member.why_unavailable
-        is_overdue = state.now_ms >= self._available_ms + state.settings.replace_after_ms
+        is_complete = len(statuses) == len(self._members.ids) and not self._member.why_unavailable
+        is_overdue = self._env.now_ms >= self._available_ms + self._env.settings.replace_after_ms
         if not (is_complete or is_overdue or self._member.catch_up.is_forced):
             return
         if self._member.transfer.obtain(newest, self._holder(newest, statuses)):
@@ -157,7 +159,7 @@ class Editor:
                 f"No member has version {lost.version} of the shared users and settings. "
                 f"Continuing with {f'those of version {newest.version}' if newest.version else 'none'}."
             )
-            state.emit(ClusterEvent("warning", text, "config"))
+            self._outbox.emit(ClusterEvent("warning", text, "config"))
             self._stage(lost, {})
 
     # The next version
@@ -172,7 +174,7 @@ class Editor:
             keys = {each[:2] for each in request.edits}
             if request.agreed_ms is not None or not edited.isdisjoint(keys):
                 continue
-            if refusal or self._state.now_ms >= request.expires_ms:
+            if refusal or self._env.now_ms >= request.expires_ms:
                 self._reply(request_id, EditOutcome.REFUSED, refusal or "TRYAGAIN The change has timed out")
             elif not content.admits(request.edits):
                 self._reply(request_id, EditOutcome.CONFLICT, _CONFLICT)
@@ -187,7 +189,7 @@ class Editor:
     def _stage(self, agreed: Stamp, requests: dict[int, _Request]) -> None:
         content = self._store.content
         header = Header(
-            cluster_id=self._state.cluster_id,
+            cluster_id=self._management.cluster_id,
             term=max(self._polling.term, agreed.term),
             version=max(agreed.version, content.version) + 1,
             salt=self._member.encryption.secret(_SALT_BYTES),
@@ -195,7 +197,7 @@ class Editor:
         )
         draft = content.with_edits(header, (edit for each in requests.values() for edit in each.edits))
         self._store.stage(draft)
-        self._draft, self._drafted_ms = draft.stamp, self._state.now_ms
+        self._draft, self._drafted_ms = draft.stamp, self._env.now_ms
         for request in requests.values():
             request.stamp = draft.stamp
 
@@ -207,7 +209,7 @@ class Editor:
         }
         if self._witnesses.is_majority(staged, implies_self=False):
             return True
-        if self._state.now_ms >= self._drafted_ms + STAGE_TIMEOUT_MS:
+        if self._env.now_ms >= self._drafted_ms + STAGE_TIMEOUT_MS:
             lacking = self._named((each.sender for each in reports if each.sender not in staged), statuses)
             errors = "".join(f"; {each.address}: {each.error}" for each in lacking if each.error)
             self._drop_draft(f"CLUSTERDOWN No majority could store the change{errors}")
@@ -224,22 +226,22 @@ class Editor:
 
     def _confirm(self, statuses: dict[str, SharedStatus]) -> None:
         """Answers the requests that are agreed, once the reachable members have applied them."""
-        state, content = self._state, self._store.content
+        content = self._store.content
         for request_id, request in list(self._requests.items()):
             if request.agreed_ms is None:
                 if request_id not in content.header.requests:
                     continue
-                request.stamp, request.agreed_ms = content.stamp, state.now_ms
+                request.stamp, request.agreed_ms = content.stamp, self._env.now_ms
             done = {key for key, each in statuses.items() if each.is_applied and each.agreed >= request.stamp}
-            missing = [each for each in state.member_ids if each not in done]
-            is_overdue = state.now_ms >= request.agreed_ms + APPLY_TIMEOUT_MS
+            missing = [each for each in self._members.ids if each not in done]
+            is_overdue = self._env.now_ms >= request.agreed_ms + APPLY_TIMEOUT_MS
             if is_overdue or not any(map(self._polling.expects_report, missing)):
                 failed = [each for each in sorted(done) if statuses[each].error]
                 named = (*self._named(failed, statuses), *self._named(missing, {}))
                 self._reply(request_id, EditOutcome.AGREED, "", named[:NAMED_MAX])
 
     def _named(self, ids: Iterable[str], statuses: dict[str, SharedStatus]) -> list[Unconfirmed]:
-        peers = filter(None, map(self._state.peers.get, ids))
+        peers = filter(None, map(self._members.peers.get, ids))
         return [
             Unconfirmed(each.client_address, statuses.get(each.node_id, NOTHING_SHARED).error)
             for each in peers

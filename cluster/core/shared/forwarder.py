@@ -13,7 +13,7 @@ from starling.cluster.core.data.shared_content import REQUESTS_MAX, SIZE_MAX, TO
 from starling.cluster.core.data.shared_io import NOT_SHARED, EditShared, SharedAnswered
 from starling.cluster.core.shared.encryption import Encryption
 from starling.cluster.core.shared.transfer import Transfer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.fields import MalformedFrame
 from starling.protocol.gossip.shared_messages import EditOutcome, EditReply, EditRequest
@@ -23,11 +23,11 @@ TIMEOUT_MS: Final = 8000
 PENDING_BYTES_MAX: Final = 2 * SIZE_MAX
 
 
-def why_unavailable(state: State) -> str:
+def why_unavailable(members: parts.Members, management: parts.Management) -> str:
     """Returns the error reply of a cluster that cannot share changes, or ""."""
-    if not state.is_managed:
+    if not management.is_managed:
         return f"{NOT_SHARED} This cluster is not self-managing"
-    for peer in state.members:
+    for peer in members.others:
         if peer.lacks(Capability.SHARED_STATE):
             return f"{NOT_SHARED} {peer.client_address} runs a release without shared users and settings"
     return ""
@@ -43,32 +43,36 @@ class _Pending:
     reply: EditReply | None = None
 
 
+@dataclass(eq=False, repr=False)
 class EditForwarder:
-    def __init__(
-        self, state: State, messenger: Messenger, transfer: Transfer, encryption: Encryption
-    ) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._transfer = transfer
-        self._encryption = encryption
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _management: parts.Management
+    _messenger: Messenger
+    _transfer: Transfer
+    _encryption: Encryption
+
+    def __post_init__(self) -> None:
         self.pending: dict[int, _Pending] = {}
 
     def request(self, command: EditShared) -> None:
         """Raises CommandRefused, or answers later with a SharedAnswered effect."""
-        state, edits = self._state, encode_edits(command.edits)
-        if error := why_unavailable(state):
+        edits = encode_edits(command.edits)
+        if error := why_unavailable(self._members, self._management):
             raise CommandRefused(error)
         if len(edits) > SIZE_MAX:
             raise CommandRefused(TOO_LARGE)
-        if not state.primary_ids:
+        if not self._members.primary_ids:
             raise CommandRefused("CLUSTERDOWN This node is not in a cluster yet")
-        if state.voters.ids and not state.voters.can_reach_majority():
-            raise CommandRefused(f"CLUSTERDOWN A majority of the {state.voters.noun} is not reachable")
+        if self._voters.ids and not self._voters.can_reach_majority():
+            raise CommandRefused(f"CLUSTERDOWN A majority of the {self._voters.noun} is not reachable")
         pending_bytes = len(edits) + sum(len(each.edits) for each in self.pending.values())
         if len(self.pending) >= REQUESTS_MAX or pending_bytes > PENDING_BYTES_MAX:
             raise CommandRefused("TRYAGAIN Too many changes are waiting for the coordinator")
-        pending = _Pending(command.request_id, edits, state.now_ms + TIMEOUT_MS, state.now_ms)
-        self.pending[state.rng.getrandbits(63)] = pending
+        pending = _Pending(command.request_id, edits, self._env.now_ms + TIMEOUT_MS, self._env.now_ms)
+        self.pending[self._env.rng.getrandbits(63)] = pending
 
     def reset(self) -> None:
         """Ends all requests, so that none reaches another cluster."""
@@ -76,22 +80,22 @@ class EditForwarder:
             self._answer(request_id)
 
     def receive(self, reply: EditReply) -> None:
-        state, pending = self._state, self.pending.get(reply.request_id)
+        pending = self.pending.get(reply.request_id)
         # The refusal of an earlier coordinator says nothing about the copy that its successor may have.
-        if pending is None or pending.reply is not None or reply.term < state.autopilot_saved.term:
+        if pending is None or pending.reply is not None or reply.term < self._management.saved.term:
             return
         if reply.outcome is not EditOutcome.SEND_EDITS:
             pending.reply = reply
-        elif pending.sent_ms is None or state.now_ms >= pending.sent_ms + POLL_MS:
+        elif pending.sent_ms is None or self._env.now_ms >= pending.sent_ms + POLL_MS:
             with suppress(MalformedFrame):
                 edits = self._encryption.encrypt(reply.key, pending.edits)
                 self._messenger.answer(
                     reply.sender, EditRequest(*self._messenger.header(), reply.request_id, edits)
                 )
-                pending.sent_ms = state.now_ms
+                pending.sent_ms = self._env.now_ms
 
     def update(self, coordinator_id: str) -> None:
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         for request_id, pending in list(self.pending.items()):
             # The answer waits for its version, so that the client can read its change here.
             reply = pending.reply
@@ -117,4 +121,4 @@ class EditForwarder:
                 failures=tuple((each.address, each.error) for each in reply.unconfirmed if each.error),
                 unreached=tuple(each.address for each in reply.unconfirmed if not each.error),
             )
-        self._state.emit(answer)
+        self._outbox.emit(answer)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.data.shared_content import Content
 from starling.cluster.core.data.shared_io import (
@@ -17,20 +19,36 @@ from starling.cluster.core.shared.forwarder import EditForwarder, why_unavailabl
 from starling.cluster.core.shared.store import Store
 from starling.cluster.core.shared.transfer import Transfer
 from starling.cluster.core.shared.unstored import Unstored
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import shared_messages as bus
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage
 
 
+@dataclass(eq=False, repr=False)
 class SharedMember:
-    def __init__(self, state: State, messenger: Messenger, witnesses: Witnesses) -> None:
-        self._state = state
-        self.encryption = Encryption(state.settings.secret or state.rng.randbytes)
-        self.store = Store(state)
-        self.unstored = Unstored(state, messenger, self.store)
-        self.transfer = Transfer(state, messenger, self.store, self.encryption)
-        self.catch_up = CatchUp(state, messenger, witnesses, self.store, self.transfer)
-        self.forwarder = EditForwarder(state, messenger, self.transfer, self.encryption)
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _management: parts.Management
+    _messenger: Messenger
+    _witnesses: Witnesses
+
+    def __post_init__(self) -> None:
+        self.encryption = Encryption(self._env.settings.secret or self._env.rng.randbytes)
+        self.store = Store(self._env, self._outbox, self._members, self._management)
+        self.unstored = Unstored(
+            self._env, self._outbox, self._members, self._voters, self._messenger, self.store
+        )
+        self.transfer = Transfer(self._env, self._management, self._messenger, self.store, self.encryption)
+        self.catch_up = CatchUp(
+            self._env, self._outbox, self._members, self._voters, self._management, self._messenger,
+            self._witnesses, self.store, self.transfer,
+        )  # fmt: skip
+        self.forwarder = EditForwarder(
+            self._env, self._outbox, self._members, self._voters, self._management, self._messenger,
+            self.transfer, self.encryption,
+        )  # fmt: skip
 
     @property
     def content(self) -> Content:
@@ -54,12 +72,12 @@ class SharedMember:
             return ""
         if (needed := self.catch_up.needed) is not None:
             return f"version {needed.version} of the shared users and settings"
-        return f"a majority of the {self._state.voters.noun}" if self._state.members else "its cluster"
+        return f"a majority of the {self._voters.noun}" if self._members.others else "its cluster"
 
     @property
     def why_unavailable(self) -> str:
         """The error reply if this cluster cannot share changes, or ""."""
-        return why_unavailable(self._state)
+        return why_unavailable(self._members, self._management)
 
     def reset(self) -> None:
         self.forwarder.reset()
@@ -74,7 +92,7 @@ class SharedMember:
             case SpreadUnstored():
                 self.unstored.spread(dict(command.entries))
             case SharedApplied():
-                self.store.applied = command
+                self.store.note_applied(command)
             case SharedSaved():
                 self.store.saved(command.error)
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 from collections import deque
+from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.core.data.shared_content import EMPTY, Content
 from starling.cluster.core.data.shared_io import SaveShared, SharedApplied, SharedChanged
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import NOTHING_SHARED, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.protocol.gossip.fields import BYTES, MalformedFrame, Reader
@@ -19,11 +20,16 @@ _MAGIC: Final = b"STARLING-SHARED1"
 _CHECKSUM_BYTES: Final = 32
 
 
+@dataclass(eq=False, repr=False)
 class Store:
     """`content` is agreed and in effect. `staged` is a successor that may never be agreed, or EMPTY."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _management: parts.Management
+
+    def __post_init__(self) -> None:
         self.content = self.staged = EMPTY
         self.applied = SharedApplied(0)
         self._staged_on_disk = NO_STAMP
@@ -37,7 +43,9 @@ class Store:
     @property
     def stamp(self) -> Stamp:
         """That of `content`, unless it is left over from another cluster, which must not spread here."""
-        return self.content.stamp if self.content.header.cluster_id == self._state.cluster_id else NO_STAMP
+        return (
+            self.content.stamp if self.content.header.cluster_id == self._management.cluster_id else NO_STAMP
+        )
 
     @property
     def status(self) -> SharedStatus:
@@ -54,13 +62,13 @@ class Store:
     @property
     def disk_fails(self) -> bool:
         """Whether the last save has failed, or a current one is slow."""
-        now_ms = self._state.now_ms
+        now_ms = self._env.now_ms
         is_slow = bool(self._saving) and now_ms - self._saving[0][1] >= SLOW_SAVE_MS
         return is_slow or bool(self.save_error) or (self._was_slow and now_ms < self._tested_until_ms)
 
     def test_disk(self) -> None:
         """Keeps `disk_fails` up to date, since nothing is staged while no coordinator can be elected."""
-        if not self._saving and self._state.now_ms >= self._tested_until_ms:
+        if not self._saving and self._env.now_ms >= self._tested_until_ms:
             self._save()
 
     def find(self, stamp: Stamp) -> Content | None:
@@ -77,18 +85,20 @@ class Store:
 
     def _replace(self, content: Content, staged: Content) -> None:
         self.content, self.staged, self.applied = content, staged, SharedApplied(0)
-        self._state.emit_first(SharedChanged())
+        self._outbox.emit_first(SharedChanged())
         self._save()
 
     def update(self) -> None:
-        state, cluster_id = self._state, self.content.header.cluster_id
+        cluster_id = self.content.header.cluster_id
         # A node that has merely been reset keeps its users and its password, as in Redis.
-        if cluster_id not in ("", state.cluster_id) and (
-            state.cluster_id or (state.members and not state.is_managed)
+        if cluster_id not in ("", self._management.cluster_id) and (
+            self._management.cluster_id or (self._members.others and not self._management.is_managed)
         ):
-            state.trace("warning", f"Dropping the shared users and settings of former cluster {cluster_id}")
+            self._outbox.trace(
+                "warning", f"Dropping the shared users and settings of former cluster {cluster_id}"
+            )
             self._replace(EMPTY, EMPTY)
-        elif self.retry_ms is not None and state.now_ms >= self.retry_ms:
+        elif self.retry_ms is not None and self._env.now_ms >= self.retry_ms:
             self._save()
 
     # The file
@@ -103,18 +113,21 @@ class Store:
         for each in (self.content, self.staged):
             BYTES.write(body, each.encoded)
         self.retry_ms = None
-        self._saving.append((self.staged.stamp, self._state.now_ms))
-        self._state.emit(SaveShared(bytes(body) + hashlib.sha256(body).digest()))
+        self._saving.append((self.staged.stamp, self._env.now_ms))
+        self._outbox.emit(SaveShared(bytes(body) + hashlib.sha256(body).digest()))
+
+    def note_applied(self, report: SharedApplied) -> None:
+        self.applied = report
 
     def saved(self, error: str) -> None:
         staged, started_ms = self._saving.popleft()
-        self._was_slow = self._state.now_ms - started_ms >= SLOW_SAVE_MS
-        self._tested_until_ms = self._state.now_ms + SAVE_RETRY_MS
+        self._was_slow = self._env.now_ms - started_ms >= SLOW_SAVE_MS
+        self._tested_until_ms = self._env.now_ms + SAVE_RETRY_MS
         if error and error != self.save_error:
-            self._state.trace("warning", f"The shared users and settings are only in memory: {error}")
+            self._outbox.trace("warning", f"The shared users and settings are only in memory: {error}")
         self.save_error = error
         self._staged_on_disk = NO_STAMP if error else staged
-        self.retry_ms = self._state.now_ms + SAVE_RETRY_MS if error else None
+        self.retry_ms = self._env.now_ms + SAVE_RETRY_MS if error else None
 
 
 def decode_file(data: bytes) -> tuple[Content, Content]:

@@ -11,7 +11,7 @@ from starling.cluster.core.coordination.voters import Messenger
 from starling.cluster.core.data.shared_content import EMPTY, SIZE_MAX, Content
 from starling.cluster.core.shared.encryption import Encryption
 from starling.cluster.core.shared.store import Store
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Poll
 from starling.protocol.gossip.autopilot_state import Stamp
 from starling.protocol.gossip.fields import MalformedFrame
@@ -32,14 +32,17 @@ class _Fetch:
     data: bytearray = field(default_factory=bytearray, repr=False)
 
 
+@dataclass(eq=False, repr=False)
 class Transfer:
     """It has no timer: a lost request is repeated when a poll or a caller asks for the version again."""
 
-    def __init__(self, state: State, messenger: Messenger, store: Store, encryption: Encryption) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._store = store
-        self._encryption = encryption
+    _env: parts.Environment
+    _management: parts.Management
+    _messenger: Messenger
+    _store: Store
+    _encryption: Encryption
+
+    def __post_init__(self) -> None:
         self._fetch: _Fetch | None = None
         self._poll: Poll | None = None
         self._served: dict[tuple[Stamp, int], bytes] = {}
@@ -68,11 +71,11 @@ class Transfer:
     def _should_stage(self, stamp: Stamp) -> bool:
         # An earlier coordinator's draft must not overwrite one that a record may already name.
         poll, store = self._poll, self._store
-        is_wanted = poll is not None and (poll.term, poll.staged) == (self._state.autopilot_saved.term, stamp)
+        is_wanted = poll is not None and (poll.term, poll.staged) == (self._management.saved.term, stamp)
         return is_wanted and stamp > store.stamp and stamp != store.staged.stamp
 
     def _start(self, stamp: Stamp, source_id: str, *, is_agreed: bool) -> None:
-        fetch, now_ms = self._fetch, self._state.now_ms
+        fetch, now_ms = self._fetch, self._env.now_ms
         if fetch is None or fetch.stamp != stamp:
             if fetch is not None and now_ms < fetch.repeat_ms and (fetch.data or fetch.stamp > stamp):
                 return
@@ -84,7 +87,7 @@ class Transfer:
 
     def _request(self, fetch: _Fetch, source_id: str) -> None:
         # The growing pause keeps repeated chunks from piling up on a slow link.
-        fetch.repeat_ms = self._state.now_ms + min(POLL_MS, REPEAT_MS // 2 + fetch.repeats * REPEAT_MS)
+        fetch.repeat_ms = self._env.now_ms + min(POLL_MS, REPEAT_MS // 2 + fetch.repeats * REPEAT_MS)
         position = fetch.stamp, fetch.base.version, len(fetch.data)
         key = self._encryption.public_key
         self._messenger.answer(source_id, ChunkRequest(*self._messenger.header(), *position, key))
@@ -108,7 +111,7 @@ class Transfer:
             # Our version is no ancestor, as after a takeover, or has entries whose tombstones are gone.
             self._fetch = _Fetch(fetch.stamp, EMPTY, fetch.is_agreed)
             self._request(self._fetch, source_id)
-        elif content.stamp == fetch.stamp and content.header.cluster_id == self._state.cluster_id:
+        elif content.stamp == fetch.stamp and content.header.cluster_id == self._management.cluster_id:
             if fetch.is_agreed:
                 self._store.commit(content)
             elif self._should_stage(content.stamp):

@@ -7,6 +7,7 @@ is stored with it. An unstored value is in force until a value with the same or 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.core.coordination.timing import POLL_MS
@@ -22,7 +23,7 @@ from starling.cluster.core.data.shared_content import (
 )
 from starling.cluster.core.data.shared_io import SharedChanged
 from starling.cluster.core.shared.store import Store
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.cluster.spec.options import DIRECTIVES
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.fields import MalformedFrame, Reader
@@ -43,13 +44,18 @@ def serial_key(key: Key) -> Key:
     return Kind.INTERNAL, b"serial %b" % key[1]
 
 
+@dataclass(eq=False, repr=False)
 class Unstored:
     """`entries` has the unstored values, with their serials as versions."""
 
-    def __init__(self, state: State, messenger: Messenger, store: Store) -> None:
-        self._state = state
-        self._messenger = messenger
-        self._store = store
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _messenger: Messenger
+    _store: Store
+
+    def __post_init__(self) -> None:
         self.entries: dict[Key, Entry] = {}
         self.lacking: set[str] = set()
         """The members that have not confirmed this node's latest change."""
@@ -72,12 +78,12 @@ class Unstored:
 
     @property
     def is_supported(self) -> bool:
-        return not any(peer.lacks(Capability.UNSTORED_SETTINGS) for peer in self._state.members)
+        return not any(peer.lacks(Capability.UNSTORED_SETTINGS) for peer in self._members.others)
 
     def next_serial(self, key: Key, unix_ms: int) -> int:
         """The clock only orders changes whose authors did not know of each other, and the id breaks ties."""
         count = max(unix_ms, max(self._serial, self._latest_serial(key)) // _AUTHORS + 1)
-        self._serial = count * _AUTHORS + int(self._state.me.node_id, 16) % _AUTHORS
+        self._serial = count * _AUTHORS + int(self._members.me.node_id, 16) % _AUTHORS
         return self._serial
 
     def _stored_serial(self, key: Key) -> int:
@@ -90,7 +96,7 @@ class Unstored:
         self.entries = {key: each for key, each in entries.items() if each.version > self._stored_serial(key)}
         base = self._base = self._store.content
         self._in_force = Content(base.header, {**base.entries, **self.entries}) if self.entries else base
-        self.due_ms = (self.due_ms or self._state.now_ms + POLL_MS) if self.entries else None
+        self.due_ms = (self.due_ms or self._env.now_ms + POLL_MS) if self.entries else None
         if not self.entries:
             self.lacking.clear()
 
@@ -102,32 +108,31 @@ class Unstored:
         }
         if newer:
             self._set(self.entries | newer)
-            self._state.emit_first(SharedChanged())
+            self._outbox.emit_first(SharedChanged())
 
     def reset(self) -> None:
         """Forgets the values, so that none reaches another cluster."""
         if self.entries:
             self._set({})
-            self._state.emit_first(SharedChanged())
+            self._outbox.emit_first(SharedChanged())
 
     def spread(self, entries: Mapping[Key, Entry]) -> None:
         """Adds this node's change, if any. Then asks the voters, and the members that lack a change."""
-        state = self._state
         if entries:
             self._merge(entries)
-            self.lacking = {peer.node_id for peer in state.members}
-        for node_id in sorted({*state.voters.ids, *self.lacking} - {state.me.node_id}):
+            self.lacking = {peer.node_id for peer in self._members.others}
+        for node_id in sorted({*self._voters.ids, *self.lacking} - {self._members.me.node_id}):
             self.send(node_id, is_request=True)
         self._store.test_disk()
         if self._store.disk_fails:
-            self.disk_failed_ms = state.now_ms
+            self.disk_failed_ms = self._env.now_ms
 
     def send(self, node_id: str, *, is_request: bool = False) -> None:
-        peer = self._state.member(node_id)
+        peer = self._members.get(node_id)
         if peer is not None and not peer.lacks(Capability.UNSTORED_SETTINGS):
             entries = encode_edits(key + each for key, each in self.entries.items())
             message = UnstoredSettings(*self._messenger.header(), entries, is_request, self._store.disk_fails)
-            self._state.send(peer, message)
+            self._outbox.send(peer, message)
 
     def receive(self, message: UnstoredSettings) -> None:
         try:
@@ -137,16 +142,15 @@ class Unstored:
         self._merge(theirs)
         if self.entries.items() <= theirs.items():
             self.lacking.discard(message.sender)
-        if message.disk_fails and message.sender in self._state.voters:
-            self.disk_failed_ms = self._state.now_ms
+        if message.disk_fails and message.sender in self._voters:
+            self.disk_failed_ms = self._env.now_ms
         if message.is_request:
             self._store.test_disk()
             self.send(message.sender)
 
     def update(self) -> None:
         """Gossips the values, for members that were unreachable."""
-        state = self._state
-        if self.due_ms is not None and state.now_ms >= self.due_ms:
-            self.due_ms = state.now_ms + POLL_MS
-            if state.members:
-                self.send(state.rng.choice(state.members).node_id)
+        if self.due_ms is not None and self._env.now_ms >= self.due_ms:
+            self.due_ms = self._env.now_ms + POLL_MS
+            if self._members.others:
+                self.send(self._env.rng.choice(self._members.others).node_id)

@@ -14,6 +14,7 @@ a primary even if its last claim says otherwise, because a newer claim is on its
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from functools import reduce
 from operator import or_
 
@@ -35,9 +36,9 @@ from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import shards
+from starling.cluster.core.state import parts
 from starling.cluster.core.state.member_list import SharedView
-from starling.cluster.core.state.state import SAVE_DELAY_MS, SLOT_SAVE_DELAY_MS, State
+from starling.cluster.core.state.outbox import SAVE_DELAY_MS, SLOT_SAVE_DELAY_MS
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, SlotsHandedOver
 from starling.protocol.gossip.slotset import without
@@ -50,22 +51,23 @@ Without a limit, two nodes that were both told to take a slot would raise their 
 """
 
 
+@dataclass(eq=False, repr=False)
 class Slots:
     """Merges slot claims, keeps each slot's owner up to date, and runs ADDSLOTS and DELSLOTS."""
 
-    def __init__(
-        self,
-        state: State,
-        states: TemporaryStates,
-        announcer: Announcer,
-        config_epoch: ConfigEpoch,
-        roles: Roles,
-    ) -> None:
-        self._state = state
-        self._announcer = announcer
-        self._config_epoch = config_epoch
-        self._roles = roles
-        self._states = states
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _management: parts.Management
+    _states: TemporaryStates
+    _announcer: Announcer
+    _config_epoch: ConfigEpoch
+    _roles: Roles
+
+    def __post_init__(self) -> None:
+        self._me, self._settings = self._members.me, self._env.settings
         self._remind_ms: int | None = None
         self._outbids_left = 0
         self._override_ends_ms: int | None = None
@@ -81,7 +83,7 @@ class Slots:
     def begin(self, base: SharedView) -> None:
         """Notes which members claim slots that they do not own, when a simulation starts already formed."""
         for node_id in base.stale_ids:
-            self._note_stale(self._state.peers[node_id])
+            self._note_stale(self._members.peers[node_id])
 
     def deadline_ms(self) -> int | None:
         if self._override_ends_ms is None or self._remind_ms is None:
@@ -89,45 +91,44 @@ class Slots:
         return min(self._override_ends_ms, self._remind_ms)
 
     def tick(self) -> None:
-        if self._remind_ms is not None and self._state.now_ms >= self._remind_ms:
+        if self._remind_ms is not None and self._env.now_ms >= self._remind_ms:
             self._remind()
-        if self._override_ends_ms is not None and self._state.now_ms >= self._override_ends_ms:
+        if self._override_ends_ms is not None and self._env.now_ms >= self._override_ends_ms:
             ended = self._states.slots_in(OVERRIDDEN, EXPECTED)
             self._override_ends_ms = None
             self._states.apply(SlotEvent.TIMEOUT, slotset.ALL_SLOTS)
             if defended := self._states.slots_in(DEFENDED):
-                others = filter(None, map(self._state.member, self._stale))
+                others = filter(None, map(self._members.get, self._stale))
                 contested = reduce(or_, (peer.claims for peer in others), 0)
                 self._states.apply(SlotEvent.UNCONTESTED, without(defended, contested))
             self.resolve(ended)
 
     def merge(self, fact: ClaimFact) -> bool:
         """Applies a member's claim and recomputes the slot owners. Returns whether the claim was new."""
-        state = self._state
-        if fact.node_id == state.me.node_id:
+        if fact.node_id == self._me.node_id:
             # The cluster knows a newer claim of ours than we do, so our nodes.conf was rolled back. Announce
             # our current claim with a higher version.
-            if fact.version > state.me.claim_version:
+            if fact.version > self._me.claim_version:
                 self._announcer.claim(above=fact.version)
             return False
-        peer = state.member(fact.node_id)
+        peer = self._members.get(fact.node_id)
         if peer is None or not _is_news(peer, fact):
             return False
         before = peer.claims | (peer.owned if fact.primary_id else 0)
         epoch_changed = peer.config_epoch != fact.config_epoch
         # A reshard between two other shards sends a claim for every slot, and nodes.conf can be large.
-        is_other_primary = bool(peer.owned and not fact.primary_id) and peer is not state.primary()
+        is_other_primary = bool(peer.owned and not fact.primary_id) and peer is not self._members.my_primary()
         is_reshard = is_other_primary and bool(fact.slots) and not epoch_changed
         peer.claim_version = fact.version
         peer.config_epoch = fact.config_epoch
-        state.set_primary(peer, fact.primary_id or None)
+        self._members.set_primary(peer, fact.primary_id or None)
         peer.shard_id = fact.shard_id
         peer.claims = 0 if peer.is_replica else fact.slots
         peer.is_loading = peer.is_replica and bool(fact.slots & REPLICA_LOADING)
-        state.sees_epoch(fact.config_epoch)
-        state.rehash(peer)
-        state.save(delay_ms=SLOT_SAVE_DELAY_MS if is_reshard else SAVE_DELAY_MS)
-        state.emit(ServingChanged())
+        self._epochs.see(fact.config_epoch)
+        self._members.rehash(peer)
+        self._outbox.save(delay_ms=SLOT_SAVE_DELAY_MS if is_reshard else SAVE_DELAY_MS)
+        self._outbox.emit(ServingChanged())
         self._stale.add(peer.node_id)
         self._disputed |= peer.claims
         # An override in favor of this member is obsolete once it claims the slot itself, or becomes a
@@ -135,7 +136,7 @@ class Slots:
         self._states.apply(
             SlotEvent.OWNER_UPDATED, peer.owned if peer.is_replica else peer.claims & peer.owned
         )
-        successor = state.member(fact.primary_id or peer.node_id)
+        successor = self._members.get(fact.primary_id or peer.node_id)
         if peer.is_replica:
             self._states.change_holder(peer.node_id, successor.node_id if successor is not None else None)
         self._expect(successor, without(before, peer.claims))
@@ -147,6 +148,17 @@ class Slots:
         self._config_epoch.settle_collision(peer)
         return True
 
+    def admit_restored(self, claim: ClaimFact) -> None:
+        """A claim from nodes.conf has no version. This keeps it from losing to an older one that we have."""
+        peer = self._members.get(claim.node_id)
+        is_restored_owner = not (claim.version or claim.primary_id) and claim.slots
+        if peer is not None and is_restored_owner and claim.config_epoch > peer.config_epoch:
+            peer.claim_version = 0
+
+    def roll_back_epoch(self, peer: Peer, epoch: int) -> None:
+        """Lowers the config epoch of a member that has lost its promotion. The caller takes its slots."""
+        peer.config_epoch = epoch
+
     def _outbid(self, peer: Peer, changed: int) -> None:
         """Raises our config epoch above `peer`'s, so that a late announcement from `peer` does not win slots
         that we have just imported.
@@ -157,7 +169,7 @@ class Slots:
         Before raising the epoch, this node lets `peer` win the other slots that it announces. Otherwise two
         nodes that imported slots from each other would keep raising their epochs in turn.
         """
-        if self._state.shard_id(peer) != self._state.shard_id(self._state.me):
+        if self._members.shard_id(peer) != self._members.shard_id(self._me):
             self.resolve(without(changed, self._states.slots_in(DEFENDED) & peer.claims))
             self._outbids_left -= self._config_epoch.outbid(peer)
 
@@ -167,8 +179,9 @@ class Slots:
         Without cluster-write-acks it always may. With it, the answer is no if a replica could have replaced
         this node unnoticed, because the greater epoch would take all the slots back from that replica.
         """
-        state = self._state
-        return not state.settings.write_acks or (state.is_ok and not state.claims_need_consent())
+        return not self._settings.write_acks or (
+            self._slot_map.is_ok and not self._slot_map.claims_need_consent()
+        )
 
     def _expect(self, successor: Peer | None, slots: int) -> None:
         """Lets `successor` briefly count as the owner of slots that a member has released and no node claims
@@ -184,11 +197,11 @@ class Slots:
         claimed = sum(won for node_id, won in winners if not self._is_obsolete(node_id, successor.node_id))
         if unclaimed := without(slots, claimed):
             self._states.apply(SlotEvent.CLAIM_DROPPED, unclaimed, successor.node_id)
-            self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
+            self._override_ends_ms = self._env.now_ms + OVERRIDE_MS
 
     def _is_obsolete(self, node_id: str, holder_id: str) -> bool:
         """Returns whether a node is FAIL and its claim is older than that of the slots' last owner."""
-        peer, holder = self._state.peers.get(node_id), self._state.peers.get(holder_id)
+        peer, holder = self._members.peers.get(node_id), self._members.peers.get(holder_id)
         return bool(peer and holder and peer.failed and peer.config_epoch < holder.config_epoch)
 
     def drop_peer(self, peer: Peer) -> None:
@@ -203,12 +216,11 @@ class Slots:
         If this node loses slots, it stops claiming them. If its shard loses its last slot, it may become a
         replica of the new owner.
         """
-        state = self._state
         changed = without(changed, self._states.slots_in(OVERRIDDEN))
         if not changed:
             return
-        mine_before = state.me.owned
-        primary = state.primary()
+        mine_before = self._me.owned
+        primary = self._members.my_primary()
         primary_slots_before = primary.owned if primary is not None else 0
         self._move(changed, self._winners(changed), leaving)
         self._after_resolving(mine_before, primary, primary_slots_before)
@@ -226,12 +238,11 @@ class Slots:
 
     def _contenders(self, changed: int) -> list[tuple[int, str, int]]:
         contenders = []
-        state = self._state
         stale = self._stale if changed & self._disputed else ()
-        for node_id in {state.me.node_id, *stale, *state.owners.among(changed)}:
-            peer = state.peers.get(node_id)
+        for node_id in {self._me.node_id, *stale, *self._slot_map.owners.among(changed)}:
+            peer = self._members.peers.get(node_id)
             claims = peer.claims & changed if peer is not None else 0
-            if peer is state.me:
+            if peer is self._me:
                 claims = without(claims, self._states.slots_in(HANDED_OVER, DELETED))
             elif peer is not None and peer.failed:
                 for holder_id, expected in self._states.by_holder(EXPECTED).items():
@@ -252,15 +263,14 @@ class Slots:
 
     def _move(self, changed: int, taken: dict[str, int], leaving: Peer | None = None) -> None:
         """Gives the `changed` slots to their owners in `taken`, logging an event per old and new owner."""
-        state = self._state
         before = self._assign(changed, taken, leaving)
-        gains = [*taken.items(), ("", state.uncovered)]
+        gains = [*taken.items(), ("", self._slot_map.uncovered)]
         for source_id, slots in sorted(before.items()):
             for node_id, gained in gains:
                 if (moved := slots & gained) and node_id != source_id:
                     old_owner, new_owner = source_id or "no node", node_id or "no node"
                     text = f"{moved.bit_count()} slots moved from {old_owner} to {new_owner}"
-                    state.emit(ClusterEvent("debug", text, "slots", node_id, source_id, slots=moved))
+                    self._outbox.emit(ClusterEvent("debug", text, "slots", node_id, source_id, slots=moved))
 
     def _assign(self, changed: int, taken: dict[str, int], leaving: Peer | None = None) -> dict[str, int]:
         """Assigns the `changed` slots to the nodes in `taken` (slot bitmaps by node id), and unassigns the
@@ -268,24 +278,20 @@ class Slots:
 
         Returns which of these slots each node owned before, with the id "" for the unassigned ones.
         """
-        state = self._state
-        before = {"": changed & state.uncovered}
-        touched = state.owners.among(changed) | taken.keys()
-        state.owners.assign(changed, "")
-        assigned = 0
-        for node_id in touched:
-            peer = leaving if leaving is not None and node_id == leaving.node_id else state.peers.get(node_id)
-            if peer is None:
-                continue
-            before[node_id] = peer.owned & changed
-            gains = taken.get(node_id, 0) if peer is not leaving else 0
-            state.owners.assign(gains, node_id)
-            assigned |= gains
-            peer.owned = without(peer.owned, changed) | gains
-            peer.is_replica = peer.primary_id is not None and not peer.owned
-            state.owns_changed(peer)
+        before = {"": changed & self._slot_map.uncovered}
+        gains = {}
+        for node_id in self._slot_map.owners.among(changed) | taken.keys():
+            peer = (
+                leaving
+                if leaving is not None and node_id == leaving.node_id
+                else self._members.peers.get(node_id)
+            )
+            if peer is not None:
+                before[node_id] = peer.owned & changed
+                gains[peer] = taken.get(node_id, 0) if peer is not leaving else 0
+        self._slot_map.assign(changed, gains)
+        for peer in gains:
             self._note_stale(peer)
-        state.uncovered = without(state.uncovered | changed, assigned)
         return before
 
     def _note_stale(self, peer: Peer) -> None:
@@ -298,7 +304,7 @@ class Slots:
                 self._disputed = 0
 
     def _after_resolving(self, mine_before: int, primary: Peer | None, primary_slots_before: int) -> None:
-        me = self._state.me
+        me = self._me
         lost = without(mine_before, me.owned)
         gained = without(me.owned, mine_before)
         self._reclaim(lost & self._states.slots_in(DEFENDED))
@@ -313,13 +319,14 @@ class Slots:
         if lost or gained:
             self._mine_changed(gained, lost, becomes_replica=winner is not None)
         if winner is not None:
-            same_data = shards.same_shard(self._state, winner, me)
-            self._state.trace(
-                "warning",
-                f"Configuration change detected. Reconfiguring myself as a replica of {winner.node_id}",
-            )
+            same_data = self._members.same_shard(winner, me)
             self.drained_to = "" if same_data or me.is_replica else winner.node_id
-            self._roles.replicate(winner, same_data=same_data)
+            self._roles.replicate_successor(winner, same_data=same_data)
+
+    def follow_new_owner(self, owner: Peer) -> None:
+        """Replicates the target of the atomic migration that took our last slots, if that is allowed."""
+        if self._management.allows_replica_migration:
+            self._roles.replicate_successor(owner, same_data=False)
 
     def _reclaim(self, slots: int) -> None:
         """Tries again to take ownership of recently imported slots that the migration's source has won back.
@@ -327,12 +334,11 @@ class Slots:
         The source wins them back if one of its earlier announcements arrives late and has a greater config
         epoch than ours.
         """
-        state = self._state
-        if not (slots and self._outbids_left and state.claims_need_consent()):
+        if not (slots and self._outbids_left and self._slot_map.claims_need_consent()):
             return
-        for node_id in state.owners.among(slots):
-            owner = state.peers[node_id]
-            if not shards.same_shard(state, owner, state.me):
+        for node_id in self._slot_map.owners.among(slots):
+            owner = self._members.peers[node_id]
+            if not self._members.same_shard(owner, self._me):
                 self.accept(slots & owner.owned)
         self._outbids_left -= 1
 
@@ -340,22 +346,20 @@ class Slots:
         """Records that a migration has assigned these slots to this node. They stay in the importing state
         until our replicas and a majority of primaries allow it to take ownership (cluster-write-acks).
         """
-        state = self._state
         for slot in slotset.to_slots(slots):
-            if owner_id := state.owners.id_of(slot) or state.importing.get(slot):
-                state.marks.accept(slot, owner_id)
-        state.save(now=True)
-        state.emit(ServingChanged())
+            if owner_id := self._slot_map.owners.id_of(slot) or self._slot_map.importing.get(slot):
+                self._slot_map.marks.accept(slot, owner_id)
+        self._outbox.save(now=True)
+        self._outbox.emit(ServingChanged())
 
     def taken_back(self, slots: int) -> bool:
         """Returns whether the shard that this node imported one of these slots from owns it again.
 
         That happens when the source's replica is elected before it learns that the migration has finished.
         """
-        state = self._state
-        owners = (state.peers[node_id] for node_id in state.owners.among(slots))
+        owners = (self._members.peers[node_id] for node_id in self._slot_map.owners.among(slots))
         imported = self._states.by_holder(IMPORTED)
-        return any(slots & peer.owned & imported.get(state.shard_id(peer), 0) for peer in owners)
+        return any(slots & peer.owned & imported.get(self._members.shard_id(peer), 0) for peer in owners)
 
     def handed_over(self) -> dict[int, str]:
         """Returns the new owner's id for each slot given away by SETSLOT NODE and not yet announced."""
@@ -370,21 +374,22 @@ class Slots:
         since. Otherwise the new owner of the lost slots is returned, provided that it took exactly our slots
         or that replica migration is allowed.
         """
-        state = self._state
-        shard_id = state.shard_id(state.me)
-        owners = [peer for peer in state.members if peer.owned and state.shard_id(peer) == shard_id]
+        shard_id = self._members.shard_id(self._me)
+        owners = [
+            peer for peer in self._members.others if peer.owned and self._members.shard_id(peer) == shard_id
+        ]
         if owners:
             newest = max(owners, key=lambda peer: peer.config_epoch)
             # An earlier primary's old claim wins slots back until their new owner's claim arrives.
-            primary = state.primary() or state.me
+            primary = self._members.my_primary() or self._me
             return newest if primary.is_replica or newest.config_epoch >= primary.config_epoch else None
         if self._may_hold_keys(lost):
             return None
         for slot in slotset.to_slots(lost):
-            winner = state.owners[slot]
-            if winner is not None and winner is not state.me:
+            winner = self._slot_map.owners[slot]
+            if winner is not None and winner is not self._me:
                 whole = winner.owned == before
-                return winner if whole or state.allows_replica_migration else None
+                return winner if whole or self._management.allows_replica_migration else None
         return None
 
     def _may_hold_keys(self, lost: int) -> bool:
@@ -393,14 +398,17 @@ class Slots:
 
         A full sync from another shard would destroy those keys.
         """
-        state = self._state
-        if state.me.is_replica:
+        if self._me.is_replica:
             # A replica stays for the present, and switches later if its primary does.
-            return state.primary_imports() or bool(state.settings.write_acks)
-        if state.own_migrations:
+            return self._slot_map.primary_imports() or bool(self._settings.write_acks)
+        if self._slot_map.own_migrations:
             return True
-        unexpected = without(lost, slotset.from_slots(state.migrating) | self._states.slots_in(HANDED_OVER))
-        return bool(state.importing or self.taken_back(lost) or (unexpected and state.settings.write_acks))
+        unexpected = without(
+            lost, slotset.from_slots(self._slot_map.migrating) | self._states.slots_in(HANDED_OVER)
+        )
+        return bool(
+            self._slot_map.importing or self.taken_back(lost) or (unexpected and self._settings.write_acks)
+        )
 
     def _mine_changed(self, gained: int, lost: int, *, becomes_replica: bool = False) -> None:
         """Ends the migrating or importing state of slots that this node has lost or gained, and notifies the
@@ -409,36 +417,37 @@ class Slots:
         With `becomes_replica`, this node is about to replicate the new owner, so it keeps those keys. The new
         owner has them too, and deleting them would push our replication offset past the new primary's.
         """
-        state = self._state
         if gained or lost:
             # An atomic migration decides by itself when the keys of its slots can go.
-            kept = lost if becomes_replica else slots_of(state.own_migrations.values(), RECORDED)
-            dropped = tuple(slotset.to_slots(without(lost, kept | state.uncovered)))
-            if state.migrating or state.importing:
-                state.marks.close(migrating=slotset.to_slots(lost), importing=slotset.to_slots(gained))
-            state.emit(SlotsChanged(tuple(slotset.to_slots(gained)), dropped))
-            if state.settings.write_acks:
+            kept = lost if becomes_replica else slots_of(self._slot_map.own_migrations.values(), RECORDED)
+            dropped = tuple(slotset.to_slots(without(lost, kept | self._slot_map.uncovered)))
+            if self._slot_map.migrating or self._slot_map.importing:
+                self._slot_map.marks.close(
+                    migrating=slotset.to_slots(lost), importing=slotset.to_slots(gained)
+                )
+            self._outbox.emit(SlotsChanged(tuple(slotset.to_slots(gained)), dropped))
+            if self._settings.write_acks:
                 # After a power loss this node must neither lack a slot that it gained nor claim one that it
                 # lost.
-                state.save(durable=True)
-        state.emit(ServingChanged())
-        state.save(delay_ms=SAVE_DELAY_MS if gained or lost else SLOT_SAVE_DELAY_MS)
+                self._outbox.save(durable=True)
+        self._outbox.emit(ServingChanged())
+        self._outbox.save(delay_ms=SAVE_DELAY_MS if gained or lost else SLOT_SAVE_DELAY_MS)
 
     def _drop_settled_claims(self) -> None:
         """Removes slots from this node's announced slots once another node owns them.
 
         A slot given up by SETSLOT NODE or DELSLOTS stays announced until another node announces it.
         """
-        me, peers = self._state.me, self._state.peers
+        me, peers = self._me, self._members.peers
         for node_id, slots in list(self._states.by_holder(HANDED_OVER).items()):
             if node_id not in peers or me.is_replica:
                 self._states.apply(SlotEvent.HAND_OVER_CANCELLED, slots)
-        for node_id in self._state.owners.among(self._states.slots_in(HANDED_OVER, DELETED)):
+        for node_id in self._slot_map.owners.among(self._states.slots_in(HANDED_OVER, DELETED)):
             self._states.apply(SlotEvent.NEW_OWNER_CLAIMED, peers[node_id].claims)
         kept = self._states.slots_in(HANDED_OVER, DELETED)
         lost = without(me.claims, me.owned | kept)
         if lost:
-            me.claims = without(me.claims, lost)
+            self._members.set_my_claims(without(me.claims, lost))
             self._announcer.claim_unsaved()
 
     def bind(self, slots: int, owner: Peer | None) -> None:
@@ -453,11 +462,11 @@ class Slots:
             against = sum(winners.values())
         self._states.apply(SlotEvent.OVERRIDE, against)
         if against:
-            self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
-        mine_before = self._state.me.owned
+            self._override_ends_ms = self._env.now_ms + OVERRIDE_MS
+        mine_before = self._me.owned
         taken = {owner.node_id: slots} if owner is not None else {}
         self._move(slots, taken)
-        mine = self._state.me.owned
+        mine = self._me.owned
         self._mine_changed(without(mine, mine_before), without(mine_before, mine))
 
     def hand_over(self, slot: int, owner: Peer) -> None:
@@ -467,37 +476,35 @@ class Slots:
         slots = 1 << slot
         # This transition is always legal: a handed-over or deleted slot is never owned by this node.
         self._states.apply(SlotEvent.HAND_OVER, slots, owner.node_id)
-        self._states.hand_over_epoch = self._state.me.config_epoch
+        self._states.hand_over_epoch = self._me.config_epoch
         if self._remind_ms is None:
-            self._remind_ms = self._state.now_ms + OVERRIDE_MS
+            self._remind_ms = self._env.now_ms + OVERRIDE_MS
         self.resolve(slots)
 
     def _remind(self) -> None:
         """Reminds new owners of the slots that they have not announced. They may have missed SETSLOT NODE."""
-        state = self._state
         held = self._states.by_holder(HANDED_OVER)
         for node_id, slots in held.items():
-            if (owner := state.member(node_id)) is not None:
-                message = SlotsHandedOver(state.me.node_id, state.current_epoch, slots)
-                state.send(owner, message, reliable=True)
-        self._remind_ms = state.now_ms + OVERRIDE_MS if held else None
+            if (owner := self._members.get(node_id)) is not None:
+                message = SlotsHandedOver(*self._outbox.header(), slots)
+                self._outbox.send(owner, message, reliable=True)
+        self._remind_ms = self._env.now_ms + OVERRIDE_MS if held else None
 
     def receive_handed_over(self, source: Peer, message: SlotsHandedOver) -> None:
         """Takes the slots that `source` has given us with SETSLOT NODE, unless a third node owns them now."""
-        state = self._state
         assigned = without(
-            message.slots & (source.owned | state.uncovered), self._states.slots_in(HANDED_OVER)
+            message.slots & (source.owned | self._slot_map.uncovered), self._states.slots_in(HANDED_OVER)
         )
         # A delayed message may be about a slot that has since moved back, which gave the sender a new epoch.
-        if not assigned or state.me.is_replica or message.epoch < source.config_epoch:
+        if not assigned or self._me.is_replica or message.epoch < source.config_epoch:
             return
-        if state.claims_need_consent():
-            state.marks.set_importing(slotset.to_slots(assigned), source.node_id)
+        if self._slot_map.claims_need_consent():
+            self._slot_map.marks.set_importing(slotset.to_slots(assigned), source.node_id)
             self.accept(assigned)
         elif self._may_outbid():
             count = assigned.bit_count()
             text = f"Claiming slots that node {source.node_id} has handed over: {count}"
-            self._state.trace("notice", text)
+            self._outbox.trace("notice", text)
             self._config_epoch.take_greatest()
             self.claim(assigned, imported=True)
 
@@ -508,22 +515,21 @@ class Slots:
     def claim(self, slots: int, *, imported: bool = False) -> None:
         """Announces to the cluster that this node owns these slots, and starts to serve them at once."""
         self._states.apply(SlotEvent.CLAIM, slots)
-        self._state.marks.drop_accepted(slots)
+        self._slot_map.marks.drop_accepted(slots)
         if imported:
             self._note_sources(slots)
-            if without(slots, self._states.slots_in(DEFENDED)) or not self._state.claims_need_consent():
+            if without(slots, self._states.slots_in(DEFENDED)) or not self._slot_map.claims_need_consent():
                 self._outbids_left = OUTBIDS_MAX
             self._states.apply(SlotEvent.DEFEND, slots)
-            self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
-        self._state.me.claims |= slots
+            self._override_ends_ms = self._env.now_ms + OVERRIDE_MS
+        self._members.set_my_claims(self._me.claims | slots)
         self._announcer.claim()
-        self.bind(slots, self._state.me)
+        self.bind(slots, self._me)
 
     def _note_sources(self, slots: int) -> None:
-        state = self._state
-        for node_id in state.owners.among(slots):
-            source = state.peers[node_id]
-            self._states.apply(SlotEvent.IMPORT, slots & source.owned, state.shard_id(source))
+        for node_id in self._slot_map.owners.among(slots):
+            source = self._members.peers[node_id]
+            self._states.apply(SlotEvent.IMPORT, slots & source.owned, self._members.shard_id(source))
 
     def take_over(self, slots: int) -> None:
         """Recomputes the owners of the slots that this node has just inherited in a failover."""
@@ -536,10 +542,10 @@ class Slots:
         """Runs CLUSTER ADDSLOTS. Raises CommandRefused."""
         seen: set[int] = set()
         for slot in slots:
-            if self._state.owners.id_of(slot):
+            if self._slot_map.owners.id_of(slot):
                 raise CommandRefused(f"ERR Slot {slot} is already busy")
             self._refuse_twice(slot, seen)
-        if self._state.me.is_replica:
+        if self._me.is_replica:
             raise CommandRefused("ERR Please use ADDSLOTS only with masters.")
         self.claim(slotset.from_slots(slots))
 
@@ -547,17 +553,17 @@ class Slots:
         """Runs CLUSTER DELSLOTS. Raises CommandRefused."""
         seen: set[int] = set()
         for slot in slots:
-            if not self._state.owners.id_of(slot):
+            if not self._slot_map.owners.id_of(slot):
                 raise CommandRefused(f"ERR Slot {slot} is already unassigned")
             self._refuse_twice(slot, seen)
         self._drop(slotset.from_slots(slots))
 
     def flush(self) -> None:
         """Runs CLUSTER FLUSHSLOTS, which deletes all slots that this node owns."""
-        self._drop(self._state.me.owned)
+        self._drop(self._me.owned)
 
     def _drop(self, slots: int) -> None:
-        claims = self._state.me.claims
+        claims = self._me.claims
         self._states.apply(SlotEvent.DELETE_CLAIMED, slots & claims)
         self._states.apply(SlotEvent.DELETE_OTHER, without(slots, claims))
         self.bind(slots, None)
@@ -570,7 +576,7 @@ class Slots:
 
     def restore(self) -> None:
         """Assigns the slots loaded from nodes.conf, in which no two claims overlap."""
-        for peer in self._state.peers.values():
+        for peer in self._members.peers.values():
             if peer.claims:
                 self._assign(peer.claims, {peer.node_id: peer.claims})
 
@@ -578,13 +584,14 @@ class Slots:
         """Unassigns all slots and drops all claims, for CLUSTER RESET."""
         self._states.apply(SlotEvent.RESET, slotset.ALL_SLOTS)
         self._override_ends_ms = None
-        for peer in self._state.peers.values():
+        self._members.set_my_claims(0)
+        for peer in self._members.others:
             peer.claims = 0
         self._stale.clear()
         self._disputed = 0
         self._assign(slotset.ALL_SLOTS, {})
-        self._state.marks.close_all()
-        self._state.emit(ServingChanged())
+        self._slot_map.marks.close_all()
+        self._outbox.emit(ServingChanged())
 
 
 def _is_news(peer: Peer, fact: ClaimFact) -> bool:

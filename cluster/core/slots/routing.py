@@ -6,9 +6,11 @@ resharding)
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core import client_addresses
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.cluster.spec.client_origin import ClientOrigin
 
 DOWN = "CLUSTERDOWN The cluster is down"
@@ -17,68 +19,75 @@ UNBOUND = "CLUSTERDOWN Hash slot not served"
 TRY_AGAIN = "TRYAGAIN Multiple keys request during rehashing of slot"
 
 
-def _redirect(state: State, code: str, slot: int, peer: Peer, origin: ClientOrigin) -> str:
-    settings, me = state.settings, state.me
-    host, port = (
-        client_addresses.endpoint(settings, peer, origin),
-        client_addresses.port(settings, peer, origin),
-    )
-    # A node that restarts with an empty disk has the address of the member that it was. Clients would follow
-    # the redirect in a loop.
-    if peer is not me and port == client_addresses.port(settings, me, origin):
-        is_named = host not in ("", "?")
-        if host == client_addresses.endpoint(settings, me, origin) if is_named else peer.host == me.host:
+@dataclass(eq=False, repr=False)
+class Router:
+    _env: parts.Environment
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+
+    def route(
+        self,
+        slot: int,
+        *,
+        writes: bool,
+        readonly: bool,
+        asking: bool,
+        keys: int,
+        missing: int,
+        pubsub: bool,
+        migrate: bool,
+        origin: ClientOrigin,
+    ) -> str | None:
+        """Returns None if this node serves a request for `slot`, otherwise the MOVED, ASK, TRYAGAIN or
+        CLUSTERDOWN error. The rules and their order are those of getNodeByQuery in Redis.
+
+        `keys` is the number of keys in the request, and `missing` how many of them are not on this node (pass
+        0 unless the slot is migrating or importing). `pubsub` marks a request on a shard channel. `migrate`
+        marks the MIGRATE command, which is always served for an open slot. `origin` selects the address in a
+        redirect.
+        """
+        owner = self._slot_map.owners[slot]
+        if owner is None:
+            return UNBOUND
+        if not self._slot_map.is_ok:
+            down = self._when_down(writes, pubsub)
+            if down is not None:
+                return down
+        mine = owner is self._members.me
+        reads_replica = readonly and not writes and self._members.me.primary_id == owner.node_id
+        target_id = (
+            self._slot_map.replicated_target(slot)
+            if reads_replica
+            else self._slot_map.migrating.get(slot, "")
+        )
+        target = self._members.peers.get(target_id) if mine or reads_replica else None
+        importing = not mine and slot in self._slot_map.importing
+        if migrate and (target is not None or importing):
+            return None
+        if target is not None and missing:
+            return TRY_AGAIN if missing < keys else self._redirect("ASK", slot, target, origin)
+        if importing and asking:
+            return TRY_AGAIN if keys > 1 and missing else None
+        if mine or reads_replica:
+            return None
+        return self._redirect("MOVED", slot, owner, origin)
+
+    def _redirect(self, code: str, slot: int, peer: Peer, origin: ClientOrigin) -> str:
+        settings, me = self._env.settings, self._members.me
+        host = client_addresses.endpoint(settings, peer, origin)
+        port = client_addresses.port(settings, peer, origin)
+        # A node that restarts with an empty disk has the address of the member that it was. Clients would
+        # follow the redirect in a loop.
+        if peer is not me and port == client_addresses.port(settings, me, origin):
+            is_named = host not in ("", "?")
+            if host == client_addresses.endpoint(settings, me, origin) if is_named else peer.host == me.host:
+                return DOWN
+        return f"{code} {slot} {host}:{port}"
+
+    def _when_down(self, writes: bool, pubsub: bool) -> str | None:
+        settings = self._env.settings
+        if pubsub:
+            return None if settings.allow_pubsub_when_down else DOWN
+        if not settings.allow_reads_when_down:
             return DOWN
-    return f"{code} {slot} {host}:{port}"
-
-
-def route(
-    state: State,
-    slot: int,
-    *,
-    writes: bool,
-    readonly: bool,
-    asking: bool,
-    keys: int,
-    missing: int,
-    pubsub: bool,
-    migrate: bool,
-    origin: ClientOrigin,
-) -> str | None:
-    """Returns None if this node serves a request for `slot`, otherwise the MOVED, ASK, TRYAGAIN or
-    CLUSTERDOWN error. The rules and their order are those of getNodeByQuery in Redis.
-
-    `keys` is the number of keys in the request, and `missing` how many of them are not on this node (pass 0
-    unless the slot is migrating or importing). `pubsub` marks a request on a shard channel. `migrate` marks
-    the MIGRATE command, which is always served for an open slot. `origin` selects the address in a redirect.
-    """
-    owner = state.owners[slot]
-    if owner is None:
-        return UNBOUND
-    if not state.is_ok:
-        down = _when_down(state, writes, pubsub)
-        if down is not None:
-            return down
-    mine = owner is state.me
-    reads_replica = readonly and not writes and state.me.primary_id == owner.node_id
-    target_id = state.replicated_target(slot) if reads_replica else state.migrating.get(slot, "")
-    target = state.peers.get(target_id) if mine or reads_replica else None
-    importing = not mine and slot in state.importing
-    if migrate and (target is not None or importing):
-        return None
-    if target is not None and missing:
-        return TRY_AGAIN if missing < keys else _redirect(state, "ASK", slot, target, origin)
-    if importing and asking:
-        return TRY_AGAIN if keys > 1 and missing else None
-    if mine or reads_replica:
-        return None
-    return _redirect(state, "MOVED", slot, owner, origin)
-
-
-def _when_down(state: State, writes: bool, pubsub: bool) -> str | None:
-    settings = state.settings
-    if pubsub:
-        return None if settings.allow_pubsub_when_down else DOWN
-    if not settings.allow_reads_when_down:
-        return DOWN
-    return DOWN_FOR_WRITES if writes else None
+        return DOWN_FOR_WRITES if writes else None

@@ -44,7 +44,7 @@ class GrantedVotes:
         self._permanent_against: dict[str, int] = {}
         """The same, without the votes that are known to have re-elected the primary."""
 
-    def add(self, primary_id: str, candidate_id: str, epoch: int, slots: int, now_ms: int | None) -> None:
+    def grant(self, primary_id: str, candidate_id: str, epoch: int, slots: int, now_ms: int | None) -> None:
         votes = self._votes.setdefault(primary_id, {})
         # Slots that have left the shard since keep the epoch of the earlier vote. Otherwise this vote would
         # block the in-sync records of their new owner.
@@ -63,7 +63,7 @@ class GrantedVotes:
             explained = max(explained, vote.epoch)
             known = self._votes.get(primary_id, {}).get(vote.candidate_id)
             if known is None or known.epoch < vote.epoch:
-                self.add(primary_id, vote.candidate_id, vote.epoch, 0, None)
+                self.grant(primary_id, vote.candidate_id, vote.epoch, 0, None)
         if record.vote_fence > explained:
             self._permanent_fences[primary_id] = max(
                 record.vote_fence, self._permanent_fences.get(primary_id, 0)

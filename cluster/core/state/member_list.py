@@ -92,6 +92,9 @@ class PeerTable(MutableMapping[str, Peer]):
     __slots__ = ("_base", "_gone", "_own")
 
     def __init__(self, base: SharedView) -> None:
+        self.start_from(base)
+
+    def start_from(self, base: SharedView) -> None:
         self._base = base.peers
         self._gone: set[str] = set()
         self._own: dict[str, Peer] = {}
@@ -188,6 +191,9 @@ class Owners:
 
     def __init__(self, peers: Mapping[str, Peer], base: SharedView) -> None:
         self._peers = peers
+        self.start_from(base)
+
+    def start_from(self, base: SharedView) -> None:
         self._ids = base.owner_ids
         self._shared = True
 

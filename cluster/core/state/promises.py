@@ -6,23 +6,33 @@ cluster-node-timeout is lowered afterwards, by CONFIG SET or across a restart.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from dataclasses import dataclass
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import replica_lease_ms
-from starling.cluster.core.state import shards
+from starling.cluster.core.state.environment import Environment
+from starling.cluster.core.state.members import Members
+from starling.cluster.core.state.outbox import Outbox
+from starling.cluster.core.state.voters import Voters
+from starling.cluster.core.state.votes import Votes
 from starling.protocol.gossip.messages import COUNTER_MAX, FIRST_PROBE_NUMBER, Probe
 
-if TYPE_CHECKING:
-    from starling.cluster.core.state.state import State
 
-
+@dataclass(eq=False, repr=False)
 class Promises:
     """Remembers until when each primary may serve reads on the strength of this node's probe acks."""
 
-    def __init__(self, state: State) -> None:
-        self._state = state
-        self.succeeds_replica_lease = False
+    _env: Environment
+    _outbox: Outbox
+    _members: Members
+    _voters: Voters
+    _votes: Votes
+
+    def __post_init__(self) -> None:
+        self.reset()
+
+    def reset(self) -> None:
+        self._succeeds_replica_lease = False
         self.ends_ms: dict[str, int] = {}
         """By primary id."""
         self.unknown_ends_ms = 0
@@ -30,8 +40,8 @@ class Promises:
         self.longest_ms = 0
         """The longest stated duration of a promise that may still hold. It is saved in nodes.conf."""
         self._longest_ends_ms = self._replica_lease_ms = 0
-        self._promoted_ms = state.now_ms
-        self._unknown_ack_ms = state.now_ms
+        self._promoted_ms = self._env.now_ms
+        self._unknown_ack_ms = self._env.now_ms
         """The latest time of an ack that is not in `_acked_ms`."""
         self._acked_ms: dict[str, int] = {}
         """By member, when this process last acked its probe."""
@@ -63,29 +73,31 @@ class Promises:
 
     def promoted(self, *, succeeds_replica_lease: bool) -> None:
         """Records a promotion. `succeeds_replica_lease` says that the predecessor had no voter lease."""
-        self.succeeds_replica_lease = succeeds_replica_lease
-        self._await_leases(
-            is_new_voter=not (self._state.voters.include_me or self._state.voter_list.agreed.ids)
-        )
+        self._succeeds_replica_lease = succeeds_replica_lease
+        self._await_leases(is_new_voter=not (self._voters.include_me or self._voters.hand_over_state))
+
+    def take_succession(self) -> bool:
+        """Returns, once, whether our predecessor had only a replica lease."""
+        succeeds, self._succeeds_replica_lease = self._succeeds_replica_lease, False
+        return succeeds
 
     def _await_leases(self, *, is_new_voter: bool) -> None:
-        state = self._state
-        longest_ms = max(state.settings.node_timeout_ms, self.longest_ms)
-        self._promoted_ms, self._replica_lease_ms = state.now_ms, replica_lease_ms(longest_ms)
+        longest_ms = max(self._env.settings.node_timeout_ms, self.longest_ms)
+        self._promoted_ms, self._replica_lease_ms = self._env.now_ms, replica_lease_ms(longest_ms)
         if is_new_voter:
-            self.assume_unknown(state.now_ms + longest_ms)
+            self.assume_unknown(self._env.now_ms + longest_ms)
 
     def promise(self, peer: Peer, probe: Probe) -> int:
         """Records that we ack a probe without disputing the sender's slots. Returns the duration that the ack
         is to state, or 0 if the sender has no use for it.
         """
-        state, duration_ms = self._state, min(self._state.settings.node_timeout_ms, COUNTER_MAX)
-        self.give(peer.node_id, state.now_ms + duration_ms)
-        self._acked_ms[peer.node_id] = state.now_ms
-        if not state.uses_sync_records or probe.number < FIRST_PROBE_NUMBER:
+        duration_ms = min(self._env.settings.node_timeout_ms, COUNTER_MAX)
+        self.give(peer.node_id, self._env.now_ms + duration_ms)
+        self._acked_ms[peer.node_id] = self._env.now_ms
+        if not self._votes.uses_records or probe.number < FIRST_PROBE_NUMBER:
             return 0
-        if self.note_duration(state.now_ms, duration_ms):
-            state.save(durable=True)
+        if self.note_duration(self._env.now_ms, duration_ms):
+            self._outbox.save(durable=True)
         return duration_ms
 
     def replica_lease_ends_ms(self) -> int:
@@ -94,8 +106,8 @@ class Promises:
         That lease needs the promise of every in-sync replica, so it ends with ours. Our own record does not
         name the predecessor, so it counts from the promotion or restart.
         """
-        state, me = self._state, self._state.me.node_id
-        records = (each for each in state.sync_records.values() if me in (each.primary_id, *each.members))
+        me = self._members.me.node_id
+        records = (each for each in self._votes.records.values() if me in (each.primary_id, *each.members))
         acks_ms = [
             self._promoted_ms
             if each.primary_id == me
@@ -117,15 +129,14 @@ class Promises:
         Neither matters for the record of a `sole_primary`, whose predecessors have all stepped down, unless
         we still see another claim to its slots.
         """
-        state = self._state
         if sole_primary is not None and sole_primary.owned:
-            rivals = (peer for peer in state.members if peer is not sole_primary)
+            rivals = (peer for peer in self._members.others if peer is not sole_primary)
             if not any(peer.claims & sole_primary.owned for peer in rivals):
                 return False
         if self.is_new_voter():
             return True
-        promised = filter(None, map(state.member, self.running(state.now_ms)))
-        return any(peer.stale() or shards.slotless_successor(state, peer) is not None for peer in promised)
+        promised = filter(None, map(self._members.get, self.running(self._env.now_ms)))
+        return any(peer.stale() or self._members.slotless_successor(peer) is not None for peer in promised)
 
     def is_new_voter(self) -> bool:
-        return self._state.now_ms < self.unknown_ends_ms
+        return self._env.now_ms < self.unknown_ends_ms

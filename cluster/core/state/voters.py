@@ -7,81 +7,161 @@ vote, by the list of failover/voter_changes.py.
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Set
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from dataclasses import replace
+from typing import Final
 
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.state.environment import Environment
 from starling.cluster.core.state.member_list import index_of
+from starling.cluster.core.state.members import Members
+from starling.cluster.core.state.outbox import Outbox
 from starling.protocol.gossip.messages import VoterList
+from starling.protocol.values import value
 
-if TYPE_CHECKING:
-    from starling.cluster.core.state.state import State
-
-_NO_LIST = VoterList(0, 0, ())
+NO_LIST: Final = VoterList(0, 0, ())
 _BETWEEN_LISTS = 1
 """A version that no list has."""
 
 
-@dataclass(slots=True)
+@value
 class SavedVoterList:
     """A sharded cluster's list of voters, and the ballot and successor that this node has last agreed to."""
 
-    agreed: VoterList = _NO_LIST
+    agreed: VoterList = NO_LIST
     ballot: int = 0
     accepted: VoterList | None = None
 
-    @property
-    def stated_version(self) -> int:
+
+class Voters:
+    """The current voters, in this node's view. `node_id in voters` tests for one.
+
+    Only the two protocols that change the lists, and nodes.conf, need `sharded_list` and `unsharded_list`.
+    All other code asks a question that has an answer for each kind of voters.
+    """
+
+    def __init__(self, env: Environment, outbox: Outbox, members: Members) -> None:
+        self._settings = env.settings
+        self._outbox = outbox
+        self._members = members
+        self._awaits_list = False
+        self.include_replicas: Final = env.settings.unsharded
+        """Whether a shard's own members vote, instead of one node of each shard."""
+        self.noun: Final = "voters" if self.include_replicas else "primaries"
+        """What messages call the voters."""
+        self.restore(SavedVoterList(), None)
+
+    # Changing the lists
+
+    def restore(self, sharded: SavedVoterList, unsharded: VoterList | None) -> None:
+        self.sharded_list = sharded
+        self.unsharded_list = (unsharded or NO_LIST) if self.include_replicas else None
+        self._listed_ids = (self.unsharded_list or sharded.agreed).ids
+        self._known_for: tuple[str, ...] = ()
+        self._unknown: set[str] = set()
+        self.hand_over_state = bool(sharded.agreed.ids)
+        """Whether new voters get the records, votes and promises of the previous ones with their list."""
+        self.keep_their_votes = self.include_replicas or self.hand_over_state
+        """Whether a voter keeps its vote whatever its role, instead of losing it to its successor."""
+        self.are_changing = sharded.accepted is not None
+        """Whether this node has accepted the next list, and so no longer votes by this one."""
+        version = sharded.agreed.version if sharded.agreed.ids else 0
+        self.stated_version = _BETWEEN_LISTS if self.are_changing else version
         """The `voters_version` of this node's answers."""
-        if self.accepted is not None:
-            return _BETWEEN_LISTS
-        return self.agreed.version if self.agreed.ids else 0
 
-    def counts(self, version: int) -> bool:
-        """Returns whether an answer with this `voters_version` counts toward a majority here."""
-        return self.accepted is None and version == self.stated_version
+    def _store(self, sharded: SavedVoterList, unsharded: VoterList | None) -> None:
+        self.restore(sharded, unsharded)
+        self._outbox.save(durable=True)
 
+    def adopt_unsharded(self, voters: VoterList) -> None:
+        self._store(self.sharded_list, _sorted(voters))
 
-class VoterSet(ABC):
-    """The current voters, in this node's view. `node_id in voters` tests for one."""
+    def adopt_sharded(self, voters: VoterList) -> None:
+        self._store(SavedVoterList(_sorted(voters)), None)
+        self._awaits_list = False
+        self._members.voters_changed()
 
-    noun = "primaries"
-    """What messages call the voters."""
-    listed: VoterList | None = None
-    """The list of an unsharded cluster."""
-    keep_their_votes = False
-    """Whether a voter keeps its vote whatever its role, instead of losing it to its successor."""
+    def promise(self, ballot: int, accepted: VoterList | None = None) -> None:
+        """Promises to ignore lower ballots for the next list, and may accept a proposal for it."""
+        known = self.sharded_list
+        assert ballot >= known.ballot
+        self._store(SavedVoterList(known.agreed, ballot, accepted or known.accepted), self.unsharded_list)
 
-    def __init__(self, state: State) -> None:
-        self._state = state
+    def await_list(self, *, is_due: bool) -> None:
+        """While a first list is due, no majority is counted."""
+        self._awaits_list = is_due
+
+    # Who votes
 
     @property
-    @abstractmethod
     def ids(self) -> tuple[str, ...]:
         """The sorted ids. The tuple is replaced on a change."""
+        return self._listed_ids if self.keep_their_votes else self._members.primary_ids
 
     @property
-    @abstractmethod
     def peers(self) -> Iterable[Peer]:
         """The voters that are members, including this node."""
+        if not self.keep_their_votes:
+            return self._members.primaries
+        return [peer for peer in map(self._members.peers.get, self.ids) if peer is not None]
 
     @property
-    @abstractmethod
     def failing_ids(self) -> Set[str]:
-        """The voters that are PFAIL or FAIL."""
-
-    @abstractmethod
-    def replaced(self, voted_out: Iterable[str]) -> set[str]:
-        """Returns which voters no longer count, given the primaries that others have voted to replace."""
-
-    def __contains__(self, node_id: str) -> bool:
-        return index_of(self.ids, node_id) is not None
+        """The voters that are PFAIL, FAIL or unknown."""
+        members = self._members
+        if not self.keep_their_votes:
+            return members.failing_primaries
+        if self._known_for is not members.ids:
+            self._known_for, self._unknown = members.ids, {*self.ids}.difference(members.ids)
+        return self._unknown.union(each for each in members.failing if each in self)
 
     @property
     def include_me(self) -> bool:
-        return self._state.me.node_id in self
+        return self._members.me.node_id in self
+
+    def possible_ids(self) -> Iterable[str]:
+        """Returns the members that may be voters if this node's list is outdated or missing."""
+        return self._members.ids if self.include_replicas else {*self.ids, *self._members.primary_ids}
+
+    def lag_behind_owners(self) -> bool:
+        """Returns whether a vote has yet to follow the slots."""
+        return self.hand_over_state and self.ids != self._members.primary_ids
+
+    # Elections
+
+    def primary_may_vote(self) -> bool:
+        """Returns whether a serving primary may vote for its own successor."""
+        return self.include_replicas or not self._settings.write_acks
+
+    def needs_every_vote(self) -> bool:
+        """Returns whether a majority must include the primary being replaced, as with one or two voters."""
+        return len(self.ids) <= 2
+
+    def list_for_request(self) -> VoterList | None:
+        """Returns the list that a candidate must show to its voters."""
+        return self.unsharded_list
+
+    def newer_than(self, shown: VoterList | None) -> VoterList | None:
+        """Returns our list if the one that a candidate has shown is too old to win by."""
+        ours = self.unsharded_list
+        return ours if ours is not None and (shown is None or shown.recency < ours.recency) else None
+
+    def last_epoch_of_former_voters(self) -> int:
+        """Returns up to which epoch voters may have voted that left without handing over their state."""
+        return (self.unsharded_list or NO_LIST).ballot
+
+    # Counting
+
+    def counts(self, version: int) -> bool:
+        """Returns whether an answer with this `voters_version` counts toward a majority here."""
+        return not self.are_changing and version == self.stated_version
+
+    def replaced(self, voted_out: Iterable[str]) -> set[str]:
+        """Returns which voters no longer count, given the primaries that others have voted to replace."""
+        return set() if self.keep_their_votes else set(voted_out)
+
+    def __contains__(self, node_id: str) -> bool:
+        return index_of(self.ids, node_id) is not None
 
     @property
     def quorum(self) -> int:
@@ -93,7 +173,7 @@ class VoterSet(ABC):
 
     def is_majority(self, answers: Mapping[str, Iterable[str]]) -> bool:
         """Returns whether a majority has answered. `answers` has the primaries that each voted to replace."""
-        if self._state.voter_list.accepted is not None or self._state.awaits_voter_list:
+        if self.are_changing or self._awaits_list:
             return False
         counted = {each: voted_out for each, voted_out in answers.items() if each in self}
         replaced = self.replaced(node_id for voted_out in counted.values() for node_id in voted_out)
@@ -108,61 +188,5 @@ class VoterSet(ABC):
         return frozenset(answers if replaced.isdisjoint(answers) else ())
 
 
-class SlotOwners(VoterSet):
-    """The voters of a sharded cluster without a list. A failover passes a primary's vote to its successor."""
-
-    @property
-    def ids(self) -> tuple[str, ...]:
-        return self._state.primary_ids
-
-    @property
-    def peers(self) -> Iterable[Peer]:
-        return self._state.primaries
-
-    @property
-    def failing_ids(self) -> Set[str]:
-        return self._state.failing_primaries
-
-    def replaced(self, voted_out: Iterable[str]) -> set[str]:
-        return set(voted_out)
-
-
-class ListedNodes(VoterSet):
-    """Voters by node id."""
-
-    keep_their_votes = True
-
-    def __init__(self, state: State, ids: tuple[str, ...]) -> None:
-        super().__init__(state)
-        self._ids = ids
-        self._known_for: tuple[str, ...] = ()
-        self._unknown: set[str] = set()
-
-    @property
-    def ids(self) -> tuple[str, ...]:
-        return self._ids
-
-    @property
-    def peers(self) -> Iterable[Peer]:
-        return [peer for peer in map(self._state.peers.get, self.ids) if peer is not None]
-
-    @property
-    def failing_ids(self) -> Set[str]:
-        state = self._state
-        if self._known_for is not state.member_ids:
-            self._known_for, self._unknown = state.member_ids, {*self._ids}.difference(state.member_ids)
-        return self._unknown.union(each for each in state.failing if each in self)
-
-    def replaced(self, voted_out: Iterable[str]) -> set[str]:  # noqa: ARG002
-        return set()
-
-
-class ListedMembers(ListedNodes):
-    """The voters of an unsharded cluster."""
-
-    noun = "voters"
-    listed: VoterList
-
-    def __init__(self, state: State, listed: VoterList) -> None:
-        super().__init__(state, listed.ids)
-        self.listed = listed
+def _sorted(voters: VoterList) -> VoterList:
+    return replace(voters, ids=tuple(sorted({*voters.ids})))

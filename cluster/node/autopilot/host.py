@@ -84,7 +84,7 @@ class AutopilotHost:
         """Deletes the keys if this node has been released from its shard. Also called at startup, because the
         node may have stopped before its files were emptied.
         """
-        if not self._core.autopilot_saved.is_released:
+        if not self._core.management.saved.is_released:
             return
         self._server.drop_all_keys()
         self._data_set.discard()
@@ -95,7 +95,7 @@ class AutopilotHost:
         """Measures the node and passes its status to the core. Called by the cron."""
         core = self._core
         self._mover.tick()
-        if not core.is_managed:
+        if not core.management.is_managed:
             return
         self._meter.tick()
         now_ms = self._world.now_ms()

@@ -110,7 +110,7 @@ class Mover:
             raise CommandRefused("The source's cluster-balance has changed")
         measured: set[int] = set()
         while not run.error:
-            target = self._core.member(run.step.peer_id)
+            target = self._core.members.get(run.step.peer_id)
             if target is None:
                 raise CommandRefused("The target has left the cluster")
             slots = meter.slots()

@@ -159,7 +159,7 @@ class CoreDriver:
     def is_durable(self) -> bool:
         """Whether every durable change so far is on disk."""
         has_no_effects = self._core.is_settled and not self._settling
-        return self._core.is_durable or (has_no_effects and self._files.writer.is_durable)
+        return self._core.outbox.is_durable or (has_no_effects and self._files.writer.is_durable)
 
     @property
     def save_error(self) -> str:
@@ -191,7 +191,9 @@ class CoreDriver:
         if isinstance(report, ConfigSaveFailed):
             self.on_save_failed()  # The core must know first that this node is sick.
             self._report(report)
-        elif isinstance(report, SharedSaved) or (self._files.writer.is_durable and not self._core.is_durable):
+        elif isinstance(report, SharedSaved) or (
+            self._files.writer.is_durable and not self._core.outbox.is_durable
+        ):
             self._report(report)
 
     def wait_for_data(self) -> None:
@@ -265,7 +267,7 @@ class CoreDriver:
     def tick(self) -> None:
         """Runs the core's due timers, and carries out the resulting effects."""
         now_ms = self._world.now_ms()
-        self._core.save_ms = max(self._files.writer.last_ms, self._files.writer.pending_ms)
+        self._core.outbox.note_save_time(max(self._files.writer.last_ms, self._files.writer.pending_ms))
         try:
             # The core ranks election candidates by replication status, so refresh it first.
             self._core.execute(now_ms, self._host.replication_status())

@@ -157,7 +157,7 @@ class NodeCoreHost:
         core = self._server.core
 
         def run() -> None:
-            if core is not None and self.driver is not None and core.retired_id == old_id:
+            if core is not None and self.driver is not None and core.management.retired_id == old_id:
                 core.execute(self._world.now_ms(), DataSetAside(self._archiver.set_aside(old_id)))
                 self.driver.settle()
 
@@ -168,7 +168,11 @@ class NodeCoreHost:
         requests and sharded Pub/Sub subscribers, which may now have to be served or redirected.
         """
         self.on_serving_changed()
-        if self._data_set.is_loaded and self._server.core is not None and self._server.core.acts_as_primary:
+        if (
+            self._data_set.is_loaded
+            and self._server.core is not None
+            and self._server.core.replication.acts_as_primary
+        ):
             self._server.replication.pinned = None
         self._server.refresh()
         if self._open_slots is not None:

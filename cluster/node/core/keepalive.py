@@ -131,7 +131,7 @@ class KeepAlive:
         self._world.poll_datagrams()
         # Read TCP links only if probes depend on them. They also carry Pub/Sub traffic, which is better left
         # in the socket.
-        if self._server.core is not None and self._server.core.by_link:
+        if self._server.core is not None and self._server.core.outbox.by_link:
             self._world.poll_links((IncomingLink, OutgoingLink))
 
 

@@ -61,7 +61,7 @@ class StateFiles:
         self._shared: list[bytes] = []
         """The versions of the shared state whose outcome has not been reported."""
         self._wait_for_shared: Callable[[int | None], None] = lambda _timeout_ms: None
-        core.saves_in_background = True
+        core.outbox.save_in_background()
 
     @property
     def is_data_layout_saved(self) -> bool:
@@ -73,11 +73,11 @@ class StateFiles:
 
     def persist(self, effect: Persist) -> None:
         try:
-            before, self._written = self._written, own_state(self._core)
-            members, self._member_ids = self._member_ids, self._core.member_ids
+            before, self._written = self._written, own_state(self._core.state)
+            members, self._member_ids = self._member_ids, self._core.members.ids
             # A vote waits for the fsync anyway.
             is_only_promise = effect.durable and (before, members) == (self._written, self._member_ids)
-            delay_ms = optional_save_delay_ms(self._core)
+            delay_ms = optional_save_delay_ms(self._core.state)
             self.writer.write(
                 effect.text, durable=effect.durable, skips_recent=is_only_promise, delay_ms=delay_ms
             )
@@ -89,7 +89,7 @@ class StateFiles:
 
     def send(self, effect: Send) -> None:
         if not self.writer.is_durable:
-            message = sendable(self._core, self._on_disk, effect.message) if self._on_disk else None
+            message = sendable(self._core.state, self._on_disk, effect.message) if self._on_disk else None
             if message is None:
                 self._held.append((self.writer.required, effect))
                 return
@@ -147,7 +147,7 @@ class StateFiles:
         is_first, self.error = not self.error, error_text(error)
         text = f"Could not write {self._name}: {self.error}"
         core, on_disk = self._core, self._on_disk
-        is_withdrawal = on_disk and on_disk.proof not in (None, core.saved_data)
+        is_withdrawal = on_disk and on_disk.proof not in (None, core.replication.saved_data)
         is_extra = is_withdrawal or any(isinstance(each.message, DiskChecked) for _, each in self._held)
         may_go_on = self.writer.is_durable or is_extra or (on_disk and core.settings.sick_failover)
         if not (is_shortage(error) or (may_go_on and isinstance(error, OSError))):

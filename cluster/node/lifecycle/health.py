@@ -79,7 +79,7 @@ class HealthCheck:
             return "an fsync of the AOF does not return"
         # Elections and slot moves wait for a primary's durable changes.
         core = node.server.core
-        is_awaited = core is not None and not core.is_durable and core.can_be_failed_over()
+        is_awaited = core is not None and not core.outbox.is_durable and core.slot_map.can_be_failed_over()
         if self.config_pending_ms() > (timeout_ms if is_awaited else 2 * max(FSYNC_STALL_MIN_MS, timeout_ms)):
             return "an fsync of the cluster config file does not return"
         silent_ms = node.aof_rewriter.installing_ms or node.rdb.children.silent_ms

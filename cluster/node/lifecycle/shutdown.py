@@ -85,7 +85,7 @@ class Shutdown:
         node.service.stopping()
         timeout_ms = 0 if now else node.options.shutdown_timeout * 1000
         self._deadline_ms = node.world.now_ms() + timeout_ms
-        if failover and node.core is not None and node.core.can_be_failed_over():
+        if failover and node.core is not None and node.core.slot_map.can_be_failed_over():
             # The handover gets the full manual failover timeout, even if shutdown-timeout is shorter.
             deadline_ms = max(self._deadline_ms, node.world.now_ms() + TIMEOUT_MS)
             self._is_waiting = True

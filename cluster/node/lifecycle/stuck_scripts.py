@@ -113,7 +113,13 @@ class StuckScripts:
         core = self._server.core
         if core is None or core.me.is_replica or not self._server.options.cluster_sick_failover:
             return False
-        stuck = (each for each in core.members if each.health is NodeHealth.SCRIPT_STUCK and not each.failing)
-        ids = {each.node_id for each in stuck if core.shard_id(each) == core.shard_id(core.me)}
+        stuck = (
+            each
+            for each in core.members.others
+            if each.health is NodeHealth.SCRIPT_STUCK and not each.failing
+        )
+        ids = {
+            each.node_id for each in stuck if core.members.shard_id(each) == core.members.shard_id(core.me)
+        }
         begun = (each.node_id for each in self._server.replication.replicas if each.state != WAIT_BGSAVE)
         return bool(ids) and ids.isdisjoint(begun)

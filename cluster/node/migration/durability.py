@@ -51,10 +51,10 @@ class ReplicaDurability:
             return self._write_acks.acknowledged >= offset
         core, replicas = self._core, self._server.replication.replicas
         acked = {each.node_id for each in replicas if each.is_online and each.ack_offset >= offset}
-        return all(each.node_id in acked or each.failed for each in core.replicas_of(core.me.node_id))
+        return all(each.node_id in acked or each.failed for each in core.members.replicas_of(core.me.node_id))
 
     def _is_synchronous(self) -> bool:
-        return self._write_acks.is_on and self._core.can_be_failed_over()
+        return self._write_acks.is_on and self._core.slot_map.can_be_failed_over()
 
 
 def responsive_replicas(world: World, server: Server) -> list[Replica]:

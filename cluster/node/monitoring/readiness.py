@@ -21,7 +21,7 @@ def why_not_ready(server: Server) -> str:
         return f"it is sick: {server.sickness}"
     if core is not None and (reason := core.discovery.reason):
         return f"it has not joined a cluster: {reason}"
-    if core is not None and not (core.members or core.me.owned):
+    if core is not None and not (core.members.others or core.me.owned):
         return "it has not joined a cluster"
     if core is not None and core.is_ok and not core.shared.is_current:
         return f"it may lack shared changes, and waits for {core.shared.waits_for}"
@@ -45,9 +45,9 @@ def why_not_ready(server: Server) -> str:
 def _has_substitute(server: Server, core: Core) -> bool:
     """Whether this node's primary, or one of its synced replicas, is healthy. A spare needs no substitute."""
     if core.me.is_replica:
-        others = [core.primary()]
+        others = [core.members.my_primary()]
     elif core.me.owned:
-        others = [core.member(each.node_id) for each in server.replication.replicas if each.is_online]
+        others = [core.members.get(each.node_id) for each in server.replication.replicas if each.is_online]
     else:
         return True
     return any(each and not (each.health.is_sick or each.failing or each.is_loading) for each in others)
@@ -63,5 +63,5 @@ def _primary_is_gone(server: Server) -> bool:
     down_ms = server.clock.monotonic_ms() - replication.link.down_since_ms
     if was_in_sync and down_ms <= 2 * server.options.cluster_node_timeout:
         return True
-    primary = core.primary()
+    primary = core.members.my_primary()
     return primary is not None and primary.failing

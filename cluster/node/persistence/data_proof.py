@@ -11,7 +11,6 @@ from typing import Protocol
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.saved_data import Coverage, SavedData
-from starling.cluster.core.failover.obstacles import is_too_old
 from starling.cluster.core.server_reports import DataSaved
 from starling.cluster.node.persistence.ack_log import AckLog
 from starling.cluster.node.persistence.aof import AofWriter
@@ -74,7 +73,7 @@ class DataProof:
 
     def verify(self, loaded: DataReport) -> SavedData | None:
         """Returns what is true of the data that was loaded at startup."""
-        saved, position = self._core.saved_data, loaded.position
+        saved, position = self._core.replication.saved_data, loaded.position
         self._is_running = True
         if saved is None:
             return None
@@ -129,14 +128,14 @@ class DataProof:
         self._writer.wait_until_saved(timeout_ms)
         if self._may_have_proof and self._writer.save_error and not is_kept_true:
             raise OSError(f"can't update cluster config file: {self._writer.save_error}")
-        self._save(self._core.saved_data)
+        self._save(self._core.replication.saved_data)
 
     def stop(self, *, has_snapshot: bool) -> None:
         """Records the last position at a clean shutdown, which a final save or fsync has reached."""
         replication = self._replication
         is_counted = replication.backlog is not None and not replication.awaits_aof
         if self._is_running and is_counted and self._has_all_writes() and not self._is_unfit():
-            self._save(SavedData(Coverage.FINAL, replication.position(), self._core.data_source))
+            self._save(SavedData(Coverage.FINAL, replication.position(), self._core.replication.data_source))
         if self._is_running and (has_snapshot or self._options.appendonly):
             self._writes.report()
         self._is_running = False
@@ -147,18 +146,20 @@ class DataProof:
         if self._replication.data_discarded:
             return False
         if core.me.is_replica:
-            return core.synced
-        return core.can_be_failed_over() and (core.has_proven_data or not core.is_comparing_data)
+            return core.replication.synced
+        return core.slot_map.can_be_failed_over() and (
+            core.replication.has_proven_data or not core.replication.is_comparing_data
+        )
 
     def _is_unfit(self) -> bool:
         """Returns whether the data has a defect that a restart would hide."""
         core = self._core
-        is_old = core.me.is_replica and not core.settings.write_acks and is_too_old(core)
-        is_old |= core.has_missed_writes and core.sync_failed
+        is_old = core.me.is_replica and not core.settings.write_acks and core.replication.is_too_old()
+        is_old |= core.replication.has_missed_writes and core.replication.sync_failed
         return is_old or bool(self._replication.divergence.error) or self._rewriter.has_gaps
 
     def _describe(self) -> SavedData | None:
-        aof, saved = self._aof, self._core.saved_data
+        aof, saved = self._aof, self._core.replication.saved_data
         if not self._options.appendonly or self._is_unfit():
             return None
         # Without a backlog, writes do not advance the position. With write acks there are then none.
@@ -176,7 +177,7 @@ class DataProof:
         """Describes the AOF from before a full sync. It stays complete, because a replica's acks do not count
         until it has a new one. Primaries of older releases count them, however.
         """
-        saved, primary = self._core.saved_data, self._core.primary()
+        saved, primary = self._core.replication.saved_data, self._core.members.my_primary()
         if primary is None or not primary.supports(Capability.AGREED_VOTERS):
             return self._partial()
         if saved is not None and saved.coverage is Coverage.GROWING:
@@ -184,7 +185,7 @@ class DataProof:
         return saved
 
     def _growing(self, position: Position) -> SavedData | None:
-        saved, source = self._core.saved_data, self._core.data_source
+        saved, source = self._core.replication.saved_data, self._core.replication.data_source
         try:
             self._acks.append(position)
         except RESOURCE_ERRORS as error:
@@ -196,17 +197,17 @@ class DataProof:
         return SavedData(Coverage.GROWING, position, source)
 
     def _partial(self) -> SavedData | None:
-        core, saved = self._core, self._core.saved_data
+        core, saved = self._core, self._core.replication.saved_data
         if not core.me.is_replica:
             return None
-        if core.synced and self._aof.matches_memory:
+        if core.replication.synced and self._aof.matches_memory:
             position = self._replication.position()
             if saved is None or saved.position.id != position.id:
                 return SavedData(Coverage.PARTIAL, position)
         return saved and SavedData(Coverage.PARTIAL, saved.position)
 
     def _save(self, saved: SavedData | None) -> None:
-        before = self._core.saved_data
+        before = self._core.replication.saved_data
         is_complete = saved is not None and saved.is_complete
         if saved is not before and saved != before:
             self._core.execute(self._world.now_ms(), DataSaved(saved))

@@ -205,7 +205,7 @@ class DataSet:
     def _load_blocking(self, work: Work, *, flushes: bool = True) -> str | None:
         """Loads synchronously, blocking all clients. Returns an error message on failure."""
         server = self._host.server
-        if server.core is not None and server.core.undecided_slots:
+        if server.core is not None and server.core.slot_map.undecided_slots:
             return "A slot migration is being handed over"
         server.slot_state.on_loaded()  # The load may fail, or have no migration state, after the flush.
         if flushes:

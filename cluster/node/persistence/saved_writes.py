@@ -26,8 +26,10 @@ class SavedWrites:
     def report(self) -> None:
         core, replication = self._core, self._replication
         self._reported_links = None
-        if core.me.is_replica or core.settings.write_acks or core.is_comparing_data:
+        if core.me.is_replica or core.settings.write_acks or core.replication.is_comparing_data:
             return
         online = {each.node_id for each in replication.replicas if each.is_online}
-        if unlinked := tuple(each for each in core.replica_index.of(core.me.node_id) if each not in online):
+        if unlinked := tuple(
+            each for each in core.members.replica_index.of(core.me.node_id) if each not in online
+        ):
             core.execute(self._world.now_ms(), WritesSaved(replication.data_offset, unlinked))

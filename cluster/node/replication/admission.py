@@ -22,7 +22,7 @@ def wrong_primary(core: Core | None, replica: Replica) -> bytes:
         return b""
     if core is None:
         return b"NOMASTERLINK Can't SYNC a cluster replica: cluster support is disabled here"
-    member, me = core.member(replica.node_id), core.me
+    member, me = core.members.get(replica.node_id), core.me
     if member is None:
         # CLUSTER RESET SOFT keeps the node id but forgets all members.
         return b"NOMASTERLINK Can't SYNC: you are not a member of my cluster"
@@ -46,16 +46,16 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
         # The source of the import must keep its data until the import has ended.
         return b"NOMASTERLINK Can't SYNC until `starling import` has finished"
     # A node whose users may be outdated admits the request only for the comparison.
-    is_report_only = core.is_comparing_data and not core.shared.is_current
+    is_report_only = core.replication.is_comparing_data and not core.shared.is_current
     loaded = core.loaded_data
     # A replica that has our current id got its data from us after the restart.
     if loaded is not None and replica.node_id and psync_id != host.replication.id:
         data = replica.data or _estimate(psync_id, psync_offset)
         is_suspect = replica.data is not None or data.position.offset > loaded.position.offset
-        if core.is_comparing_data or (is_suspect and host.is_unchanged_since_start()):
+        if core.replication.is_comparing_data or (is_suspect and host.is_unchanged_since_start()):
             report = ReplicaReported(replica.node_id, data, is_estimate=replica.data is None)
             core.execute(host.world.now_ms(), report)
-    return COMPARING_DATA if core.is_comparing_data or is_report_only else b""
+    return COMPARING_DATA if core.replication.is_comparing_data or is_report_only else b""
 
 
 def _estimate(psync_id: str, psync_offset: int) -> DataReport:
@@ -73,15 +73,17 @@ def describe_data(server: Server) -> DataReport:
     core = server.core
     assert core is not None
     slots = server.filled_slots()
-    primary = core.primary()
-    is_live = primary is not None and core.synced and not server.replication.data_discarded
+    primary = core.members.my_primary()
+    is_live = primary is not None and core.replication.synced and not server.replication.data_discarded
     if primary is not None and not is_live:
         # After CLUSTER REPLICATE, a replica holds another shard's keys until its first sync.
-        known = primary.owned | core.migration_slots | slotset.from_slots(core.replicated_marks)
+        known = (
+            primary.owned | core.slot_map.migration_slots | slotset.from_slots(core.slot_map.replicated_marks)
+        )
         ours = (known & slotset.from_slots(slots)).bit_count()
         # A drained source joins the target's shard with outdated copies of that shard's keys.
-        shard_id = core.shard_id(core.me)
-        exports = (each for each in core.migrations.values() if each.is_export)
+        shard_id = core.members.shard_id(core.me)
+        exports = (each for each in core.slot_map.migrations.values() if each.is_export)
         is_drained = any(each.peer_shard_id == shard_id for each in exports)
         if is_drained or 2 * ours < len(slots):
             return DataReport(Position(), Content.NOTHING)

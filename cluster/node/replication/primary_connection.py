@@ -265,7 +265,7 @@ class PrimaryConnection:
         number = server.slot_state.unsaved_request
         if number == self._reported_request or self._link is None or not server.replication.link_up:
             return
-        primary = server.core.primary() if server.core is not None else None
+        primary = server.core.members.my_primary() if server.core is not None else None
         if primary is not None and primary.supports(Capability.SAVED_IMPORTS):
             self._reported_request = number
             self._link.write(unsaved_report(number))

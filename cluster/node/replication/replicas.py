@@ -110,7 +110,7 @@ class ReplicaLinks:
         core = self._host.server.core
         if core is None or core.me.is_replica or core.me.claims:
             return False
-        return not core.members or core.autopilot_saved.is_released
+        return not core.members.others or core.management.saved.is_released
 
     def _reconnect(self) -> None:
         if self._primary_connection is not None:
@@ -184,7 +184,7 @@ class ReplicaLinks:
         # Any input shows that the replica is alive, including the newlines that it sends while loading.
         replica.ack_ms = max(replica.ack_ms, channel.connection.last_read_ms)
         core = self._host.server.core
-        if replica.node_id and core is not None and not core.members:
+        if replica.node_id and core is not None and not core.members.others:
             self._drop(channel, f"Disconnecting replica {replica.address}: this node has left its cluster.")
         elif channel.awaits_rdb_channel:
             if now_ms - channel.progress_ms > timeout_ms:

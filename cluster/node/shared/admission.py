@@ -84,7 +84,7 @@ class ClientAdmission:
     def begin(self) -> None:
         if not self.is_active:
             self.is_active, self._since_ms = True, self._world.now_ms()
-            had_state = self._core.members and self._core.shared.content.version
+            had_state = self._core.members.others and self._core.shared.content.version
             self._trusted_id = max(self._server.sessions, default=0) if had_state else 0
             self._server.refresh()
 
@@ -141,7 +141,7 @@ class ClientAdmission:
         is_barred = login is None and spec.name not in _FOR_PROBES and self._is_provisional(session)
         if login == MEMBER or (login is None and not is_barred and self._never_waits(session, spec)):
             return None
-        if not core.members and not core.shared.content.version:
+        if not core.members.others and not core.shared.content.version:
             # Tools that start a cluster log in to each node before they start the next.
             is_early = self._world.now_ms() - self._started_ms < JOIN_WAIT_MS
             return LATER if is_early and login != DEFAULT else None
@@ -151,7 +151,7 @@ class ClientAdmission:
         is_sharing = self.knows_of_shared_state()
         is_admin = is_repair or (not is_sharing and "admin" in spec.categories)
         wait_ms = CLIENT_WAIT_MS if core.is_ok and not is_admin else ADMIN_WAIT_MS
-        if core.members and not is_loading and waited_ms < wait_ms:
+        if core.members.others and not is_loading and waited_ms < wait_ms:
             return LATER
         if is_repair or not is_sharing:
             return None
@@ -161,7 +161,7 @@ class ClientAdmission:
 
     def knows_of_shared_state(self) -> bool:
         """Whether there is any sign that the cluster shares something, even if this node has no copy."""
-        shared, recorded = self._core.shared, self._core.autopilot_saved.record.shared
+        shared, recorded = self._core.shared, self._core.management.saved.record.shared
         signs = (shared.content, shared.store.staged, shared.catch_up.needed, recorded)
         return self._precedence.has_file or any(each is not None and each.version for each in signs)
 
@@ -181,7 +181,7 @@ class ClientAdmission:
             return False
         if spec.name == "psync":
             # It reveals no data then. The comparison must end before this node can become the coordinator.
-            return self._core.is_comparing_data
+            return self._core.replication.is_comparing_data
         if session.origin.is_sentinel or spec.name.startswith(_FOR_REPAIRS):
             return True
         return spec.name.startswith(_FOR_KNOWN_ADMINS) and bool(self._core.shared.content.version)

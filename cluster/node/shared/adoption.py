@@ -22,7 +22,7 @@ def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draf
     content = draft.content
     remaining = [b"local@%d" % content.get(*key).version for key in sorted(local)]
     edits = precedence.edits(content)
-    peers = [peer for peer in core.members if not peer.failed]
+    peers = [peer for peer in core.members.others if not peer.failed]
     lists = [listed_edits(content, peer.node_id) for peer in peers]
     for key, own in precedence.undated(content) if any(lists) else ():
         # Another member has seen that this value is an edit.
@@ -44,6 +44,6 @@ def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draf
         return
     for key, entry in content.entries.items():
         is_list = key[0] == Kind.INTERNAL and key[1].startswith(EDITS_PREFIX) and entry.value
-        if is_list and core.member(as_text(key[1].removeprefix(EDITS_PREFIX))) is None:
+        if is_list and core.members.get(as_text(key[1].removeprefix(EDITS_PREFIX))) is None:
             draft.written[key] = None
     draft.written[own_key] = listed

@@ -98,7 +98,7 @@ class FirstAid:
     def _answer(self) -> None:
         core, lacking = self._core, self._core.shared.unstored.lacking
         has_majority = len(set(core.voters.ids) - lacking) >= core.voters.quorum
-        is_complete = has_majority and all(each in core.failing for each in lacking)
+        is_complete = has_majority and all(each in core.members.failing for each in lacking)
         while self._spreading and (is_complete or self._world.now_ms() >= self._spreading[0].deadline_ms):
             change = self._spreading.pop(0)
             if failed := {key: self._failures[key] for key in change.keys if key in self._failures}:

@@ -66,7 +66,7 @@ class JoinPasswords:
 
     def accepted(self) -> list[bytes] | None:
         core, default = self._core, self._server.users.default
-        if not self._is_bus_open or not (core.is_managed or core.shared.content.version):
+        if not self._is_bus_open or not (core.management.is_managed or core.shared.content.version):
             return []
         hashes = [] if default.is_open and _may_run(default, "acl|setuser") else self._privileged()
         return None if self._may_be_outdated(has_password=bool(hashes)) else hashes
@@ -76,7 +76,7 @@ class JoinPasswords:
         as its clients do, so that nodes can still join a cluster that has lost its majority.
         """
         core, sharing = self._core, self._server.sharing
-        if sharing is None or not (sharing.is_stale and core.cluster_id):
+        if sharing is None or not (sharing.is_stale and core.management.cluster_id):
             self._stale_since_ms = None
             return False
         if self._stale_since_ms is None:

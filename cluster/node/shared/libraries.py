@@ -53,7 +53,7 @@ class SharedLibraries:
 
     def track_own(self) -> bool:
         """Makes FUNCTION writes last in a cluster that is managed by hand. Returns whether there were any."""
-        is_tracked = self._wanted and not self._server.loading and not self._core.is_managed
+        is_tracked = self._wanted and not self._server.loading and not self._core.management.is_managed
         # A replica that is in sync differs only through its primary's writes.
         is_in_sync = self._server.replication.primary is not None and self._server.replication.link_up
         keys = [key for key in self._differing() if is_in_sync or key in self.local] if is_tracked else []
@@ -62,7 +62,11 @@ class SharedLibraries:
 
     def _may_write(self) -> bool:
         server, core = self._server, self._core
-        if server.replication.primary is not None or not core.acts_as_primary or not core.shared.is_current:
+        if (
+            server.replication.primary is not None
+            or not core.replication.acts_as_primary
+            or not core.shared.is_current
+        ):
             return False
         return (core.is_ok or not core.me.owned) and not (
             server.loading

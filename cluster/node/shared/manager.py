@@ -142,7 +142,7 @@ class SharedManager:
         self.sync_libraries()
 
     def tick(self) -> None:
-        if not self._core.members:
+        if not self._core.members.others:
             self._admission.restart_wait()
         if self._server.scripting.is_suspended:
             return
@@ -172,7 +172,7 @@ class SharedManager:
         is_current = shared.is_current and (is_loaded or not self._admission.knows_of_shared_state())
         if not is_current:
             self._admission.begin()
-        elif (self._core.members or shared.content.version) and not tracker.has_history:
+        elif (self._core.members.others or shared.content.version) and not tracker.has_history:
             tracker.caught_up(self._precedence.own)
         if shared.in_force is not self._content:
             self._take_content()
@@ -380,7 +380,7 @@ class SharedManager:
         implied = Users()
         implied.require_password(options.requirepass)
         is_implied = self._current(DEFAULT_USER) == user_value(implied.default)
-        if is_implied and self._core.is_managed and DEFAULT_USER not in self._entries:
+        if is_implied and self._core.management.is_managed and DEFAULT_USER not in self._entries:
             # The line would override a later edit of requirepass.
             options.user = tuple(line for line in options.user if line[0] != "default")
         return options

@@ -149,7 +149,9 @@ class Submitter:
         if all(self._is_done(change, *each) for each in draft.written.items()):
             return reply
         becomes_protected = _is_protected(draft) and not was_protected
-        if becomes_protected and not all(is_local((peer.host, peer.bus_port)) for peer in core.members):
+        if becomes_protected and not all(
+            is_local((peer.host, peer.bus_port)) for peer in core.members.others
+        ):
             raise CommandError(_PROTECTED)
         self._precedence.tracker.read_files()
         can_batch = _is_independent(draft)

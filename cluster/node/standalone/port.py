@@ -56,7 +56,7 @@ class StandalonePort:
         self._outgoing: RelayEnd | None = None
         self._draining: list[RelayEnd] = []
         """Earlier tunnels to the same primary, which stay open until their clients have left."""
-        self._member_ids = core.member_ids
+        self._member_ids = core.members.ids
         self._incoming: list[PrimaryEnd] = []
         self._timer: Timer | None = None
         self._next_attempt_ms = 0
@@ -142,7 +142,7 @@ class StandalonePort:
         self._drain_outgoing()
 
     def _revoke_removed_members(self) -> None:
-        before, self._member_ids = self._member_ids, self._core.member_ids
+        before, self._member_ids = self._member_ids, self._core.members.ids
         if before is not self._member_ids and set(before).difference(self._member_ids):
             self.reauthenticate()
 

@@ -54,7 +54,9 @@ def restore_token(core: Core, incarnation: int, failed_transfers: int) -> bytes:
 
     `incarnation` is the node's SWIM incarnation number at startup.
     """
-    return f"{core.shard_id(core.me)}:{core.me.config_epoch}:{incarnation}:{failed_transfers}".encode()
+    return (
+        f"{core.members.shard_id(core.me)}:{core.me.config_epoch}:{incarnation}:{failed_transfers}".encode()
+    )
 
 
 def parse_token(token: str) -> tuple[str, tuple[int, int, int]]:

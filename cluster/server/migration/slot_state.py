@@ -44,8 +44,10 @@ class ReplicatedSlotState:
         self._core = core
         self._replication = replication
         self._aof_buffer = aof_buffer
-        self.marks: dict[int, SlotMark] = core.replicated_marks if core is not None else {}
-        self.migrations: dict[str, SlotMigration] = core.replicated_migrations if core is not None else {}
+        self.marks: dict[int, SlotMark] = core.slot_map.replicated_marks if core is not None else {}
+        self.migrations: dict[str, SlotMigration] = (
+            core.slot_map.replicated_migrations if core is not None else {}
+        )
         self.in_doubt = InDoubtKeys(core, self._write)
         self.tokens = RestoreTokens(core, self._write_for_acks)
         self.import_stage = ImportStage(self._write_for_acks)
@@ -97,7 +99,9 @@ class ReplicatedSlotState:
         """Propagates the records of atomic migrations if they have changed, and returns whether they had."""
         core = self._core
         assert core is not None
-        records = {key: record for key, record in core.own_migrations.items() if record.phase in RECORDED}
+        records = {
+            key: record for key, record in core.slot_map.own_migrations.items() if record.phase in RECORDED
+        }
         if records == self.migrations:
             return False
         # A replica must know that slots have a new owner before it deletes their keys, and that they are ours

@@ -77,7 +77,7 @@ def view_of(core: Core, origin: ClientOrigin) -> View | None:
     )
     view = View(primary, [], [], owner.config_epoch)
     # If all disks fail, the replicas serve reads as well as any node does.
-    shard = owner, *core.replicas_of(owner.node_id)
+    shard = owner, *core.members.replicas_of(owner.node_id)
     is_any_well = any(not (each.health.is_sick or each.seems_down()) for each in shard)
     flagged = _FAILS_PING if is_any_well else (NodeHealth.SCRIPT_STUCK,)
     for peer in sorted(core.peers.values(), key=lambda each: each.node_id):

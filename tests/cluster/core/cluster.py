@@ -119,11 +119,13 @@ class Cluster:
             self.execute(name, AddSlots(tuple(range(first, last))))
         for name in names[1:]:
             self.meet(name, names[0])
-        self.run_until(lambda: all(len(self.core(name).members) == len(names) - 1 for name in names), 5000)
+        self.run_until(
+            lambda: all(len(self.core(name).members.others) == len(names) - 1 for name in names), 5000
+        )
         for index, name in enumerate(names[primaries:]):
             self.execute(name, Replicate(self.id(names[index % primaries]), 0))
         self.run_until(lambda: all(self.core(name).is_ok for name in names) and self.agree(), 10_000)
-        self.run_until(lambda: all(self.core(name).synced for name in names[primaries:]), 10_000)
+        self.run_until(lambda: all(self.core(name).replication.synced for name in names[primaries:]), 10_000)
 
     def load(self, primaries: int, replicas: int = 0) -> None:
         """Creates nodes that already know each other and their slots, which is much faster than joining them
@@ -313,12 +315,12 @@ class Cluster:
     def agree(self) -> bool:
         """Returns whether all running nodes agree on the members and the slot owners."""
         cores = [node.core for node in self.running()]
-        views = [(core.view_hash, self.map(core)) for core in cores]
+        views = [(core.members.view_hash, self.map(core)) for core in cores]
         return all(view == views[0] for view in views)
 
     def map(self, core: Core) -> list[tuple[str, list[tuple[int, int]]]]:
         """Returns each primary's id and slot ranges, as the node `core` sees them."""
-        return [(peer.node_id, core.slot_ranges(peer.node_id)) for peer in core.primaries]
+        return [(peer.node_id, core.queries.slot_ranges(peer.node_id)) for peer in core.members.primaries]
 
     def owner(self, slot: int, seen_by: str) -> str:
         peer = self.core(seen_by).owners[slot]

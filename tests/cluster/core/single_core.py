@@ -32,17 +32,17 @@ def add_member(
     member numbered `of`. Returns the member's bus address.
     """
     address = Address("10.0.0.1", 17100 + number)
-    source = core.members[0] if core.members else core.me
+    source = core.members.others[0] if core.members.others else core.me
     fact = MemberFact(node_id(number), 1, address.host, 7100 + number, address.port)
-    core._merge(fact, source)
+    core._components.merge(fact, source)
     primary = node_id(of) if of else ""
     claim = ClaimFact(node_id(number), 1, epoch, primary, slotset.from_slots(slots or ()))
-    core._merge(claim, source)
+    core._components.merge(claim, source)
     core._settle()
-    core._gossip.clear()
+    core._components.gossip.clear()
     peer = core.peers[node_id(number)]
     peer.capabilities, peer.capabilities_valid_until = ALL_CAPABILITIES, COUNTER_MAX
-    core._capabilities.forget(peer.node_id)
+    core._components.capabilities.forget(peer.node_id)
     core.take_effects()
     return address
 

@@ -68,7 +68,7 @@ class History:
     def _view(self, node: CoreNode) -> tuple[object, ...]:
         """Returns the roles, slots, epochs and cluster state that a node sees."""
         core = node.core
-        lines = [line.split() for line in core.nodes_text().splitlines()]
+        lines = [line.split() for line in core.queries.nodes_text().splitlines()]
         # Leave out the ping-sent and pong-received times.
         return (sorted([*line[:4], *line[6:]] for line in lines), core.current_epoch, core.is_ok)
 
@@ -76,7 +76,7 @@ class History:
         """Returns each node's hash of its cluster view, which changes even if only a record's version number
         does.
         """
-        return [node.core.view_hash for node in self.nodes]
+        return [node.core.members.view_hash for node in self.nodes]
 
     def receive(self, target: str, source: Address, frame: bytes) -> None:
         """Delivers a bus frame to the node named `target`, and carries out its outputs, such as replies."""

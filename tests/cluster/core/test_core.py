@@ -29,10 +29,15 @@ def test_a_non_member_changes_nothing_unless_it_sends_meet(message: bus.Message)
     core = make_core()
     add_member(core, 1, slots=range(100), epoch=3)
     assume(message.sender not in core.peers)
-    before = (core.view_hash, core.nodes_text(), core.current_epoch, core.last_vote_epoch)
+    before = (core.members.view_hash, core.queries.nodes_text(), core.current_epoch, core.epochs.last_vote)
     core.receive(core.now_ms, NON_MEMBER, message)
     if not isinstance(message, bus.Meet):
-        assert (core.view_hash, core.nodes_text(), core.current_epoch, core.last_vote_epoch) == before
+        assert (
+            core.members.view_hash,
+            core.queries.nodes_text(),
+            core.current_epoch,
+            core.epochs.last_vote,
+        ) == before
         assert not [effect for effect in core.take_effects() if isinstance(effect, Send)]
 
 
@@ -106,10 +111,10 @@ def test_a_run_is_determined_by_its_seed() -> None:
 def test_messages_are_counted_by_kind() -> None:
     core = make_core()
     add_member(core, 1)
-    before = core.messages_sent.get("pong", 0)
+    before = core.outbox.messages_sent.get("pong", 0)
     effects = deliver(core, 1, bus.Probe(node_id(1), 0, 1, 0, 0, 0))
     assert sent(effects, bus.Ack)
-    assert core.messages_sent["pong"] == before + 1
+    assert core.outbox.messages_sent["pong"] == before + 1
     assert core.messages_received["ping"] == 1
 
 
@@ -134,7 +139,7 @@ def test_changed_settings_are_announced() -> None:
         rumor.fact for send in sends if isinstance(send.message, bus.Rumors) for rumor in send.message.rumors
     ]
     assert any(isinstance(fact, bus.MemberFact) and fact.hostname == "one.example.org" for fact in facts)
-    assert "one.example.org" in core.node_line(core.me.node_id)
+    assert "one.example.org" in core.queries.node_line(core.me.node_id)
 
 
 def test_only_changes_that_must_survive_a_power_loss_are_fsynced_at_once() -> None:
@@ -160,9 +165,9 @@ def test_a_node_can_start_in_the_middle_of_a_formed_cluster() -> None:
     ]
     assert [core.is_ok for core in cores] == [True, True]
     assert [all(core.serving) for core in cores] == [True, False]
-    assert cores[0].view_hash == cores[1].view_hash == base.view.whole
+    assert cores[0].members.view_hash == cores[1].members.view_hash == base.view.whole
     assert [core.current_epoch for core in cores] == [3, 3]
-    assert [peer.node_id for peer in cores[1].members] == [primary.node_id]
+    assert [peer.node_id for peer in cores[1].members.others] == [primary.node_id]
     assert RoleChanged(primary.node_id, primary.host, primary.port) in cores[1].take_effects()
 
 
@@ -174,10 +179,10 @@ def test_a_fail_flag_in_nodes_conf_is_dropped_at_startup() -> None:
     add_member(core, 1, slots=range(10), epoch=2)
     peer = core.peers[node_id(1)]
     peer.failed, peer.failed_incarnation = True, peer.incarnation
-    core.failure_flags_changed(peer)
+    core.members.failure_flags_changed(peer)
     core.execute(core.now_ms, SaveConfig())
     saved = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
     assert "fail" in saved
     again = make_core(saved=saved)
     assert not again.peers[node_id(1)].failed
-    assert not again.failing
+    assert not again.members.failing

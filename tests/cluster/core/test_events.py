@@ -110,12 +110,12 @@ def test_a_long_view_mismatch_and_its_end_are_reported_once() -> None:
         effects = deliver(core, 1, bus.Probe(node_id(1), 0, 1, view, 0, 0))
         return [effect.kind for effect in effects if isinstance(effect, ClusterEvent)]
 
-    assert receive_hash(core.view_hash ^ 1) == []
+    assert receive_hash(core.members.view_hash ^ 1) == []
     core.tick(core.now_ms + LONG_MS)
     core.take_effects()
-    assert receive_hash(core.view_hash ^ 1) == ["views-differ"]
-    assert receive_hash(core.view_hash ^ 1) == []
-    assert receive_hash(core.view_hash) == ["views-agree"]
+    assert receive_hash(core.members.view_hash ^ 1) == ["views-differ"]
+    assert receive_hash(core.members.view_hash ^ 1) == []
+    assert receive_hash(core.members.view_hash) == ["views-agree"]
 
 
 def test_a_reset_is_reported_with_the_new_id() -> None:

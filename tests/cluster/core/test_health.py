@@ -37,7 +37,7 @@ def set_flags(core: Core, number: int, **flags: bool) -> None:
     peer = core.peers[node_id(number)]
     for name, value in flags.items():
         setattr(peer, name, value)
-    core.failure_flags_changed(peer)
+    core.members.failure_flags_changed(peer)
 
 
 def test_the_state_is_ok_with_full_coverage_and_a_reachable_majority() -> None:
@@ -85,7 +85,7 @@ def test_a_minority_is_down_and_serves_again_after_the_rejoin_delay() -> None:
     set_flags(core, 1, suspected=False)
     update(core)
     assert not any(core.serving)
-    core.now_ms += 1000
+    core.state.env.now_ms += 1000
     update(core)
     assert any(core.serving)
 
@@ -97,12 +97,12 @@ def test_a_migrating_slot_needs_a_routing_check() -> None:
 
 
 def answer(core: Core, number: int, probe: int, *, stale: bool = False) -> None:
-    deliver(core, number, bus.Ack(node_id(number), 3, probe, core.view_hash, 0, 0, stale))
+    deliver(core, number, bus.Ack(node_id(number), 3, probe, core.members.view_hash, 0, 0, stale))
 
 
 def test_a_resumed_node_serves_only_after_a_majority_has_acked() -> None:
     core = one_of_three_primaries()
-    before = core._prober.next_number
+    before = core._components.prober.next_number
     assert core.deadline_ms() is not None
     core.tick((core.deadline_ms() or 0) + 5000)
     assert not core.is_ok
@@ -111,10 +111,10 @@ def test_a_resumed_node_serves_only_after_a_majority_has_acked() -> None:
     answer(core, 1, before - 1)
     core.tick(core.now_ms + 1000)
     assert not core.is_ok
-    answer(core, 2, core._prober.next_number - 1, stale=True)
+    answer(core, 2, core._components.prober.next_number - 1, stale=True)
     core.tick(core.now_ms + 1000)
     assert not core.is_ok
-    answer(core, 1, core._prober.next_number - 1)
+    answer(core, 1, core._components.prober.next_number - 1)
     core.tick(core.now_ms + 1000)
     assert core.is_ok
 
@@ -122,7 +122,9 @@ def test_a_resumed_node_serves_only_after_a_majority_has_acked() -> None:
 def test_a_message_before_the_first_tick_also_ends_the_lease() -> None:
     core = one_of_three_primaries()
     core.receive(
-        core.stalls_at_ms + 1, Address("10.0.0.1", 17101), bus.Probe(node_id(1), 3, 1, core.view_hash, 0, 0)
+        core.stalls_at_ms + 1,
+        Address("10.0.0.1", 17101),
+        bus.Probe(node_id(1), 3, 1, core.members.view_hash, 0, 0),
     )
     assert not core.is_ok
 
@@ -132,7 +134,7 @@ def test_a_restarted_owner_waits_for_acks_and_the_restart_delay() -> None:
     core.execute(core.now_ms, SaveConfig())
     saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
     again = make_core(core.now_ms + 100, saved)
-    assert again.slots_assigned() == 16384
+    assert again.queries.slots_assigned() == 16384
     answered_ms = again.now_ms + 300
     while not again.is_ok:
         deadline_ms = again.deadline_ms()

@@ -49,7 +49,7 @@ def populated_core() -> Core:
     core.peers[node_id(3)].hostname = "three.example.org"
     core.execute(core.now_ms, SetSlotMigrating(3, node_id(1)))
     core.execute(core.now_ms, SetSlotImporting(150, node_id(1)))
-    core.last_vote_epoch = 2
+    core.epochs.last_vote = 2
     return core
 
 
@@ -80,7 +80,7 @@ def test_blank_lines_and_the_order_of_lines_do_not_matter(text: str) -> None:
 
 def test_a_saved_view_is_restored() -> None:
     core = populated_core()
-    again = make_core(saved=saved_text(core))
+    again = make_core(saved=saved_text(core.state))
     kept = ("host", "port", "bus_port", "is_replica", "primary_id", "owned", "hostname")
     assert again.peers[node_id(1)].config_epoch == 4
     for number in (1, 2, 3):
@@ -89,7 +89,7 @@ def test_a_saved_view_is_restored() -> None:
             assert getattr(before, name) == getattr(after, name), name
     assert again.me.owned == core.me.owned
     assert (again.migrating, again.importing) == (core.migrating, core.importing)
-    assert (again.current_epoch, again.last_vote_epoch) == (4, 2)
+    assert (again.current_epoch, again.epochs.last_vote) == (4, 2)
     assert again.me.incarnation > core.me.incarnation
 
 
@@ -102,7 +102,7 @@ def test_randomly_assigned_slots_are_written_as_ranges() -> None:
     for _ in range(3):
         ranges = slotset.to_ranges(core.me.owned)
         fields = [str(first) if first == last else f"{first}-{last}" for first, last in ranges]
-        assert core.node_line(core.me.node_id).split()[8:] == fields
+        assert core.queries.node_line(core.me.node_id).split()[8:] == fields
         core.execute(
             core.now_ms, DelSlots((rng.choice(sorted(slots & set(slotset.to_slots(core.me.owned)))),))
         )
@@ -118,30 +118,30 @@ def test_a_cached_line_is_rebuilt_when_any_field_changes() -> None:
         "owned": 5, "is_replica": True, "primary_id": node_id(1),
     }  # fmt: skip
     for name, value in changes.items():
-        before = saved_text(core)
+        before = saved_text(core.state)
         setattr(peer, name, value)
-        assert saved_text(core) != before, name
+        assert saved_text(core.state) != before, name
 
 
 def test_flags_match_redis() -> None:
     core = populated_core()
     core.execute(core.now_ms, Meet("10.0.0.9", 7009, 17009))
-    flags = {line.split()[0]: line.split()[2] for line in core.nodes_text().splitlines()}
+    flags = {line.split()[0]: line.split()[2] for line in core.queries.nodes_text().splitlines()}
     assert flags.pop(core.me.node_id) == "myself,master"
     assert flags.pop(node_id(1)) == "master"
     assert flags.pop(node_id(2)) == "slave,fail"
     assert flags.pop(node_id(3)) == "master,fail?"
     assert list(flags.values()) == ["handshake"]
-    assert "handshake" not in saved_text(core)
+    assert "handshake" not in saved_text(core.state)
 
 
 def test_a_replica_is_shown_with_its_primarys_epoch() -> None:
     core = populated_core()
     core.peers[node_id(2)].config_epoch = 77
-    assert core.node_line(node_id(2)).split()[6] == "4"
+    assert core.queries.node_line(node_id(2)).split()[6] == "4"
     core.me.claims = core.me.owned = 0
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    assert core.node_line(core.me.node_id).split()[3:7] == [node_id(1), "0", "0", "4"]
+    assert core.queries.node_line(core.me.node_id).split()[3:7] == [node_id(1), "0", "0", "4"]
 
 
 def test_a_replica_with_an_unknown_primary_is_saved_and_restored() -> None:
@@ -151,13 +151,13 @@ def test_a_replica_with_an_unknown_primary_is_saved_and_restored() -> None:
     add_member(core, 2)
     add_member(core, 3, of=2)
     core.execute(core.now_ms, Forget(node_id(2)))
-    again = make_core(saved=saved_text(core))
+    again = make_core(saved=saved_text(core.state))
     for number in (1, 3):
         assert again.peers[node_id(number)].is_replica
-        assert again.node_line(node_id(number)).split()[2:4] == ["slave", "-"]
+        assert again.queries.node_line(node_id(number)).split()[2:4] == ["slave", "-"]
     add_member(again, 9)
     add_member(again, 1, of=9)
-    assert again.node_line(node_id(1)).split()[2:4] == ["slave", node_id(9)]
+    assert again.queries.node_line(node_id(1)).split()[2:4] == ["slave", node_id(9)]
 
 
 def test_slots_on_a_replicas_line_are_ignored() -> None:
@@ -203,21 +203,21 @@ def test_random_inputs_keep_slots_on_primaries_and_nodes_conf_loadable(seed: int
             core.tick(core.now_ms + rng.choice((1, 50, 1000)))
         peers = core.peers.values()
         assert not any(peer.is_replica and peer.owned for peer in peers)
-        assert sum(peer.owned for peer in peers) == slotset.ALL_SLOTS ^ core.uncovered
-        loaded = {peer.node_id: peer.claims for peer in parse(saved_text(core)).peers}
+        assert sum(peer.owned for peer in peers) == slotset.ALL_SLOTS ^ core.slot_map.uncovered
+        loaded = {peer.node_id: peer.claims for peer in parse(saved_text(core.state)).peers}
         assert loaded == {peer.node_id: peer.owned for peer in peers}
         assert max(peer.config_epoch for peer in peers) <= core.current_epoch
 
 
 def test_a_file_truncated_anywhere_is_rejected() -> None:
-    text = saved_text(populated_core())
+    text = saved_text(populated_core().state)
     for end in range(len(text) - 1):
         with pytest.raises(CorruptNodesConf, match=r"^line \d+: "):
             parse(text[:end])
 
 
 def test_a_complete_file_needs_no_final_newline() -> None:
-    text = saved_text(populated_core())
+    text = saved_text(populated_core().state)
     for whole in (text, text.replace(" format 2", "").replace(" end 1", "")):
         bare, expected = parse(whole[:-1]), parse(whole)
         assert (bare.last_vote_epoch, bare.incarnation) == (expected.last_vote_epoch, expected.incarnation)
@@ -225,7 +225,7 @@ def test_a_complete_file_needs_no_final_newline() -> None:
 
 
 def test_last_vote_that_may_have_lost_digits_counts_as_the_current_epoch() -> None:
-    nodes = saved_text(populated_core()).partition("vars")[0]
+    nodes = saved_text(populated_core().state).partition("vars")[0]
     assert parse(nodes + "vars currentEpoch 120 lastVoteEpoch 12").last_vote_epoch == 120
     assert parse(nodes + "vars currentEpoch 120 lastVoteEpoch 12\n").last_vote_epoch == 12
 

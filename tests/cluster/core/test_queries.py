@@ -12,11 +12,16 @@ def test_slots_are_counted_by_their_owners_state() -> None:
     add_member(core, 3, of=2)
     core.peers[node_id(1)].suspected = True
     core.peers[node_id(2)].failed = True
-    assert (core.slots_assigned(), core.slots_ok(), core.slots_pfail(), core.slots_fail()) == (60, 10, 20, 30)
-    assert core.size() == 3
+    assert (
+        core.queries.slots_assigned(),
+        core.queries.slots_ok(),
+        core.queries.slots_pfail(),
+        core.queries.slots_fail(),
+    ) == (60, 10, 20, 30)
+    assert core.queries.size() == 3
     for number in (1, 2):
-        core.failure_flags_changed(core.peers[node_id(number)])
-    assert (core.members_pfail(), core.members_fail()) == (1, 1)
-    assert core.slot_ranges(node_id(1)) == [(100, 119)]
-    assert core.slot_ranges(node_id(9)) == []
-    assert [peer.node_id for peer in core.replicas_of(node_id(2))] == [node_id(3)]
+        core.members.failure_flags_changed(core.peers[node_id(number)])
+    assert (core.queries.members_pfail(), core.queries.members_fail()) == (1, 1)
+    assert core.queries.slot_ranges(node_id(1)) == [(100, 119)]
+    assert core.queries.slot_ranges(node_id(9)) == []
+    assert [peer.node_id for peer in core.members.replicas_of(node_id(2))] == [node_id(3)]

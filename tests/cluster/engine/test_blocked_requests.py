@@ -49,7 +49,7 @@ def test_a_reader_follows_its_stream_to_another_node() -> None:
         is LATER
     )
     slot = key_slot(b"s")
-    core.marks.set_migrating([slot], core.me.node_id)
+    core.slot_map.marks.set_migrating([slot], core.me.node_id)
     core.serving[slot] = 0
     local.call("DEL", "s")  # as MIGRATE does
     assert [reply[:4] for reply in got] == [b"ASK "]

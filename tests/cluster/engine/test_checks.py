@@ -19,6 +19,7 @@ class FakeCore:
     """
 
     def __init__(self) -> None:
+        self.slot_map = self.replication = self
         self.serving = bytearray(b"\0" * 100 + b"\1" * 16284)
         self.reading = bytearray(16384)
         self.migrating: dict[int, str] = {}

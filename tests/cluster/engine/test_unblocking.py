@@ -120,6 +120,7 @@ class FakeCore:
     is_comparing_data = False
 
     def __init__(self) -> None:
+        self.slot_map = self.replication = self
         self.is_ok = True
         self.migrating: dict[int, str] = {}
         self.importing: dict[int, str] = {}

@@ -40,7 +40,7 @@ class Migrating:
             self.target, self.target_replica = everyone[count : count + 2]
             for host in everyone[count:]:
                 assert host.call("CLUSTER", "MEET", self.source.host, str(PORT)) == b"OK"
-            self.until(lambda: all(len(host.node.core.member_ids) == len(everyone) for host in everyone))
+            self.until(lambda: all(len(host.node.core.members.ids) == len(everyone) for host in everyone))
             for host in everyone[count + 1 :]:
                 assert host.call("CLUSTER", "REPLICATE", node_id(self.target)) == b"OK"
         self.settle()
@@ -59,8 +59,8 @@ class Migrating:
             if core.me.is_replica:
                 return core.is_ok and node.replication.link_up
             running = {node_id(each) for each in self.cluster.alive()}
-            replicas = {peer.node_id for peer in core.replicas_of(core.me.node_id)} & running
-            needs_agreement = node.write_acks.is_on and core.can_be_failed_over()
+            replicas = {peer.node_id for peer in core.members.replicas_of(core.me.node_id)} & running
+            needs_agreement = node.write_acks.is_on and core.slot_map.can_be_failed_over()
             is_agreed = core.agreed_in_sync is not None and replicas <= {*core.agreed_in_sync}
             return core.is_ok and (is_agreed or not needs_agreement)
 

@@ -49,7 +49,9 @@ def test_a_drained_source_does_not_replace_a_restarted_target(monkeypatch, knows
     target.call("CLUSTER", "MIGRATION", "IMPORT", "0", "0")
     cluster.until(lambda: source.node.core.me.is_replica, 10_000)
     if knows_source:
-        cluster.until(lambda: len(target.node.core.replicas_of(target.node.core.me.node_id)) == 2, 10_000)
+        cluster.until(
+            lambda: len(target.node.core.members.replicas_of(target.node.core.me.node_id)) == 2, 10_000
+        )
         cluster.simulation.run_for(1000)
         source.crash()
     target.crash()

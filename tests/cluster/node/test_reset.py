@@ -41,7 +41,7 @@ def test_a_reset_replica_does_not_count_as_newer_than_a_restarted_primary(acks, 
         shard.restart(primary)
     assert host.call("CLUSTER", "MEET", primary.host, str(PORT)) == b"OK"
     primary_id = primary.node.core.me.node_id
-    shard.until(lambda: host.node.core.member(primary_id) is not None, 10_000)
+    shard.until(lambda: host.node.core.members.get(primary_id) is not None, 10_000)
     assert host.call("CLUSTER", "REPLICATE", primary_id) == b"OK"
     shard.run(1500)
     shard.replicas[1].world.resume()

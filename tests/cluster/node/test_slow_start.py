@@ -34,9 +34,9 @@ def test_the_cluster_logic_waits_until_the_data_is_loaded(monkeypatch, appendonl
     cluster.simulation.run_until(lambda: False, 3000)
     assert node.server.loading
     assert node.replication.primary is None
-    assert not node.core.failing
+    assert not node.core.members.failing
 
     node.loading._schedule_slice()
     cluster.until(lambda: node.is_loaded and node.replication.link_up and cluster.agree(), 10_000)
     assert host.call("DBSIZE") == len(KEYS)
-    assert all(not each.node.core.failing for each in cluster.hosts)
+    assert all(not each.node.core.members.failing for each in cluster.hosts)

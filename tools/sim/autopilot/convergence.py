@@ -94,11 +94,14 @@ class Convergence:
             return "the coordinator may still promote a node that has just recovered"
         core = coordinator.core
         for machine in state.machines():
-            if not (machine.is_up and machine.is_member and machine.node_id in core.member_ids):
+            if not (machine.is_up and machine.is_member and machine.node_id in core.members.ids):
                 return f"{machine.name} is not a member"
-            if machine.core.view_hash != core.view_hash or not machine.core.is_ok:
+            if machine.core.members.view_hash != core.members.view_hash or not machine.core.is_ok:
                 return f"{machine.name} has another view than the coordinator, or cluster_state:fail"
-            if machine.core.autopilot.state != core.autopilot.state or machine.core.config != core.config:
+            if (
+                machine.core.autopilot.state != core.autopilot.state
+                or machine.core.management.config != core.management.config
+            ):
                 return f"{machine.name} has another status than the coordinator"
         if core.autopilot.record.step is not None:
             return "a step is open"
@@ -108,14 +111,14 @@ class Convergence:
             and "maxmemory" in core.autopilot.reason
         ):
             return ""
-        if len(core.member_ids) > len(running):
+        if len(core.members.ids) > len(running):
             return "a dead member is not removed"
         return self._misshapen(coordinator) or (
             "" if core.autopilot.state == "stable" else "it is not stable"
         )
 
     def _misshapen(self, coordinator: Machine) -> str:
-        state, shape = self._state, coordinator.core.config.shape
+        state, shape = self._state, coordinator.core.management.config.shape
         shards = self.shards()
         if len(shards) != shape.shards:
             return f"there are {len(shards)} shards instead of {shape.shards}"
@@ -162,7 +165,7 @@ class Convergence:
         if (count := len(invariants.steps) - steps_before) > _STEPS_PER_NODE_MAX * len(state.machines()):
             state.violated(11, f"the cluster took {count} steps after the faults")
         for machine in state.running():
-            if set(invariants.latest.config.removed).intersection(machine.core.member_ids):
+            if set(invariants.latest.config.removed).intersection(machine.core.members.ids):
                 state.violated(8, f"{machine.name} lists a removed node")
         # The rumors of the last step may still be spreading in the first period.
         if self._idle_traffic() and (problem := self._idle_traffic()):
@@ -172,13 +175,13 @@ class Convergence:
         """Checks that no step follows, and describes a node that sends too many messages meanwhile."""
         state, steps = self._state, self._invariants.steps
         count = len(steps)
-        before = {each: Counter(each.core.messages_sent) for each in state.running()}
+        before = {each: Counter(each.core.outbox.messages_sent) for each in state.running()}
         state.fleet.simulation.run_for(_QUIET_MS)
         if len(steps) > count:
             state.violated(11, f"the settled cluster takes another step: {steps[count].reason}")
             return ""
         for machine, earlier in before.items():
-            sent = Counter(machine.core.messages_sent) - earlier
+            sent = Counter(machine.core.outbox.messages_sent) - earlier
             others = {kind: number for kind, number in sent.items() if kind not in _FAILURE_DETECTION}
             if sum(others.values()) > _IDLE_MESSAGES_MAX and not machine.core.autopilot.is_coordinator:
                 return f"{machine.name} sends {others} in {_QUIET_MS} ms of idle time"

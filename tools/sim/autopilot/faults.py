@@ -386,7 +386,7 @@ class Faults:
 def _role(machine: Machine) -> str:
     core = machine.core
     if not machine.is_member:
-        return "founding" if core.cluster_id else "blank"
+        return "founding" if core.management.cluster_id else "blank"
     if core.autopilot.is_coordinator:
         return "coordinator"
     return "replica" if core.me.is_replica else "primary" if core.me.owned else "no slots"

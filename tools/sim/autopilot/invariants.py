@@ -101,7 +101,7 @@ class Invariants:
     def _started(self, machine: Machine) -> None:
         now, before = _look_at(machine), self._watched.get(machine)
         self.names[now.node_id] = machine.name
-        watched = self._watched[machine] = _Watched(now, machine.core.shard_id(machine.core.me))
+        watched = self._watched[machine] = _Watched(now, machine.core.members.shard_id(machine.core.me))
         if before is not None and before.seen.node_id == now.node_id:
             watched.synced_ms = before.synced_ms
             watched.is_released = before.is_released and now.primary_id is None
@@ -286,30 +286,30 @@ def _look_at(machine: Machine) -> _Seen:
     me, autopilot = core.me, core.autopilot
     return _Seen(
         me.node_id,
-        core.cluster_id,
-        core.is_founding,
+        core.management.cluster_id,
+        core.management.is_founding,
         me.primary_id,
         me.owned,
         me.config_epoch,
-        core.member_ids,
-        core.removed,
+        core.members.ids,
+        core.management.removed,
         autopilot.term if autopilot.is_coordinator else 0,
         autopilot.record,
         autopilot.agreed_record,
-        core.autopilot_saved.last_step,
-        bool(core.own_migrations),
-        _exports(machine) if core.own_migrations else (),
+        core.management.saved.last_step,
+        bool(core.slot_map.own_migrations),
+        _exports(machine) if core.slot_map.own_migrations else (),
     )
 
 
 def _exports(machine: Machine) -> tuple[str, ...]:
     """Returns the ids of the node's outgoing migrations that it has not committed yet."""
-    records = machine.core.own_migrations
+    records = machine.core.slot_map.own_migrations
     return tuple(key for key, each in records.items() if each.phase in (Phase.COPYING, Phase.HOLDING))
 
 
 def _shard_of(machine: Machine) -> str:
-    return machine.core.shard_id(machine.core.me)
+    return machine.core.members.shard_id(machine.core.me)
 
 
 @lru_cache(maxsize=256)

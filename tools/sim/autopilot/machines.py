@@ -66,7 +66,7 @@ class Machine(SimHost):
     @property
     def is_member(self) -> bool:
         """Whether the node belongs, or belonged when it last ran, to a cluster whose founding is final."""
-        return bool(self.core.cluster_id) and not self.core.is_founding
+        return bool(self.core.management.cluster_id) and not self.core.management.is_founding
 
     def data_bytes(self) -> int:
         """Returns the simulated memory of the node's keys, including those that a migration hides."""

@@ -80,7 +80,9 @@ class ManagedState(RunState):
 
     def config(self) -> ClusterConfig:
         """Returns the newest agreed settings that any node has."""
-        return max((each.core.config for each in self.machines()), key=lambda config: config.revision)
+        return max(
+            (each.core.management.config for each in self.machines()), key=lambda config: config.revision
+        )
 
     def usable(self) -> list[Machine]:
         """Returns the machines that the cluster may use: those that are not to be drained."""

@@ -35,7 +35,7 @@ def _may_restart(state: ManagedState, machine: Machine) -> bool:
     replica is back or another node has taken over its hostname or address.
     """
     core = machine.core
-    holders = {*core.last_in_sync, *(core.agreed_in_sync or ()), *(core.proposed_in_sync or ())}
+    holders = {*core.replication.last_in_sync, *(core.agreed_in_sync or ()), *(core.proposed_in_sync or ())}
     lost = (state.lost[each] for each in holders if each in state.lost and each in core.peers)
     return not any(
         old.is_retired or not (state.setup.has_hostnames or old.host == host) for old, host in lost
@@ -49,7 +49,7 @@ def may_lose(state: ManagedState, machines: Collection[Machine]) -> bool:
     clustered = _clustered(state)
     if not all(each.is_member for each in clustered):
         # The founding may become final at any moment, so only one loss at a time is certain to be survivable.
-        is_first = not any(state.lost.keys() & each.core.member_ids for each in clustered)
+        is_first = not any(state.lost.keys() & each.core.members.ids for each in clustered)
         return is_first and len(machines) == 1 and state.setup.shape.replicas > 0 and _is_calm(state)
     needed = [each for each in machines if not _holds_nothing(state, each)]
     if not all(is_replaceable(state, each) and _has_successor(state, each, machines) for each in needed):
@@ -76,14 +76,18 @@ def is_in_sync(replica: Machine, primary: Machine) -> bool:
 
 
 def _clustered(state: ManagedState) -> list[Machine]:
-    return [each for each in state.machines() if each.core.cluster_id and each.node_id not in state.lost]
+    return [
+        each
+        for each in state.machines()
+        if each.core.management.cluster_id and each.node_id not in state.lost
+    ]
 
 
 def _holds_nothing(state: ManagedState, machine: Machine) -> bool:
     core = machine.core
     if not any(each.is_member for each in state.machines()):
         return True
-    has_shard = core.me.is_replica or core.me.owned or core.own_migrations
+    has_shard = core.me.is_replica or core.me.owned or core.slot_map.own_migrations
     return not has_shard and not state.replicas_of(machine)
 
 
@@ -116,6 +120,10 @@ def _is_calm(state: ManagedState) -> bool:
         and each.is_up
         and each.host not in state.failing
         and (state.setup.shape.is_unsharded or not each.core.me.is_replica)
-        and not (each.core.voters.failing_ids or each.core.is_comparing_data or each.core.is_failing_over)
+        and not (
+            each.core.voters.failing_ids
+            or each.core.replication.is_comparing_data
+            or each.core.is_failing_over
+        )
         for each in voters
     )

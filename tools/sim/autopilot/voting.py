@@ -21,7 +21,7 @@ class Voting:
         """By process and config epoch, a primary's offset when a later one first acknowledged a write."""
 
     def check(self, machine: Machine) -> None:
-        listed = machine.core.voters.listed
+        listed = machine.core.voters.unsharded_list
         if listed is not None and listed is not self._lists.get(machine.node_id):
             self._lists[machine.node_id] = listed
             self._check_majorities()

@@ -76,7 +76,7 @@ class AutopilotServers:
     def status(self, node: SimNode) -> NodeStatus:
         """Returns what a server would report. A replica is in sync as soon as it can reach its primary."""
         cluster, my_id = self._cluster, node.core.me.node_id
-        replicas = (cluster.node_with_id(each.node_id) for each in node.core.replicas_of(my_id))
+        replicas = (cluster.node_with_id(each.node_id) for each in node.core.members.replicas_of(my_id))
         linked = (each for each in replicas if each is not None and cluster.are_linked(node, each))
         return NodeStatus(synced_replicas=tuple(each.core.me.node_id for each in linked))
 

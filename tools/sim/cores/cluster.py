@@ -203,8 +203,7 @@ class CoreCluster:
             begin_ms = self.now_ms + self.rng.randrange(1000)
             me = copy.copy(base.peers[peer.node_id])
             core = Core.formed(copy.copy(self.settings), rng, begin_ms, me, base)
-            core.saved_incarnation = me.incarnation
-            disk = saved_text(core) if self.keeps_disks else None
+            disk = saved_text(core.state) if self.keeps_disks else None
             self._register(SimNode(name, number, core, Address(me.host, me.bus_port), disk, disk))
 
     def add(self, name: str, *, saved: str | None = None, host: str = "") -> SimNode:
@@ -261,7 +260,9 @@ class CoreCluster:
         for name in names[1:]:
             self.meet(name, names[0])
         peer_count = len(names) - 1
-        self.run_until(lambda: all(len(self.core(name).members) == peer_count for name in names), 10_000)
+        self.run_until(
+            lambda: all(len(self.core(name).members.others) == peer_count for name in names), 10_000
+        )
         for index, name in enumerate(names[primaries:]):
             self.run_admin(name, Replicate(self.id(names[index % primaries]), 0))
         self.run_until(lambda: all(self.core(name).is_ok for name in names) and self.agree(), 10_000)
@@ -310,9 +311,9 @@ class CoreCluster:
     def agree(self) -> bool:
         """Returns whether all running nodes agree on membership and slot ownership."""
         running = self.running()
-        if len({node.core.view_hash for node in running}) > 1:
+        if len({node.core.members.view_hash for node in running}) > 1:
             return False
-        return len({(node.core.primary_ids, _owned(node.core)) for node in running}) <= 1
+        return len({(node.core.members.primary_ids, _owned(node.core)) for node in running}) <= 1
 
     # Admin commands and faults
 
@@ -351,7 +352,7 @@ class CoreCluster:
             node.held.clear()
             self._links += 1
             self._count_view(node, None)
-            for replica in map(self.node_with_id, node.core.replica_index.of(node.core.me.node_id)):
+            for replica in map(self.node_with_id, node.core.members.replica_index.of(node.core.me.node_id)):
                 if replica is not None and replica.core.settings.fast_failover:
                     self._from_kernel(node, replica, self.now_us, self._link_closed)
 
@@ -465,8 +466,8 @@ class CoreCluster:
             if not self.now_us < node.timer_us <= when_us:
                 node.timer_us = when_us
                 self._push(when_us, self._timer, (node,))
-        if core.view_hash != node.view_hash:
-            self._count_view(node, core.view_hash)
+        if core.members.view_hash != node.view_hash:
+            self._count_view(node, core.members.view_hash)
             self.by_id.setdefault(core.me.node_id, node)
         if self.on_input is not None:
             self.on_input(node)
@@ -526,7 +527,7 @@ class CoreCluster:
         else:
             node.link_down_since_ms = node.link_down_since_ms or now_ms
         node.core.execute(now_ms, ReplicationStatus(node.offset, up, node.link_down_since_ms))
-        if node.core.is_managed:
+        if node.core.management.is_managed:
             node.core.execute(now_ms, self.autopilot.status(node))
 
     def links_changed(self) -> None:
@@ -616,4 +617,4 @@ class CoreCluster:
 
 
 def _owned(core: Core) -> tuple[int, ...]:
-    return tuple(peer.owned for peer in core.primaries)
+    return tuple(peer.owned for peer in core.members.primaries)

@@ -75,7 +75,7 @@ class Invariants:
             if me.config_epoch < before:
                 raise InvariantBroken(f"{node.name}'s configEpoch goes from {before} to {me.config_epoch}")
             self._config_epochs[me.node_id] = me.config_epoch
-        if node.core.failing or self._fails.get(node) != {}:
+        if node.core.members.failing or self._fails.get(node) != {}:
             self._check_fail_flags(node)
         if self._cluster.migrations.data:
             self._check_copies(node)
@@ -83,22 +83,24 @@ class Invariants:
     def _check_copies(self, node: SimNode) -> None:
         core, servers = node.core, self._cluster.migrations
         servers.note_role(node)
-        served = without(core.me.owned, core.held_slots) if core.is_ok and not core.me.is_replica else 0
+        served = (
+            without(core.me.owned, core.slot_map.held_slots) if core.is_ok and not core.me.is_replica else 0
+        )
         wrong = served & servers.of(node).incomplete
-        imported = served & slots_of(core.own_migrations.values(), frozenset((Phase.READY,)))
+        imported = served & slots_of(core.slot_map.own_migrations.values(), frozenset((Phase.READY,)))
         if servers.has_lost_data or not (wrong or imported):
             return
-        shard_id = core.shard_id(core.me)
+        shard_id = core.members.shard_id(core.me)
         others = [each for each in self._cluster.nodes.values() if each is not node]
-        shard = [each for each in others if each.core.shard_id(each.core.me) == shard_id]
+        shard = [each for each in others if each.core.members.shard_id(each.core.me) == shard_id]
         if any(each.core.me.config_epoch > core.me.config_epoch for each in shard):
             return  # It has been replaced, and asynchronous replication loses its writes anyway.
         if wrong:
             raise InvariantBroken(f"{node.name} serves {to_ranges(wrong)} without their current keys")
         # Clients now write to the imported slots, which makes the source's copy outdated.
-        for record in core.own_migrations.values():
+        for record in core.slot_map.own_migrations.values():
             for each in others:
-                if each.core.shard_id(each.core.me) == record.peer_shard_id:
+                if each.core.members.shard_id(each.core.me) == record.peer_shard_id:
                     servers.of(each).incomplete |= imported & record.slots
 
     def _won(self, node: SimNode, epoch: int) -> None:
@@ -111,9 +113,11 @@ class Invariants:
         known = self._fails.get(node)
         if known is None:
             # FAIL flags present at the first check came from nodes.conf, which stores no certificates.
-            known = {peer.node_id: peer.failed_incarnation for peer in core.failing.values() if peer.failed}
+            known = {
+                peer.node_id: peer.failed_incarnation for peer in core.members.failing.values() if peer.failed
+            }
             self._fails[node] = known
-        for peer in core.failing.values():
+        for peer in core.members.failing.values():
             if peer.suspected:
                 self._suspicions.add((core.me.node_id, peer.node_id))
             if not peer.failed:
@@ -121,7 +125,7 @@ class Invariants:
             elif known.get(peer.node_id, -1) < peer.failed_incarnation:
                 known[peer.node_id] = peer.failed_incarnation
                 self._check_certificate(node, peer.node_id)
-        for node_id in known.keys() - core.failing.keys():
+        for node_id in known.keys() - core.members.failing.keys():
             del known[node_id]
 
     def _check_certificate(self, node: SimNode, node_id: str) -> None:
@@ -148,7 +152,9 @@ def check_converged(cluster: CoreCluster, *, covered: bool = False) -> None:
     if not running:
         return
     claimed: dict[str, int] = {node.name: node.core.me.owned for node in running}
-    seen = {node.name: [(peer.node_id, peer.owned) for peer in node.core.primaries] for node in running}
+    seen = {
+        node.name: [(peer.node_id, peer.owned) for peer in node.core.members.primaries] for node in running
+    }
     first = running[0].name
     for name, owners in seen.items():
         if owners != seen[first]:
@@ -160,7 +166,7 @@ def check_converged(cluster: CoreCluster, *, covered: bool = False) -> None:
         taken |= owned
     if covered and taken != ALL_SLOTS:
         raise InvariantBroken(f"no node owns {to_ranges(ALL_SLOTS & ~taken)}")
-    if covered and (busy := [node.name for node in running if node.core.migrations]):
+    if covered and (busy := [node.name for node in running if node.core.slot_map.migrations]):
         raise InvariantBroken(f"atomic migrations never end on {' '.join(busy)}")
     for slot in range(0, 16384, 16):
         servers = [node.name for node in running if node.core.serving[slot]]

@@ -21,7 +21,7 @@ def is_stable(node: SimNode) -> bool:
     """Returns whether the node serves, and has heard that nothing is left to do under its settings."""
     core = node.core
     progress = core.autopilot.progress
-    is_current = progress is not None and progress.revision == core.config.revision
+    is_current = progress is not None and progress.revision == core.management.config.revision
     return core.is_ok and is_current and core.autopilot.state == "stable"
 
 
@@ -50,7 +50,7 @@ def autopilot(case: Case) -> Outcome:
 
 
 def _serves(node: SimNode) -> bool:
-    return node.core.is_ok and not node.core.is_founding
+    return node.core.is_ok and not node.core.management.is_founding
 
 
 def _idle_traffic(cluster: CoreCluster, duration_ms: int) -> dict[str, float | None]:

@@ -205,7 +205,7 @@ def failover(case: Case) -> Outcome:
     cluster.run(WARM_UP_MS)
     replica = cluster.rng.choice([node for node in cluster.running() if node.core.me.is_replica])
     victim = cluster.by_id[replica.core.me.primary_id or ""].core.me
-    successors, slots = tuple(replica.core.replica_index.of(victim.node_id)), victim.owned
+    successors, slots = tuple(replica.core.members.replica_index.of(victim.node_id)), victim.owned
     cluster.kill(cluster.name_of(victim.node_id))
     cluster.traffic.clear()
 
@@ -219,7 +219,7 @@ def failover(case: Case) -> Outcome:
 
 
 def _fails(node: SimNode, subject: str) -> bool:
-    peer = node.core.failing.get(subject)
+    peer = node.core.members.failing.get(subject)
     return peer is not None and peer.failed
 
 
@@ -231,7 +231,7 @@ def false_fails(cluster: CoreCluster) -> int:
     return sum(
         peer.failed and peer.node_id in living
         for node in cluster.running()
-        for peer in node.core.failing.values()
+        for peer in node.core.members.failing.values()
     )
 
 
@@ -301,7 +301,7 @@ def shards(case: Case) -> Outcome:
 
 
 def _all_fail(node: SimNode, dead: set[str]) -> bool:
-    unreachable = node.core.failing
+    unreachable = node.core.members.failing
     if len(unreachable) < len(dead):
         return False
     return all(node_id in unreachable and unreachable[node_id].failed for node_id in dead)
@@ -320,7 +320,7 @@ def pauses(case: Case) -> Outcome:
     replicas = [node for node in cluster.running() if node.core.me.is_replica]
 
     def on_input(node: SimNode) -> None:
-        for peer in node.core.failing.values():
+        for peer in node.core.members.failing.values():
             if peer.failed:
                 wrong.add((node.name, peer.node_id))
 

@@ -81,7 +81,7 @@ class MigrationServers:
     def restarted(self, node: SimNode) -> None:
         """Loads the records of a node that has just started."""
         if self._started:
-            node.core.replicated_migrations.update(self.of(node).records)
+            node.core.slot_map.set_replicated_migrations(self.of(node).records)
             self._cluster.run_admin(node.name, MarksLoaded())
 
     def note_role(self, node: SimNode) -> None:
@@ -91,7 +91,9 @@ class MigrationServers:
             self._was_replica.add(core.me.node_id)
         elif core.me.node_id in self._was_replica:
             self._was_replica.remove(core.me.node_id)
-            self.has_lost_data |= self.of(node).written < self.confirmed.get(core.shard_id(core.me), 0)
+            self.has_lost_data |= self.of(node).written < self.confirmed.get(
+                core.members.shard_id(core.me), 0
+            )
 
     def wake(self) -> None:
         """Takes a step soon, after a change to a node's records or links."""
@@ -109,10 +111,10 @@ class MigrationServers:
             self.note_role(node)
             if node.core.me.is_replica:
                 self._replicate(node)
-            elif node.core.migrations_version != self._versions.get(node, 0):
+            elif node.core.slot_map.migrations_version != self._versions.get(node, 0):
                 self._publish(node)
             else:
-                for record in list(node.core.own_migrations.values()):
+                for record in list(node.core.slot_map.own_migrations.values()):
                     self._work(node, record)
 
     def _replicate(self, replica: SimNode) -> None:
@@ -123,38 +125,38 @@ class MigrationServers:
         if theirs.written != self.of(replica).written:
             self.data[replica.core.me.node_id] = Data(theirs.records, theirs.incomplete, theirs.written)
             self.wake()
-            replica.core.replicated_migrations.clear()
-            replica.core.replicated_migrations.update(theirs.records)
-            owners = (core.peers[each] for each in sorted(core.owners.among(core.hidden_slots)))
+            replica.core.slot_map.set_replicated_migrations(theirs.records)
+            owners = (core.peers[each] for each in sorted(core.owners.among(core.slot_map.hidden_slots)))
             claims = tuple(owner.claim_fact() for owner in owners if owner.claims)
             self._cluster.run_admin(replica.name, MarksChanged(core.me.claim_fact(), claims))
 
     def _publish(self, node: SimNode) -> None:
         core, data = node.core, self.of(node)
-        records = {key: record for key, record in core.own_migrations.items() if record.phase in RECORDED}
+        records = {
+            key: record for key, record in core.slot_map.own_migrations.items() if record.phase in RECORDED
+        }
         if records != data.records:
             self.wake()
             self._changes += 1
             data.records, data.written = records, self._changes
-            core.replicated_migrations.clear()
-            core.replicated_migrations.update(records)
-        replicas = (each for each in core.replicas_of(core.me.node_id) if not each.failed)
+            core.slot_map.set_replicated_migrations(records)
+        replicas = (each for each in core.members.replicas_of(core.me.node_id) if not each.failed)
         if all(self.data.get(each.node_id, Data()).written == data.written for each in replicas):
-            shard_id = core.shard_id(core.me)
+            shard_id = core.members.shard_id(core.me)
             self.confirmed[shard_id] = max(data.written, self.confirmed.get(shard_id, 0))
             self.wake()
-            self._versions[node] = core.migrations_version
-            self._cluster.run_admin(node.name, MigrationsDurable(core.migrations_version))
+            self._versions[node] = core.slot_map.migrations_version
+            self._cluster.run_admin(node.name, MigrationsDurable(core.slot_map.migrations_version))
 
     def _work(self, node: SimNode, record: SlotMigration) -> None:
         run, key = self._cluster.run_admin, record.migration_id
-        if node.core.may_trim(record):
-            self.of(node).incomplete |= node.core.slots_to_trim(record)
+        if node.core.queries.may_trim(record):
+            self.of(node).incomplete |= node.core.queries.slots_to_trim(record)
             run(node.name, SlotsTrimmed(key))
         elif record.phase in UNRECORDED or record.phase is Phase.IMPORTING:
             other = self._cluster.node_with_id(record.peer_id)
             theirs = (
-                other.core.own_migrations.get(key)
+                other.core.slot_map.own_migrations.get(key)
                 if other and self._cluster.are_linked(node, other)
                 else None
             )

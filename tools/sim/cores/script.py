@@ -278,8 +278,8 @@ class Script:
         views: dict[object, list[str]] = {}
         owners: dict[object, list[str]] = {}
         for node in self.cluster.running():
-            views.setdefault(node.core.view_hash, []).append(node.name)
-            seen = tuple((peer.node_id, peer.owned) for peer in node.core.primaries)
+            views.setdefault(node.core.members.view_hash, []).append(node.name)
+            seen = tuple((peer.node_id, peer.owned) for peer in node.core.members.primaries)
             owners.setdefault(seen, []).append(node.name)
         what, groups = ("the views", views) if len(views) > 1 else ("slot ownership", owners)
         return f"{what}: {' | '.join(' '.join(names) for names in groups.values())}"
@@ -341,7 +341,9 @@ class Script:
     def do_status(self, name: NodeName) -> None:
         core = self.cluster.core(name)
         replicas = sum(peer.is_replica for peer in core.peers.values())
-        counts = f"shards {len(core.primary_ids)}, replicas {replicas}, members {len(core.member_ids)}"
+        counts = (
+            f"shards {len(core.members.primary_ids)}, replicas {replicas}, members {len(core.members.ids)}"
+        )
         self._print(
             f"{name}: {'; '.join(filter(None, (core.autopilot.state, counts, core.autopilot.reason)))}"
         )
@@ -452,7 +454,7 @@ class Script:
 
     def do_migrate(self, ranges: str, name: NodeName, step: parse.MigrationStep = "") -> None:
         cluster, slots = self.cluster, slotset.from_slots(slots_in(ranges.split(",")))
-        primary = cluster.core(name).primary()
+        primary = cluster.core(name).members.my_primary()
         target = cluster.nodes[cluster.by_id[primary.node_id].name if primary is not None else name]
         owners = [node for node in cluster.running() if node.core.me.owned & slots]
         if not target.is_running or not owners or target in owners:
@@ -465,7 +467,7 @@ class Script:
             return
 
         def has_reached_step() -> bool:
-            records = [node.core.own_migrations.get(key) for node in (source, target)]
+            records = [node.core.slot_map.own_migrations.get(key) for node in (source, target)]
             is_claimed = step == "claimed" and bool(target.core.me.owned & slots)
             return is_claimed or not any(records) or any(each and each.phase == step for each in records)
 
@@ -473,7 +475,7 @@ class Script:
             cluster.run_until(has_reached_step, _MIGRATION_MS)
 
     def do_cancel(self, name: NodeName) -> None:
-        for key in list(self.cluster.core(name).own_migrations):
+        for key in list(self.cluster.core(name).slot_map.own_migrations):
             try:
                 self.cluster.run_admin(name, AbortMigration(key, "cancelled"))
             except admin_commands.CommandRefused as refused:
@@ -496,23 +498,24 @@ class Script:
         state = "ok" if core.is_ok else "fail"
         if core.me.is_replica:
             return f"replica of {core.me.primary_id}, {state}"
-        ranges = [f"{first}-{last}" for first, last in core.slot_ranges(core.me.node_id)]
+        ranges = [f"{first}-{last}" for first, last in core.queries.slot_ranges(core.me.node_id)]
         return f"primary of {','.join(ranges) or 'nothing'} at {core.me.config_epoch}, {state}"
 
     def do_view(self, name: NodeName) -> None:
         core = self.cluster.core(name)
         seen = {self.cluster.name_of(peer.node_id): peer for peer in core.peers.values()}
         for other, peer in sorted(seen.items()):
-            self._print(
-                f"{other} {nodes_format.flags_text(core, peer)} {nodes_format.link_state(core, peer)}"
-            )
+            flags = nodes_format.flags_text(core.members, peer)
+            self._print(f"{other} {flags} {nodes_format.link_state(core.members, peer)}")
 
     def do_migrations(self, limit_ms: parse.RunMs = 0) -> None:
         if limit_ms:
             self.cluster.run_until(
-                lambda: not any(it.core.migrations for it in self.cluster.running()), limit_ms
+                lambda: not any(it.core.slot_map.migrations for it in self.cluster.running()), limit_ms
             )
-        records = [(node, each) for node in self.cluster.running() for each in node.core.migrations.values()]
+        records = [
+            (node, each) for node in self.cluster.running() for each in node.core.slot_map.migrations.values()
+        ]
         for node, record in records:
             self._print(f"{node.name} {record.phase} {slots_text(record.slots)} with {record.peer_id}")
         if not records:

@@ -7,7 +7,6 @@ voter does not count if a node that is gone may have won the election to replace
 
 from __future__ import annotations
 
-from starling.cluster.core.failover.sync_records import open_votes
 from starling.tools.sim.history.state import RunState, core_of, id_of
 from starling.tools.sim.nodes.cluster import SimHost
 
@@ -25,11 +24,11 @@ def has_its_data(state: RunState, host: SimHost, primary: SimHost) -> bool:
     primary that has yet to learn of it.
     """
     core = core_of(host)
-    if host not in state.members() or host.host in state.failing or core.syncing:
+    if host not in state.members() or host.host in state.failing or core.replication.syncing:
         return False
     if core.me.is_replica:
-        return core.synced and core.me.primary_id == id_of(primary)
-    return bool(core.me.owned & core_of(primary).me.owned) and not core.is_comparing_data
+        return core.replication.synced and core.me.primary_id == id_of(primary)
+    return bool(core.me.owned & core_of(primary).me.owned) and not core.replication.is_comparing_data
 
 
 def must_be_replaced(state: RunState, dead: SimHost) -> bool:
@@ -39,8 +38,8 @@ def must_be_replaced(state: RunState, dead: SimHost) -> bool:
     in_doubt = {
         vote.primary_id
         for voter in map(core_of, state.members())
-        for vote in open_votes(voter)
-        if vote.candidate_id not in alive and (peer := voter.member(vote.primary_id))
+        for vote in voter.votes.open_votes()
+        if vote.candidate_id not in alive and (peer := voter.members.get(vote.primary_id))
         if vote.epoch > peer.config_epoch
     }
     has_majority = core.voters.is_majority(dict.fromkeys(alive - core.voters.replaced(in_doubt), ()))

@@ -136,7 +136,9 @@ class Migrations:
         state = self._state
         if state.is_over or state.cluster.simulation.now_ms > until_ms:
             return
-        records = (each for host in (source, target) for each in core_of(host).own_migrations.values())
+        records = (
+            each for host in (source, target) for each in core_of(host).slot_map.own_migrations.values()
+        )
         steps: set[str] = {each.phase for each in records if slotset.contains(each.slots, slot)}
         if Phase.RELEASED in steps and step == Phase.TRIMMING and len(steps) == 1:
             steps.add(step)  # The few keys are deleted at once, so strike just before.
@@ -177,7 +179,7 @@ def unfinished(state: RunState) -> str:
     """
     members = state.members()
     for host in members:
-        for record in core_of(host).migrations.values():
+        for record in core_of(host).slot_map.migrations.values():
             # A replica whose primary is lost for good cannot learn more.
             if not core_of(host).me.is_replica or host.node.replication.link_up:
                 return f"{host.host} stays in phase {record.phase}"
@@ -196,7 +198,7 @@ def stray_keys(state: RunState) -> str:
         core, database = core_of(host), host.node.server.databases[0]
         if core.me.is_replica and not host.node.replication.link_up:
             continue
-        owned = (core.primary() or core.me).owned
+        owned = (core.members.my_primary() or core.me).owned
         counts = {slot: database.slot_count(slot) for slot in state.slots}
         if foreign := [slot for slot, count in counts.items() if count and not slotset.contains(owned, slot)]:
             return f"{host.host} has keys in slots {foreign}"

@@ -78,9 +78,9 @@ class Overlap:
             linked = {replica.node_id for replica in replication.replicas}
             if victim.node.server.slot_state.write_offset and not linked >= {*map(id_of, held_up)}:
                 return  # A new primary continues a migration without its predecessor, which may be dead.
-            awaited = [host for host in held_up if id_of(host) in core.last_in_sync]
+            awaited = [host for host in held_up if id_of(host) in core.replication.last_in_sync]
             awaited = [host for host in awaited if liveness.has_its_data(state, host, victim)]
-            if core.me.owned and awaited and len(awaited) == len(core.last_in_sync):
+            if core.me.owned and awaited and len(awaited) == len(core.replication.last_in_sync):
                 state.held_up[victim.host] = awaited if core.proposed_in_sync == (id_of(victim),) else []
                 self._lose(victim)
 

@@ -22,7 +22,7 @@ def is_redundant(state: RunState, host: SimHost) -> bool:
     if core.me.owned and not in_sync:
         # Either write acks are off, or a new primary does not know yet which replicas are in sync.
         return state.cluster.write_acks == 0
-    if primary is not host and not core.is_comparing_data and _is_reliable(state, primary):
+    if primary is not host and not core.replication.is_comparing_data and _is_reliable(state, primary):
         # A primary without slots may have restarted empty without being marked so.
         return bool(core.me.owned) or _is_streaming(host, primary)
     others = [each for each in state.cluster.alive() if each not in (host, primary)]
@@ -46,7 +46,7 @@ def is_replaceable(state: RunState, host: SimHost) -> bool:
     if primary is None or not is_redundant(state, host):
         return False
     core = core_of(primary)
-    return core.proposed_in_sync == core.agreed_in_sync and not core.is_comparing_data
+    return core.proposed_in_sync == core.agreed_in_sync and not core.replication.is_comparing_data
 
 
 def _primary_of(state: RunState, host: SimHost) -> SimHost | None:
@@ -62,7 +62,7 @@ def _is_reliable(state: RunState, host: SimHost) -> bool:
 
 def _has_synced(replica: SimHost) -> bool:
     core = core_of(replica)
-    return core.synced and not core.syncing
+    return core.replication.synced and not core.replication.syncing
 
 
 def _is_streaming(replica: SimHost, primary: SimHost) -> bool:

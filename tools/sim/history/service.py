@@ -63,5 +63,7 @@ class Service:
         if len(healthy) > self._state.cluster.write_acks:
             return f"slot {slot}: {self._clients[slot].error}"
         # Too few nodes are left to acknowledge a write.
-        has_primary = any(core.serving[slot] and not core.is_comparing_data for core in map(core_of, healthy))
+        has_primary = any(
+            core.serving[slot] and not core.replication.is_comparing_data for core in map(core_of, healthy)
+        )
         return "" if has_primary else f"slot {slot} has no healthy primary"

@@ -160,7 +160,7 @@ class RunState:
 
     def shard_of(self, host: SimHost) -> list[SimHost]:
         """Returns the running nodes of a node's shard, whatever their roles."""
-        ids = {each: core_of(each).shard_id(core_of(each).me) for each in self.members()}
+        ids = {each: core_of(each).members.shard_id(core_of(each).me) for each in self.members()}
         return [each for each, shard_id in ids.items() if shard_id == ids.get(host)]
 
     def replicas_of(self, primary: SimHost) -> list[SimHost]:

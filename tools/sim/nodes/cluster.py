@@ -220,7 +220,7 @@ class SimCluster:
     def agree(self) -> bool:
         """Returns whether all running nodes have the same view of the cluster."""
         cores = [host.node.core for host in self.alive()]
-        return len({core.view_hash for core in cores if core is not None}) == 1
+        return len({core.members.view_hash for core in cores if core is not None}) == 1
 
     def set(self, key: str, value: str) -> None:
         """Runs SET, following MOVED redirects. Raises NoReplyError on any other error."""

@@ -24,40 +24,48 @@ from starling.cluster.core.data.migration_records import (
     slots_of,
 )
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
 
 
-def check_migration(state: State, slots: int, source_id: str, target_id: str) -> None:
+def check_migration(
+    members: parts.Members,
+    voters: parts.Voters,
+    slot_map: parts.SlotMap,
+    replication: parts.Replication,
+    slots: int,
+    source_id: str,
+    target_id: str,
+) -> None:
     """Raises CommandRefused unless these slots can move from `source_id` to `target_id`, in this node's view.
 
     An error that starts with TRYAGAIN has a cause that normally passes within moments.
     """
     if not 0 < slots <= slotset.ALL_SLOTS:
         raise CommandRefused("ERR No slots to migrate")
-    source, target = _primary(state, source_id), _primary(state, target_id)
-    if state.shard_id(source) == state.shard_id(target):
+    source, target = _primary(members, source_id), _primary(members, target_id)
+    if members.shard_id(source) == members.shard_id(target):
         raise CommandRefused("ERR The source and the target belong to the same shard")
-    _check_capabilities(state, source, target)
-    is_involved = state.me in (source, target)
+    _check_capabilities(members, source, target)
+    is_involved = members.me in (source, target)
     if is_involved:
-        _check_overlap(state, slots)
+        _check_overlap(members, slot_map, slots)
     if foreign := slotset.without(slots, source.owned):
         # Only the source knows for certain. Another node may not have heard of the slot's last move yet.
-        code = "ERR" if source is state.me else "TRYAGAIN"
+        code = "ERR" if source is members.me else "TRYAGAIN"
         raise CommandRefused(f"{code} Slot {_first(foreign)} is not served by node {source_id}")
     for peer in (source, target):
         if peer.failing:
             raise CommandRefused(f"TRYAGAIN Node {peer.node_id} is not reachable")
-    if is_involved and state.is_comparing_data:
+    if is_involved and replication.is_comparing_data:
         raise CommandRefused("TRYAGAIN This node has restarted and is comparing its data with its replicas")
-    if not state.voters.can_reach_majority():
+    if not voters.can_reach_majority():
         raise CommandRefused("TRYAGAIN A majority of the primaries is not reachable")
 
 
-def _primary(state: State, node_id: str) -> Peer:
-    peer = state.peers.get(node_id)
+def _primary(members: parts.Members, node_id: str) -> Peer:
+    peer = members.peers.get(node_id)
     if peer is None or peer.handshake:
         raise CommandRefused(f"ERR Unknown node {node_id[:64]}")
     if peer.is_replica:
@@ -69,68 +77,68 @@ def _primary(state: State, node_id: str) -> Peer:
     return peer
 
 
-def _check_capabilities(state: State, source: Peer, target: Peer) -> None:
+def _check_capabilities(members: parts.Members, source: Peer, target: Peer) -> None:
     """Refuses the migration if any member runs a release without it.
 
     An old replica of either shard would ignore the migration's records, and an old voter would not confirm
     the new owner. Any other member can become one of those. A member that is down may not have reported its
     capabilities, and does not stand in the way.
     """
-    for peer in state.members:
+    for peer in members.others:
         if peer.lacks(Capability.ATOMIC_MIGRATION):
             raise CommandRefused(f"ERR Atomic slot migration is not supported by node {peer.node_id}")
-    for peer in state.members:
+    for peer in members.others:
         takes_part = peer.owned or peer is target or peer.primary_id in (source.node_id, target.node_id)
         if takes_part and peer.capabilities is None and not peer.failing:
             raise CommandRefused(f"TRYAGAIN Node {peer.node_id} has not reported its capabilities yet")
 
 
-def _check_overlap(state: State, slots: int) -> None:
-    if is_open := slots & slotset.from_slots((*state.migrating, *state.importing)):
+def _check_overlap(members: parts.Members, slot_map: parts.SlotMap, slots: int) -> None:
+    if is_open := slots & slotset.from_slots((*slot_map.migrating, *slot_map.importing)):
         raise CommandRefused(f"ERR Slot {_first(is_open)} is being migrated key by key")
-    _require_unused(state, slots)
-    if len(state.migrations) >= MIGRATIONS_MAX:
+    _require_unused(members, slot_map, slots)
+    if len(slot_map.migrations) >= MIGRATIONS_MAX:
         raise CommandRefused("TRYAGAIN Too many slot migrations are in progress")
 
 
-def check_command(state: State, command: AdminCommand) -> None:
+def check_command(members: parts.Members, slot_map: parts.SlotMap, command: AdminCommand) -> None:
     """Raises CommandRefused if a CLUSTER subcommand would interfere with one of this primary's migrations."""
     match command:
         case AddSlots() | DelSlots():
-            _require_unused(state, slotset.from_slots(command.slots))
+            _require_unused(members, slot_map, slotset.from_slots(command.slots))
         case FlushSlots():
-            _require_unused(state, state.me.owned)
+            _require_unused(members, slot_map, members.me.owned)
         case SetSlotMigrating() | SetSlotImporting():
-            _require_unused(state, 1 << command.slot)
-        case SetSlotNode() if command.node_id != state.owners.id_of(command.slot):
-            _require_unused(state, 1 << command.slot)
-        case Replicate() if not state.me.owned and slots_of(state.own_migrations.values(), UNDECIDED):
+            _require_unused(members, slot_map, 1 << command.slot)
+        case SetSlotNode() if command.node_id != slot_map.owners.id_of(command.slot):
+            _require_unused(members, slot_map, 1 << command.slot)
+        case Replicate() if not members.me.owned and slots_of(slot_map.own_migrations.values(), UNDECIDED):
             raise CommandRefused("TRYAGAIN Slots are being handed over")
         case Forget():
-            _require_peer_down(state, command.node_id)
+            _require_peer_down(members, slot_map, command.node_id)
 
 
-def _require_unused(state: State, slots: int) -> None:
+def _require_unused(members: parts.Members, slot_map: parts.SlotMap, slots: int) -> None:
     """Raises CommandRefused if one of these slots belongs to an atomic migration of this primary."""
-    for record in state.own_migrations.values():
+    for record in slot_map.own_migrations.values():
         if shared := record.slots & slots:
-            if _is_finishing(state, record):
+            if _is_finishing(members, record):
                 raise CommandRefused(f"TRYAGAIN Slot {_first(shared)} is in a slot migration that is ending")
             raise CommandRefused(f"ERR Slot {_first(shared)} is in slot migration {record.migration_id}")
 
 
-def _is_finishing(state: State, record: SlotMigration) -> bool:
-    is_claimed = record.phase is Phase.READY and bool(record.slots & state.me.owned)
+def _is_finishing(members: parts.Members, record: SlotMigration) -> bool:
+    is_claimed = record.phase is Phase.READY and bool(record.slots & members.me.owned)
     return is_claimed or record.phase is Phase.RELEASED or record.phase in ENDED
 
 
-def _require_peer_down(state: State, node_id: str) -> None:
+def _require_peer_down(members: parts.Members, slot_map: parts.SlotMap, node_id: str) -> None:
     """Refuses CLUSTER FORGET of a reachable primary with which slots are changing hands.
 
     Forgetting it declares its shard lost, and this node would then serve the slots. Both might serve them.
     """
-    peer = state.member(node_id)
-    for record in state.own_migrations.values():
+    peer = members.get(node_id)
+    for record in slot_map.own_migrations.values():
         is_undecided = record.phase in HANDED_OVER or record.phase is Phase.READY
         if is_undecided and record.peer_id == node_id and peer is not None and not peer.failing:
             raise CommandRefused(f"TRYAGAIN Slots are being handed over with node {node_id}")

@@ -4,7 +4,7 @@ timers, restarts and role changes.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from starling.cluster.core.admin_commands import CommandRefused
@@ -36,11 +36,10 @@ from starling.cluster.core.migration.atomic.outdated import OutdatedKeys
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.migration.atomic.target import Target
-from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import MigrationReport, MigrationStatus
 
@@ -58,27 +57,37 @@ class _Reply(NamedTuple):
     epoch_floor: int
 
 
+@dataclass(eq=False, repr=False)
 class AtomicMigrations:
     """Runs the atomic slot migrations of this node. `grants` must not be shared with another component."""
 
-    def __init__(
-        self,
-        state: State,
-        slots: Slots,
-        roles: Roles,
-        records: SyncRecords,
-        grants: EpochGrants,
-        manual: ManualFailoverStatus,
-    ) -> None:
-        self._state = state
-        self._manual = manual
-        self.grants = grants
-        self._table = MigrationTable(state, grants)
-        self._source = Source(state, self._table, slots, roles, manual)
-        self.target = Target(state, self._table, slots, records)
-        self.outdated = OutdatedKeys(state)
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _replication: parts.Replication
+    _slots: Slots
+    _records: SyncRecords
+    grants: EpochGrants
+    _manual: ManualFailoverStatus
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
+        self._table = MigrationTable(
+            self._env, self._outbox, self._members, self._voters, self._slot_map, self._epochs, self.grants
+        )
+        self._source = Source(
+            self._env, self._members, self._slot_map, self._table, self._slots, self._manual,
+        )  # fmt: skip
+        self.target = Target(
+            self._env, self._outbox, self._members, self._voters, self._slot_map, self._epochs, self._table,
+            self._slots, self._records,
+        )  # fmt: skip
+        self.outdated = OutdatedKeys(self._env, self._members, self._slot_map)
         self._replies: dict[str, _Reply] = {}
-        self._was_replica = state.me.is_replica
+        self._was_replica = self._me.is_replica
         self._is_idle = True
         self._announced: tuple[object, ...] = ()
         self._due_ms: int | None = None
@@ -106,55 +115,73 @@ class AtomicMigrations:
         return self._source if task.record.is_export else self.target
 
     def _start(self, command: StartExport | StartImport) -> None:
-        state = self._state
         if not is_id(command.migration_id) or command.migration_id in self._table.tasks:
             raise CommandRefused("ERR The migration id is invalid or in use")
         if isinstance(command, StartExport):
             peer_id, phase = command.target_id, Phase.COPYING
-            admission.check_migration(state, command.slots, state.me.node_id, peer_id)
+            admission.check_migration(
+                self._members,
+                self._voters,
+                self._slot_map,
+                self._replication,
+                command.slots,
+                self._me.node_id,
+                peer_id,
+            )
         else:
             peer_id, phase = command.source_id, Phase.IMPORTING
-            admission.check_migration(state, command.slots, peer_id, state.me.node_id)
+            admission.check_migration(
+                self._members,
+                self._voters,
+                self._slot_map,
+                self._replication,
+                command.slots,
+                peer_id,
+                self._me.node_id,
+            )
         if self._manual.is_pending:
             raise CommandRefused("TRYAGAIN A manual failover is in progress")
-        self._table.open(command.migration_id, command.slots, phase, state.peers[peer_id])
+        self._table.open(command.migration_id, command.slots, phase, self._members.peers[peer_id])
 
     # Restarts and role changes
 
     def restore(self, saved: dict[str, SlotMigration]) -> None:
         """Takes over the records in nodes.conf."""
-        if not self._state.me.is_replica:
+        if not self._me.is_replica:
             for record in saved.values():
                 self._inherit(record)
 
     def inherit_replicated(self) -> None:
         """Takes over the records that came with our data, after a promotion or after loading it from disk."""
-        state = self._state
-        if state.me.is_replica:
+        if self._me.is_replica:
             return
         # Even the lack of a record is reported only once our replicas agree with us.
-        state.migrations_version += 1
-        for record in state.replicated_migrations.values():
+        self._slot_map.replicate_migrations_again()
+        for record in self._slot_map.replicated_migrations.values():
             if record.migration_id not in self._table.tasks or record.phase in ENDED:
                 self._inherit(record)
 
     def _inherit(self, record: SlotMigration) -> None:
         is_interrupted = record.phase is Phase.IMPORTING
         task = self._table.add(replace(record, phase=Phase.DISCARDING) if is_interrupted else record)
-        task.inherited_epoch = self._state.current_epoch
+        task.inherited_epoch = self._epochs.current
         if is_interrupted:
             self._table.report_outcome(task, "the target has restarted or failed over")
 
     def trim_outdated(self, filled: tuple[int, ...]) -> None:
         """Trims those of the slots with keys that were moved away after our data was written."""
-        state, me = self._state, self._state.me
+        me = self._me
         if me.is_replica:
             return
-        recorded = slots_of((*state.own_migrations.values(), *state.replicated_migrations.values()))
+        recorded = slots_of(
+            (*self._slot_map.own_migrations.values(), *self._slot_map.replicated_migrations.values())
+        )
         if slots := self.outdated.among(slotset.without(slotset.from_slots(filled), recorded)):
-            state.trace("notice", f"Deleting outdated keys in {slots.bit_count()} slots of other shards")
+            self._outbox.trace(
+                "notice", f"Deleting outdated keys in {slots.bit_count()} slots of other shards"
+            )
             # The record needs no other shard, so it names this one.
-            migration_id, shard_id = make_node_id(state.rng), state.shard_id(me)
+            migration_id, shard_id = make_node_id(self._env.rng), self._members.shard_id(me)
             self._table.add(SlotMigration(migration_id, slots, Phase.TRIMMING, me.node_id, shard_id, 0))
 
     def clear(self, reason: str) -> None:
@@ -169,56 +196,53 @@ class AtomicMigrations:
         """Drops all migrations after CLUSTER RESET. A replica has also discarded its keys."""
         self.clear("the node was reset")
         self._was_replica = False
-        self._state.departed = 0
+        self._slot_map.forget_departed()
         if was_replica:
-            self._state.replicated_migrations.clear()
+            self._slot_map.set_replicated_migrations({})
 
     # Messages and timers
 
     def receive_status(self, peer: Peer, message: MigrationStatus) -> None:
         """Notes the other shard's phase. The caller has merged the claim in the message."""
-        state = self._state
-        if not state.acts_as_primary:
+        if not self._replication.acts_as_primary:
             return
         task = self._table.tasks.get(message.migration_id)
         if task is None or task.record.phase in ENDED:
             if message.report in _QUESTIONS:
                 is_target = message.report == MigrationReport.READY
-                floor = min(message.epoch_floor, state.current_epoch) if is_target else 0
+                floor = min(message.epoch_floor, self._epochs.current) if is_target else 0
                 self._owe_reply(message.migration_id, peer.node_id, message.slots, floor)
         elif self._table.find_peer(task) is peer and message.slots == task.record.slots:
             self._note_report(task, peer, message)
 
     def _note_report(self, task: Task, peer: Peer, message: MigrationStatus) -> None:
-        state = self._state
         if message.claim.config_epoch < peer.config_epoch:
             return
         if message.report == MigrationReport.NO_RECORD:
-            if peer.claims & message.slots & state.me.owned:
+            if peer.claims & message.slots & self._me.owned:
                 return  # The two claims conflict. The node that loses reports again after it has noticed.
         elif message.report not in _QUESTIONS or task.report is MigrationReport.NO_RECORD:
             return  # A record never comes back, so this is an earlier message.
-        task.report = MigrationReport(message.report)
-        task.report_epoch, task.report_ms = peer.config_epoch, state.now_ms
+        task.note_report(MigrationReport(message.report), peer.config_epoch, self._env.now_ms)
 
     def _owe_reply(self, migration_id: str, node_id: str, slots: int, epoch_floor: int) -> None:
         known = self._replies.get(migration_id)
         if known is not None or len(self._replies) < MIGRATIONS_MAX:
-            version = self._state.migrations_version if known is None else known.version
+            version = self._slot_map.migrations_version if known is None else known.version
             self._replies[migration_id] = _Reply(node_id, slots, version, epoch_floor)
 
     def _send_replies(self) -> None:
-        state, table = self._state, self._table
+        table = self._table
         for migration_id, reply in list(self._replies.items()):
             # The target's replaced primary may have claimed the slots. Its successor is about to delete the
             # keys, so that claim must not win if it arrives after all.
-            is_contested = reply.epoch_floor > 0 and bool(reply.slots & state.me.owned)
+            is_contested = reply.epoch_floor > 0 and bool(reply.slots & self._me.owned)
             if reply.version > table.durable_version or (
                 is_contested and not table.has_epoch_above(reply.epoch_floor)
             ):
                 continue
             del self._replies[migration_id]
-            if (peer := state.member(reply.node_id)) is not None:
+            if (peer := self._members.get(reply.node_id)) is not None:
                 table.send(peer, migration_id, reply.slots, MigrationReport.NO_RECORD)
 
     def deadline_ms(self) -> int | None:
@@ -227,18 +251,17 @@ class AtomicMigrations:
 
     def update(self) -> None:
         """Advances all migrations after every event, and notifies the server of changes."""
-        state = self._state
-        if self._was_replica and not state.me.is_replica:
+        if self._was_replica and not self._me.is_replica:
             self.inherit_replicated()
-        self._was_replica = state.me.is_replica
+        self._was_replica = self._me.is_replica
         self.outdated.update()
-        is_idle = not (state.own_migrations or state.replicated_migrations or self._replies)
+        is_idle = not (self._slot_map.own_migrations or self._slot_map.replicated_migrations or self._replies)
         if is_idle and self._is_idle:
             return
         self._is_idle = is_idle
-        if state.acts_as_primary:
+        if self._replication.acts_as_primary:
             self._advance()
-        if state.me.is_replica:
+        if self._me.is_replica:
             self._was_replica = True
             self.clear("this node has become a replica; the shard's new primary decides the outcome")
         self._table.drop_unwanted_request()
@@ -248,7 +271,7 @@ class AtomicMigrations:
     def _advance(self) -> None:
         tasks = self._table.tasks
         for migration_id, task in list(tasks.items()):
-            if self._state.me.is_replica:
+            if self._me.is_replica:
                 return
             self._side(task).advance(task)
             if migration_id not in tasks and not task.record.is_export:
@@ -256,22 +279,26 @@ class AtomicMigrations:
         self._send_replies()
 
     def _schedule(self) -> None:
-        state = self._state
         undecided = [task for task in self._table.tasks.values() if task.record.phase in UNDECIDED]
         due = [
             ms
             for task in undecided
             for ms in (task.status_ms, task.confirmation.due_ms, task.timeout_ms or 0)
         ]
-        future = [ms for ms in due if ms > state.now_ms]
-        self._due_ms = min([*future, state.now_ms + REPEAT_MS]) if undecided else None
+        future = [ms for ms in due if ms > self._env.now_ms]
+        self._due_ms = min([*future, self._env.now_ms + REPEAT_MS]) if undecided else None
 
     def _notify(self) -> None:
-        state = self._state
-        records = tuple(state.migrations.values())
-        owned = (state.primary() or state.me).owned if records else 0
-        now = (state.migrations_version, records, owned, state.me.is_replica, state.is_comparing_data)
+        records = tuple(self._slot_map.migrations.values())
+        owned = (self._members.my_primary() or self._me).owned if records else 0
+        now = (
+            self._slot_map.migrations_version,
+            records,
+            owned,
+            self._me.is_replica,
+            self._replication.is_comparing_data,
+        )
         if now != self._announced:
             self._announced = now
-            state.emit(MigrationsChanged())
-            state.emit(ServingChanged())
+            self._outbox.emit(MigrationsChanged())
+            self._outbox.emit(ServingChanged())

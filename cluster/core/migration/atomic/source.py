@@ -7,32 +7,35 @@ shard says that it has no copy, or has left the cluster. A successor of the sour
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_records import ENDED, HANDED_OVER, UNRECORDED, Phase
 from starling.cluster.core.failover.manual_status import ManualFailoverStatus
 from starling.cluster.core.migration.atomic.table import MigrationTable, Task
-from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import MigrationReport
 from starling.protocol.gossip.slotset import without
 
 
+@dataclass(eq=False, repr=False)
 class Source:
     """Advances the migrations in which this primary gives slots away."""
 
-    def __init__(
-        self, state: State, table: MigrationTable, slots: Slots, roles: Roles, manual: ManualFailoverStatus
-    ) -> None:
-        self._state = state
-        self._table = table
-        self._slots = slots
-        self._roles = roles
-        self._manual = manual
+    _env: parts.Environment
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _table: MigrationTable
+    _slots: Slots
+    _manual: ManualFailoverStatus
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
 
     def hold(self, task: Task, timeout_ms: int) -> None:
         if task.record.phase is Phase.COPYING:
-            task.timeout_ms = self._state.now_ms + timeout_ms
+            task.timeout_ms = self._env.now_ms + timeout_ms
             self._table.set_phase(task, Phase.HOLDING)
 
     def abort(self, task: Task, reason: str) -> None:
@@ -58,10 +61,9 @@ class Source:
             self._table.set_phase(task, Phase.COMMITTED)
 
     def _obstacle(self, task: Task) -> str:
-        state = self._state
-        if without(task.record.slots, state.me.owned):
+        if without(task.record.slots, self._me.owned):
             return "the source no longer owns the slots"
-        if task.timeout_ms is not None and state.now_ms >= task.timeout_ms:
+        if task.timeout_ms is not None and self._env.now_ms >= task.timeout_ms:
             return "the target was not ready in time"
         if task.record.phase is Phase.HOLDING and self._manual.is_pending:
             # Our replica takes over at the offset that we have sent it, so it could miss the commit.
@@ -69,28 +71,28 @@ class Source:
         return ""
 
     def _hand_over(self, task: Task) -> None:
-        state, table = self._state, self._table
+        table = self._table
         slots = task.record.slots
-        if task.record.phase is Phase.COMMITTED and not slots & (state.me.claims | state.uncovered):
+        if task.record.phase is Phase.COMMITTED and not slots & (self._me.claims | self._slot_map.uncovered):
             table.set_phase(task, Phase.RELEASED)
         is_gone = table.is_peer_shard_gone(task)
-        is_unowned = table.has_lasted(task, "no owner", bool(slots & state.uncovered))
+        is_unowned = table.has_lasted(task, "no owner", bool(slots & self._slot_map.uncovered))
         # Once we have begun to take the slots back, no node of the target shard gets our permission again.
         if task.epoch_floor is None and not is_gone and task.report is not MigrationReport.NO_RECORD:
             table.send_status(task)
-        elif slots & state.uncovered and not is_unowned:
+        elif slots & self._slot_map.uncovered and not is_unowned:
             return  # The claim of the slots' owner may be on its way.
-        elif not slots & (state.me.owned | state.uncovered):
+        elif not slots & (self._me.owned | self._slot_map.uncovered):
             self._finish(task)
         elif table.may_take_slots(task):
             self._take_back(task, "the target shard is gone" if is_gone else "the target has lost its copy")
 
     def _take_back(self, task: Task, reason: str) -> None:
         """Serves the slots again. Our new config epoch beats any late claim of a replaced target."""
-        state, slots = self._state, task.record.slots
-        if unowned := slots & state.uncovered:
+        slots = task.record.slots
+        if unowned := slots & self._slot_map.uncovered:
             self._slots.claim(unowned)
-        if without(slots, state.me.owned):
+        if without(slots, self._me.owned):
             self._table.set_phase(task, Phase.TRIMMING)
         else:
             self._table.remove(task)
@@ -100,13 +102,10 @@ class Source:
         """Ends a migration whose target has dropped its record, which it does once a majority of the
         primaries knows that it owns the slots. They would refuse to elect a replica of ours for those slots.
         """
-        state = self._state
-        state.departed |= task.record.slots
+        self._slot_map.add_departed(task.record.slots)
         self._table.set_phase(task, Phase.TRIMMING)
         self._table.report_outcome(task, "")
-        is_busy = any(record.phase not in ENDED for record in state.own_migrations.values())
-        is_empty = not (state.me.claims or state.me.owned or state.importing or is_busy)
-        if is_empty and state.allows_replica_migration and task.peer is not None and task.peer.owned:
-            text = f"Configuration change detected. Reconfiguring myself as a replica of {task.peer.node_id}"
-            state.trace("warning", text)
-            self._roles.replicate(task.peer)
+        is_busy = any(record.phase not in ENDED for record in self._slot_map.own_migrations.values())
+        is_empty = not (self._me.claims or self._me.owned or self._slot_map.importing or is_busy)
+        if is_empty and task.peer is not None and task.peer.owned:
+            self._slots.follow_new_owner(task.peer)

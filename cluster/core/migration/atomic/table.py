@@ -12,7 +12,6 @@ from dataclasses import dataclass, field, replace
 
 from starling.cluster.core.data.machine import IllegalTransition
 from starling.cluster.core.data.migration_records import (
-    HANDED_OVER,
     TRANSITIONS,
     UNRECORDED,
     Phase,
@@ -23,8 +22,7 @@ from starling.cluster.core.effects import ClusterEvent, EventKind, MigrationEnde
 from starling.cluster.core.failover.epoch_grants import EpochGrants
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
-from starling.cluster.core.state import shards
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import MigrationReport, MigrationStatus
 
@@ -44,7 +42,7 @@ class Task:
     confirmation: QuorumRequest[VotedOut]
     """On the target, asks the voters to store its claim of the slots."""
     version: int = 0
-    """The value of `State.migrations_version` from which on the record is in its current state."""
+    """The value of `SlotMap.migrations_version` from which on the record is in its current state."""
     inherited_epoch: int = 0
     """Our currentEpoch when we inherited the record from an earlier primary or process, otherwise 0. Our
     predecessor cannot have been granted a greater epoch.
@@ -70,13 +68,30 @@ class Task:
     claimed_version: int = 0
     """The version of our latest claim of the slots. A confirmation of an earlier one does not count."""
 
+    def note_report(self, report: MigrationReport, epoch: int, now_ms: int) -> None:
+        self.report, self.report_epoch, self.report_ms = report, epoch, now_ms
 
+    def forget_epoch_floor(self) -> None:
+        self.epoch_floor = None
+
+    def stop_waiting(self, name: str) -> None:
+        self.waits_since_ms.pop(name, None)
+
+
+@dataclass(eq=False, repr=False)
 class MigrationTable:
     """Holds this primary's migrations, and makes all changes to their records."""
 
-    def __init__(self, state: State, grants: EpochGrants) -> None:
-        self._state = state
-        self._grants = grants
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _grants: EpochGrants
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
         self.tasks: dict[str, Task] = {}
         self.durable_version = 0
         self._wants_epoch = False
@@ -84,12 +99,14 @@ class MigrationTable:
     # Records
 
     def open(self, migration_id: str, slots: int, phase: Phase, peer: Peer) -> None:
-        shard_id = self._state.shard_id(peer)
+        shard_id = self._members.shard_id(peer)
         task = self.add(SlotMigration(migration_id, slots, phase, peer.node_id, shard_id, peer.config_epoch))
         self._log(task.record, "migration", "notice", "has started")
 
     def add(self, record: SlotMigration) -> Task:
-        task = self.tasks[record.migration_id] = Task(record, QuorumRequest(self._state))
+        task = self.tasks[record.migration_id] = Task(
+            record, QuorumRequest(self._env, self._outbox, self._voters)
+        )
         self._store(task, record)
         return task
 
@@ -97,25 +114,17 @@ class MigrationTable:
         if phase not in TRANSITIONS[task.record.phase]:
             raise IllegalTransition(f"migration from phase {task.record.phase} to {phase}")
         self._store(task, replace(task.record, phase=phase))
+        task.is_private = phase is Phase.READY
 
     def _store(self, task: Task, record: SlotMigration) -> None:
-        state = self._state
-        if task.record.phase in HANDED_OVER or record.phase in HANDED_OVER:
-            # A source without an AOF may restart from an old snapshot, which does not have the record.
-            state.save(now=True, durable=record.phase is Phase.COMMITTED)
-        task.record = state.own_migrations[record.migration_id] = record
-        task.status_ms = state.now_ms
+        self._slot_map.store_migration(record, task.record)
+        task.record, task.status_ms = record, self._env.now_ms
         if record.phase not in UNRECORDED:
-            state.migrations_version += 1
-            task.version = state.migrations_version
+            task.version = self._slot_map.migrations_version
 
     def remove(self, task: Task) -> None:
-        state, record = self._state, task.record
-        del self.tasks[record.migration_id], state.own_migrations[record.migration_id]
-        if record.phase not in UNRECORDED:
-            state.migrations_version += 1
-        if record.phase in HANDED_OVER:
-            state.save(durable=True)
+        del self.tasks[task.record.migration_id]
+        self._slot_map.remove_migration(task.record.migration_id)
 
     def report_outcome(self, task: Task, error: str) -> None:
         """Reports that the migration has succeeded on this node or, if there is an `error`, has failed."""
@@ -123,16 +132,16 @@ class MigrationTable:
             self._log(task.record, "migration-failed", "warning", f"has failed: {error}")
         else:
             self._log(task.record, "migration-done", "notice", "is complete")
-        self._state.emit(MigrationEnded(task.record.migration_id, error))
+        self._outbox.emit(MigrationEnded(task.record.migration_id, error))
 
     def _log(self, record: SlotMigration, kind: EventKind, level: str, outcome: str) -> None:
-        me, ranges = self._state.me.node_id, slots_text(record.slots)
+        me, ranges = self._me.node_id, slots_text(record.slots)
         source_id, target_id = (me, record.peer_id) if record.is_export else (record.peer_id, me)
         slots = f"slots {ranges}"
         if len(ranges) > _LOGGED_RANGES_CHARS:
             slots = f"{record.slots.bit_count()} slots"
         text = f"Migration of {slots} from {source_id} to {target_id} {outcome}"
-        self._state.emit(ClusterEvent(level, text, kind, target_id, source_id, slots=record.slots))
+        self._outbox.emit(ClusterEvent(level, text, kind, target_id, source_id, slots=record.slots))
 
     def is_durable(self, task: Task) -> bool:
         return task.version <= self.durable_version
@@ -141,9 +150,9 @@ class MigrationTable:
 
     def find_peer(self, task: Task) -> Peer | None:
         """Returns the current primary of the other shard, or None. It follows that shard's failovers."""
-        state, record = self._state, task.record
-        if task.peer_found_at != (state.changes, state.view_hash):
-            task.peer_found_at = state.changes, state.view_hash
+        record = task.record
+        if task.peer_found_at != (self._members.changes, self._members.view_hash):
+            task.peer_found_at = self._members.changes, self._members.view_hash
             before, task.peer = task.peer, self._current_primary(record)
             if task.peer is not before:
                 task.report = None
@@ -154,22 +163,23 @@ class MigrationTable:
         return peer
 
     def _current_primary(self, record: SlotMigration) -> Peer | None:
-        state = self._state
 
         def is_candidate(peer: Peer) -> bool:
             is_recent = peer.node_id == record.peer_id or peer.config_epoch >= record.peer_epoch
-            return is_recent and not peer.is_replica and state.shard_id(peer) == record.peer_shard_id
+            return is_recent and not peer.is_replica and self._members.shard_id(peer) == record.peer_shard_id
 
-        known = state.member(record.peer_id)
+        known = self._members.get(record.peer_id)
         if known is not None and is_candidate(known):
-            return shards.successor(state, known) or known
-        return max(filter(is_candidate, state.members), key=lambda peer: peer.config_epoch, default=None)
+            return self._members.successor(known) or known
+        return max(
+            filter(is_candidate, self._members.others), key=lambda peer: peer.config_epoch, default=None
+        )
 
     def interruption(self, task: Task) -> str:
         """Returns why the copying of keys cannot go on, or "" if it can."""
-        state, peer = self._state, self.find_peer(task)
-        for replica_id in state.replica_index.of(state.me.node_id):
-            if state.peers[replica_id].lacks(Capability.ATOMIC_MIGRATION):
+        peer = self.find_peer(task)
+        for replica_id in self._members.replica_index.of(self._me.node_id):
+            if self._members.peers[replica_id].lacks(Capability.ATOMIC_MIGRATION):
                 return f"replica {replica_id} does not support atomic slot migration"
         if peer is None or peer.node_id != task.record.peer_id:
             return "the other node is no longer the primary of its shard"
@@ -180,8 +190,7 @@ class MigrationTable:
 
         During a failover, the shard can seem to have no primary for a moment.
         """
-        state = self._state
-        replicas = (state.peers[each] for each in state.replica_index.of(task.record.peer_id))
+        replicas = (self._members.peers[each] for each in self._members.replica_index.of(task.record.peer_id))
         has_none = self.find_peer(task) is None and all(replica.failing for replica in replicas)
         return self.has_lasted(task, "no primary", has_none)
 
@@ -189,27 +198,30 @@ class MigrationTable:
         """Returns whether a condition has held for an election timeout, with a majority of the primaries in
         reach. By then gossip would have corrected a mere gap in our view.
         """
-        state = self._state
-        if not holds or (state.primary_ids and not state.voters.can_reach_majority()):
-            task.waits_since_ms.pop(name, None)
+        if not holds or (self._members.primary_ids and not self._voters.can_reach_majority()):
+            task.stop_waiting(name)
             return False
-        return state.now_ms - task.waits_since_ms.setdefault(name, state.now_ms) >= state.settings.election_ms
+        return (
+            self._env.now_ms - task.waits_since_ms.setdefault(name, self._env.now_ms)
+            >= self._env.settings.election_ms
+        )
 
     def send_status(self, task: Task) -> None:
         """Sends our phase to the other shard once durable, and again after REPEAT_MS or a change of claim."""
-        state, record = self._state, task.record
-        is_due = state.now_ms >= task.status_ms or task.status_version != state.me.claim_version
+        record = task.record
+        is_due = self._env.now_ms >= task.status_ms or task.status_version != self._me.claim_version
         if is_due and task.peer is not None and self.is_durable(task):
             task.is_private = False
-            task.status_ms, task.status_version = state.now_ms + REPEAT_MS, state.me.claim_version
+            task.status_ms, task.status_version = self._env.now_ms + REPEAT_MS, self._me.claim_version
             self.send(
                 task.peer, record.migration_id, record.slots, _REPORTS[record.phase], task.inherited_epoch
             )
 
     def send(self, to: Peer, migration_id: str, slots: int, report: MigrationReport, floor: int = 0) -> None:
-        state = self._state
-        me, claim = state.me.node_id, state.me.claim_fact()
-        state.send(to, MigrationStatus(me, state.current_epoch, migration_id, slots, report, floor, claim))
+        claim = self._me.claim_fact()
+        self._outbox.send(
+            to, MigrationStatus(*self._outbox.header(), migration_id, slots, report, floor, claim)
+        )
 
     # Config epochs
 
@@ -219,7 +231,7 @@ class MigrationTable:
         The majority is asked even without cluster-write-acks. A primary in a minority partition would
         otherwise take slots, and its successor would inherit them without their keys.
         """
-        while self._state.me.config_epoch <= floor:
+        while self._me.config_epoch <= floor:
             self._wants_epoch = True
             if not self._grants.request():
                 return False
@@ -228,7 +240,7 @@ class MigrationTable:
     def may_take_slots(self, task: Task) -> bool:
         """Returns whether we have a config epoch above all that we knew of when we first wanted the slots."""
         if task.epoch_floor is None:
-            task.epoch_floor = self._state.current_epoch
+            task.epoch_floor = self._epochs.current
         return self.has_epoch_above(task.epoch_floor)
 
     def drop_unwanted_request(self) -> None:

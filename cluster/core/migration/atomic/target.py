@@ -8,14 +8,15 @@ no node of the source shard can obtain a greater epoch for the slots.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_records import Phase
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.migration.atomic.table import MigrationTable, Task
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import shards
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import MigrationReport, OwnerCheck, OwnerConfirmed
 from starling.protocol.gossip.slotset import without
@@ -24,19 +25,26 @@ _PERMISSIONS = (MigrationReport.COMMITTED, MigrationReport.RELEASED)
 _RELEASES = (MigrationReport.RELEASED, MigrationReport.NO_RECORD)
 
 
+@dataclass(eq=False, repr=False)
 class Target:
     """Advances the migrations to this primary. As a voter, it also confirms other targets' claims."""
 
-    def __init__(self, state: State, table: MigrationTable, slots: Slots, records: SyncRecords) -> None:
-        self._state = state
-        self._table = table
-        self._slots = slots
-        self._records = records
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _table: MigrationTable
+    _slots: Slots
+    _records: SyncRecords
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
 
     def complete(self, task: Task) -> None:
         if task.record.phase is Phase.IMPORTING:
             self._table.set_phase(task, Phase.READY)
-            task.is_private = True
 
     def abort(self, task: Task, reason: str) -> None:
         if task.record.phase is Phase.READY and not task.is_private:
@@ -45,7 +53,6 @@ class Target:
             self._discard(task, reason)
 
     def _discard(self, task: Task, reason: str) -> None:
-        task.is_private = False
         self._table.set_phase(task, Phase.DISCARDING)
         self._table.report_outcome(task, reason)
 
@@ -61,35 +68,35 @@ class Target:
         elif task.record.phase is Phase.READY:
             is_source_gone = self._table.is_peer_shard_gone(task)
             self._table.send_status(task)
-            if missing := without(task.record.slots, self._state.me.owned):
+            if missing := without(task.record.slots, self._me.owned):
                 task.confirmation.forget_answers()
-                task.waits_since_ms.pop("unconfirmed", None)
+                task.stop_waiting("unconfirmed")
                 self._await_outcome(task, missing, is_source_gone)
             else:
                 self._confirm(task)
 
     def _await_outcome(self, task: Task, missing: int, is_source_gone: bool) -> None:
-        state, table, source = self._state, self._table, task.peer
+        table, source = self._table, task.peer
         # A report from before the source's latest config epoch says nothing about its latest claim.
         report = task.report if source is not None and source.config_epoch == task.report_epoch else None
         is_over = is_source_gone or report is MigrationReport.NO_RECORD
-        is_fresh = state.now_ms - task.report_ms <= state.settings.node_timeout_ms
+        is_fresh = self._env.now_ms - task.report_ms <= self._env.settings.node_timeout_ms
         inherited = self._owned_by_predecessor(missing)
-        is_unowned = table.has_lasted(task, "no owner", is_over and bool(missing & state.uncovered))
+        is_unowned = table.has_lasted(task, "no owner", is_over and bool(missing & self._slot_map.uncovered))
         if report in _PERMISSIONS and is_fresh:
             self._claim(task, missing)
         elif inherited or is_unowned:
-            self._claim(task, inherited or missing & state.uncovered)
-        elif is_over and not missing & state.uncovered and self._may_discard(task, missing):
+            self._claim(task, inherited or missing & self._slot_map.uncovered)
+        elif is_over and not missing & self._slot_map.uncovered and self._may_discard(task, missing):
             self._discard(task, "the source has kept the slots")
         else:
-            task.epoch_floor = None
+            task.forget_epoch_floor()
 
     def _owned_by_predecessor(self, slots: int) -> int:
         """Returns the slots that the primary which we replaced had claimed, too late for our election."""
-        state, found = self._state, 0
-        for owner in map(state.peers.__getitem__, state.owners.among(slots)):
-            if shards.same_shard(state, owner, state.me) and owner.config_epoch < state.me.config_epoch:
+        found = 0
+        for owner in map(self._members.peers.__getitem__, self._slot_map.owners.among(slots)):
+            if self._members.same_shard(owner, self._me) and owner.config_epoch < self._me.config_epoch:
                 found |= owner.owned & slots
         return found
 
@@ -98,23 +105,22 @@ class Target:
 
         Any other owner is a stale entry in our view, and the slots may yet need our copy.
         """
-        state = self._state
-        shard_ids = (task.record.peer_shard_id, state.shard_id(state.me))
+        shard_ids = (task.record.peer_shard_id, self._members.shard_id(self._me))
         return all(
             not without(owner.owned & missing, owner.claims)
-            and (owner is task.peer or state.shard_id(owner) not in shard_ids)
-            for owner in map(state.peers.__getitem__, state.owners.among(missing))
+            and (owner is task.peer or self._members.shard_id(owner) not in shard_ids)
+            for owner in map(self._members.peers.__getitem__, self._slot_map.owners.among(missing))
         )
 
     def _claim(self, task: Task, slots: int) -> None:
-        state, table = self._state, self._table
+        table = self._table
         if table.is_durable(task) and table.may_take_slots(task):
-            owners = (state.peers[node_id] for node_id in state.owners.among(slots))
+            owners = (self._members.peers[node_id] for node_id in self._slot_map.owners.among(slots))
             if table.has_epoch_above(max((owner.config_epoch for owner in owners), default=0)):
-                task.epoch_floor = None
-                state.save(durable=True)
+                task.forget_epoch_floor()
+                self._outbox.save(durable=True)
                 self._slots.claim(slots)
-                task.claimed_version = state.me.claim_version
+                task.claimed_version = self._me.claim_version
                 # The status carries our claim straight to the source, where requests wait for it.
                 table.send_status(task)
 
@@ -124,30 +130,28 @@ class Target:
         A live source must first have stopped claiming the slots. It could otherwise win them back with a
         config epoch that it takes for another reason.
         """
-        state, source = self._state, task.peer
+        source = task.peer
         is_live = source is not None and not source.failed
         if source and is_live and (task.report not in _RELEASES or source.claims & task.record.slots):
             return
-        voters = {state.me.node_id: self._records.voted_out(), **task.confirmation.answers}
-        may_lose = self._may_lose(state.me, task.record.slots)
-        if not may_lose and state.voters.is_majority(voters):
+        voters = {self._me.node_id: self._records.voted_out(), **task.confirmation.answers}
+        may_lose = self._may_lose(self._me, task.record.slots)
+        if not may_lose and self._voters.is_majority(voters):
             self._table.remove(task)
             self._table.report_outcome(task, "")
             return
         is_overdue = self._table.has_lasted(task, "unconfirmed", holds=True)
         if (is_overdue or may_lose) and self._table.may_take_slots(task):
             # Voters refuse while they have allowed a rival a greater epoch than we had.
-            task.epoch_floor = None
-            task.waits_since_ms.pop("unconfirmed", None)
+            task.forget_epoch_floor()
+            task.stop_waiting("unconfirmed")
         if task.confirmation.is_due:
-            self._ask_voters(task, state.voters.settled(voters))
+            self._ask_voters(task, self._voters.settled(voters))
 
     def _ask_voters(self, task: Task, skipped: frozenset[str]) -> None:
-        state, record = self._state, task.record
-        me = state.me
-        check = OwnerCheck(
-            me.node_id, state.current_epoch, record.migration_id, record.slots, me.claim_fact()
-        )
+        record = task.record
+        me = self._me
+        check = OwnerCheck(*self._outbox.header(), record.migration_id, record.slots, me.claim_fact())
         task.confirmation.send(check, skip={me.node_id, *skipped}, needs=Capability.EXTENSIBLE)
 
     def voters_changed(self) -> None:
@@ -163,30 +167,27 @@ class Target:
         """Confirms that `source` owns the slots, unless we have allowed another node an epoch that would win
         them. We refuse any such epoch from now on, because it would be for slots that have a newer owner.
         """
-        state = self._state
-        if not state.voters.include_me or without(message.slots, source.owned & source.claims):
+        if not self._voters.include_me or without(message.slots, source.owned & source.claims):
             return
         if self._may_lose(source, message.slots):
             return
-        state.save(durable=True)
-        me, voted_out = state.me.node_id, self._records.voted_out()
-        state.answer(
+        self._outbox.save(durable=True)
+        voted_out = self._records.voted_out()
+        self._outbox.answer(
             source,
             OwnerConfirmed(
-                me,
-                state.current_epoch,
+                *self._outbox.header(),
                 message.migration_id,
                 source.claim_version,
                 voted_out,
-                state.voter_list.stated_version,
+                self._voters.stated_version,
             ),
         )
 
     def _may_lose(self, owner: Peer, slots: int) -> bool:
-        state = self._state
-        rivals = (peer for peer in state.members if peer is not owner and peer.claims & slots)
+        rivals = (peer for peer in self._members.others if peer is not owner and peer.claims & slots)
         return (
-            owner.config_epoch < state.inherited_epoch
+            owner.config_epoch < self._epochs.inherited
             or self._records.has_voted_against(owner)
-            or any(max(rival.granted_epoch, state.inherited_epoch) >= owner.config_epoch for rival in rivals)
+            or any(max(rival.granted_epoch, self._epochs.inherited) >= owner.config_epoch for rival in rivals)
         )

@@ -13,25 +13,31 @@ The slot stays in the importing state meanwhile, so its keys are served through 
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.effects import ServingChanged
 from starling.cluster.core.failover.epoch_grants import EpochGrants
 from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import shards
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 
 
+@dataclass(eq=False, repr=False)
 class SlotClaims:
     """Announces ownership of the imported slots that SETSLOT NODE has assigned to this node. With
     cluster-write-acks it first waits for the in-sync replicas and for a majority of the primaries.
     """
 
-    def __init__(self, state: State, slots: Slots, config_epoch: ConfigEpoch, grants: EpochGrants) -> None:
-        self._state = state
-        self._slots = slots
-        self._config_epoch = config_epoch
-        self._grants = grants
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _epochs: parts.Epochs
+    _slots: Slots
+    _config_epoch: ConfigEpoch
+    _grants: EpochGrants
+
+    def __post_init__(self) -> None:
         self._replicated = 0
 
     def replicated(self, slots: int) -> None:
@@ -42,36 +48,34 @@ class SlotClaims:
         """Takes ownership of the slots that SETSLOT NODE has assigned to this node, once our replicas and a
         majority of primaries allow it. Called after every message, command and timer.
         """
-        state = self._state
-        if state.marks.accepted:
+        if self._slot_map.marks.accepted:
             self._drop_outdated()
-        self._replicated &= state.marks.accepted
-        if not state.marks.accepted:
+        self._replicated &= self._slot_map.marks.accepted
+        if not self._slot_map.marks.accepted:
             self._grants.cancel()
-        elif state.claims_need_consent():
+        elif self._slot_map.claims_need_consent():
             self._claim_with_consent()
         else:
             self._grants.cancel()
             self._config_epoch.take_greatest()
-            self._slots.claim(state.marks.accepted, imported=True)
+            self._slots.claim(self._slot_map.marks.accepted, imported=True)
 
     def _drop_outdated(self) -> None:
         """Gives up a slot assigned by SETSLOT NODE if it is no longer importing or a third shard owns it."""
-        state = self._state
-        for slot in slotset.to_slots(state.marks.accepted):
-            source, owner = state.peers.get(state.importing.get(slot, "")), state.owners[slot]
-            sides = (source, state.me) if source is not None else ()
-            if not any(owner is None or shards.same_shard(state, owner, side) for side in sides):
-                state.marks.drop_accepted(1 << slot)
-                state.emit(ServingChanged())
+        for slot in slotset.to_slots(self._slot_map.marks.accepted):
+            source = self._members.peers.get(self._slot_map.importing.get(slot, ""))
+            owner = self._slot_map.owners[slot]
+            sides = (source, self._members.me) if source is not None else ()
+            if not any(owner is None or self._members.same_shard(owner, side) for side in sides):
+                self._slot_map.marks.drop_accepted(1 << slot)
+                self._outbox.emit(ServingChanged())
 
     def _claim_with_consent(self) -> None:
-        state = self._state
-        ready = self._replicated if state.waits_for_replicas else state.marks.accepted
-        owners = (state.peers[node_id] for node_id in state.owners.among(ready))
+        ready = self._replicated if self._slot_map.waits_for_replicas else self._slot_map.marks.accepted
+        owners = (self._members.peers[node_id] for node_id in self._slot_map.owners.among(ready))
         rival_epoch = max((owner.config_epoch for owner in owners), default=0)
         if not ready:
             self._grants.cancel()
-        elif state.current_epoch == state.me.config_epoch > rival_epoch or self._grants.request():
+        elif self._epochs.current == self._members.me.config_epoch > rival_epoch or self._grants.request():
             self._grants.cancel()
             self._slots.claim(ready, imported=True)

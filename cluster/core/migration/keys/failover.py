@@ -10,40 +10,45 @@ A primary sends the migrating or importing state of its slots through the replic
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.data.slot_marks import MarkKind, SlotMark
 from starling.cluster.core.effects import ServingChanged
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state import shards
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import StillMigrating
 
 
+@dataclass(eq=False, repr=False)
 class SlotFailover:
-    def __init__(self, state: State, slots: Slots, roles: Roles) -> None:
-        self._state = state
-        self._slots = slots
-        self._roles = roles
-        self._was_replica = state.me.is_replica
-        self._predecessor_id = state.me.primary_id
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _slots: Slots
+    _roles: Roles
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
+        self._was_replica = self._me.is_replica
+        self._predecessor_id = self._me.primary_id
 
     def marks(self) -> dict[int, SlotMark]:
         """Returns the migrating and importing slots that this primary must replicate to its replicas."""
-        state = self._state
         # A successor may take over a slot that was handed over a moment ago. It must redirect, not serve.
-        migrating = {**self._slots.handed_over(), **state.migrating}
+        migrating = {**self._slots.handed_over(), **self._slot_map.migrating}
         marks = {slot: SlotMark(MarkKind.MIGRATING, node_id) for slot, node_id in migrating.items()}
-        for slot, node_id in state.importing.items():
-            is_accepted = slotset.contains(state.marks.accepted, slot)
+        for slot, node_id in self._slot_map.importing.items():
+            is_accepted = slotset.contains(self._slot_map.marks.accepted, slot)
             marks[slot] = SlotMark(MarkKind.ACCEPTED if is_accepted else MarkKind.IMPORTING, node_id)
         return marks
 
     def update(self) -> None:
         """Takes over the former primary's migrating and importing slots if this node was just promoted."""
-        me = self._state.me
+        me = self._me
         if me.is_replica:
             self._predecessor_id = me.primary_id
         elif self._was_replica:
@@ -51,37 +56,38 @@ class SlotFailover:
         self._was_replica = me.is_replica
 
     def _inherit(self) -> None:
-        state = self._state
         if count := self._open_marked_slots():
-            state.trace("notice", f"Took over {count} open slots from the previous primary")
+            self._outbox.trace("notice", f"Took over {count} open slots from the previous primary")
 
     def marks_loaded(self) -> None:
         """Restores the migrating and importing slots that a restarted primary has read from its AOF. After a
         crash, nodes.conf may lack them.
         """
-        state = self._state
-        if not state.me.is_replica and (count := self._open_marked_slots()):
-            state.trace("notice", f"Reopened {count} slots that are open in the append only file")
+        if not self._me.is_replica and (count := self._open_marked_slots()):
+            self._outbox.trace("notice", f"Reopened {count} slots that are open in the append only file")
         # The loaded data may be old, so claim nothing yet. The source will repeat its hand-over message.
-        state.marks.drop_accepted(slotset.ALL_SLOTS)
+        self._slot_map.marks.drop_accepted(slotset.ALL_SLOTS)
 
     def _open_marked_slots(self) -> int:
         """Applies the marks from the replication stream or the AOF, and returns how many slots changed."""
-        state = self._state
-        before = len(state.migrating) + len(state.importing)
-        for slot, mark in state.replicated_marks.items():
-            if state.member(mark.node_id) is None or slot in state.migrating or slot in state.importing:
+        before = len(self._slot_map.migrating) + len(self._slot_map.importing)
+        for slot, mark in self._slot_map.replicated_marks.items():
+            if (
+                self._members.get(mark.node_id) is None
+                or slot in self._slot_map.migrating
+                or slot in self._slot_map.importing
+            ):
                 continue
-            is_mine = slotset.contains(state.me.owned, slot)
+            is_mine = slotset.contains(self._me.owned, slot)
             if mark.kind is MarkKind.MIGRATING and is_mine:
-                state.marks.set_migrating((slot,), mark.node_id)
+                self._slot_map.marks.set_migrating((slot,), mark.node_id)
             elif mark.kind is MarkKind.IMPORTING and not is_mine:
-                state.marks.set_importing((slot,), mark.node_id)
+                self._slot_map.marks.set_importing((slot,), mark.node_id)
             elif mark.kind is MarkKind.ACCEPTED and not is_mine:
-                state.marks.accept(slot, mark.node_id)
-        if count := len(state.migrating) + len(state.importing) - before:
+                self._slot_map.marks.accept(slot, mark.node_id)
+        if count := len(self._slot_map.migrating) + len(self._slot_map.importing) - before:
             self._redirect_marks()
-            state.save(durable=True)
+            self._outbox.save(durable=True)
         return count
 
     def claim_changed(self, peer: Peer) -> None:
@@ -90,11 +96,10 @@ class SlotFailover:
         If our shard has no slots and that member has taken it over, this node becomes its replica. If the
         other node in one of our slot migrations was replaced, the migration continues with the new primary.
         """
-        state = self._state
-        primary = state.primary() or state.me
-        if not primary.owned and shards.supersedes(state, peer, primary):
+        primary = self._members.my_primary() or self._me
+        if not primary.owned and self._members.supersedes(peer, primary):
             self._roles.replicate_successor(peer)
-        if state.me.is_replica:
+        if self._me.is_replica:
             return
         if peer.node_id == self._predecessor_id:
             self._adopt(peer)
@@ -107,30 +112,30 @@ class SlotFailover:
         Nothing is taken from a former primary that runs an older Starling release. Such a node stays a
         primary when it has no slots, so its slots may have been assigned to it after the failover.
         """
-        state = self._state
         if predecessor.is_replica or predecessor.lacks(Capability.SLOT_FAILOVER):
             self._predecessor_id = None
             return
-        is_replaced = predecessor.config_epoch < state.me.config_epoch
-        if predecessor.owned and is_replaced and shards.same_shard(state, predecessor, state.me):
-            state.trace("notice", f"Claiming {predecessor.owned.bit_count()} slots of the previous primary")
+        is_replaced = predecessor.config_epoch < self._me.config_epoch
+        if predecessor.owned and is_replaced and self._members.same_shard(predecessor, self._me):
+            self._outbox.trace(
+                "notice", f"Claiming {predecessor.owned.bit_count()} slots of the previous primary"
+            )
             self._slots.claim(predecessor.owned)
 
     def _redirect_marks(self) -> None:
-        state = self._state
-        for node_id in sorted(state.marks.node_ids()):
-            before = state.member(node_id)
-            primary = shards.current_primary(state, before) if before is not None else None
-            if primary is None or primary is before or primary is state.me or primary.is_replica:
+        for node_id in sorted(self._slot_map.marks.node_ids()):
+            before = self._members.get(node_id)
+            primary = self._members.current_primary(before) if before is not None else None
+            if primary is None or primary is before or primary is self._me or primary.is_replica:
                 continue
-            migrating = [slot for slot, target_id in state.migrating.items() if target_id == node_id]
-            state.marks.redirect(node_id, primary.node_id)
-            state.trace("notice", f"Slots open with {node_id} are now open with {primary.node_id}")
-            state.save(now=True)
-            state.emit(ServingChanged())
+            migrating = [slot for slot, target_id in self._slot_map.migrating.items() if target_id == node_id]
+            self._slot_map.marks.redirect(node_id, primary.node_id)
+            self._outbox.trace("notice", f"Slots open with {node_id} are now open with {primary.node_id}")
+            self._outbox.save(now=True)
+            self._outbox.emit(ServingChanged())
             if migrating and primary.supports(Capability.SLOT_FAILOVER):
-                notice = StillMigrating(state.me.node_id, state.current_epoch, slotset.from_slots(migrating))
-                state.send(primary, notice, reliable=True)
+                notice = StillMigrating(*self._outbox.header(), slotset.from_slots(migrating))
+                self._outbox.send(primary, notice, reliable=True)
 
     def receive_still_migrating(self, source: Peer, message: StillMigrating) -> None:
         """Sets slots to importing when a migration's source reports that it is still migrating them to our
@@ -139,10 +144,9 @@ class SlotFailover:
         This node may have been promoted before its old primary replicated the importing state. Without that
         state, the source and this node would redirect clients to each other forever.
         """
-        state = self._state
         slots = slotset.to_slots(message.slots & source.owned)
-        missing = [slot for slot in slots if slot not in state.importing]
-        if missing and not state.me.is_replica:
-            state.marks.set_importing(missing, source.node_id)
-            state.save(now=True)
-            state.emit(ServingChanged())
+        missing = [slot for slot in slots if slot not in self._slot_map.importing]
+        if missing and not self._me.is_replica:
+            self._slot_map.marks.set_importing(missing, source.node_id)
+            self._outbox.save(now=True)
+            self._outbox.emit(ServingChanged())

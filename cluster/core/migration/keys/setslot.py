@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from starling.cluster.core.admin_commands import (
     CommandRefused,
     SetSlotImporting,
@@ -15,22 +17,28 @@ from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import KeysLoaded
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state.state import State
+from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 
 
+@dataclass(eq=False, repr=False)
 class SetslotCommands:
-    def __init__(self, state: State, slots: Slots, config_epoch: ConfigEpoch) -> None:
-        self._state = state
-        self._slots = slots
-        self._config_epoch = config_epoch
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _slot_map: parts.SlotMap
+    _slots: Slots
+    _config_epoch: ConfigEpoch
+
+    def __post_init__(self) -> None:
+        self._me = self._members.me
 
     def _require_primary(self) -> None:
-        if self._state.me.is_replica:
+        if self._me.is_replica:
             raise CommandRefused("ERR Please use SETSLOT only with masters.")
 
     def _target(self, node_id: str, unknown: str) -> Peer:
-        peer = self._state.peers.get(node_id)
+        peer = self._members.peers.get(node_id)
         if peer is None or peer.handshake:
             raise CommandRefused(f"ERR {unknown} {node_id}")
         if peer.is_replica:
@@ -40,40 +48,42 @@ class SetslotCommands:
     def _changed(self) -> None:
         # If a power loss dropped the migrating or importing mark, the keys that have moved would be
         # unreachable.
-        self._state.save(now=True, durable=bool(self._state.settings.write_acks))
-        self._state.emit(ServingChanged())
+        self._outbox.save(now=True, durable=bool(self._env.settings.write_acks))
+        self._outbox.emit(ServingChanged())
 
     def migrating(self, command: SetSlotMigrating) -> None:
         self._require_primary()
-        if self._state.owners[command.slot] is not self._state.me:
+        if self._slot_map.owners[command.slot] is not self._me:
             raise CommandRefused(f"ERR I'm not the owner of hash slot {command.slot}")
         target = self._target(command.node_id, "I don't know about node")
-        before = self._state.member(self._state.migrating.get(command.slot, ""))
+        before = self._members.get(self._slot_map.migrating.get(command.slot, ""))
         if before is not None and before is not target and self._can_continue(before):
             # Two tools are migrating this slot at once. Each would move some keys to its own target, and the
             # target that ends up without the slot would delete its keys.
             raise CommandRefused(f"ERR Hash slot {command.slot} is already migrating to {before.node_id}")
-        self._state.marks.set_migrating((command.slot,), target.node_id)
+        self._slot_map.marks.set_migrating((command.slot,), target.node_id)
         self._slots.stop_defending(1 << command.slot)
         self._changed()
 
     def _can_continue(self, target: Peer) -> bool:
         """Returns whether a migration's target is up, or has a replica to take over the moved keys."""
-        state = self._state
-        shard = (target, *(state.peers[node_id] for node_id in state.replica_index.of(target.node_id)))
+        shard = (
+            target,
+            *(self._members.peers[node_id] for node_id in self._members.replica_index.of(target.node_id)),
+        )
         return not target.is_replica and not all(peer.failed for peer in shard)
 
     def importing(self, command: SetSlotImporting) -> None:
         self._require_primary()
-        if self._state.owners[command.slot] is self._state.me:
+        if self._slot_map.owners[command.slot] is self._me:
             raise CommandRefused(f"ERR I'm already the owner of hash slot {command.slot}")
         source = self._target(command.node_id, "I don't know about node")
-        self._state.marks.set_importing((command.slot,), source.node_id)
+        self._slot_map.marks.set_importing((command.slot,), source.node_id)
         self._changed()
 
     def stable(self, command: SetSlotStable) -> None:
         self._require_primary()
-        self._state.marks.close(migrating=(command.slot,), importing=(command.slot,))
+        self._slot_map.marks.close(migrating=(command.slot,), importing=(command.slot,))
         self._changed()
 
     def node(self, command: SetSlotNode) -> None:
@@ -85,29 +95,28 @@ class SetslotCommands:
         majority first (claims.py).
         """
         self._require_primary()
-        state = self._state
         slot = command.slot
         target = self._target(command.node_id, "Unknown node")
-        was_mine = state.owners[slot] is state.me
-        if was_mine and target is not state.me and command.keys_left:
+        was_mine = self._slot_map.owners[slot] is self._me
+        if was_mine and target is not self._me and command.keys_left:
             raise CommandRefused(
                 f"ERR Can't assign hashslot {slot} to a different node while I still hold keys "
                 "for this hash slot."
             )
         if not command.keys_left:
-            state.marks.close(migrating=(slot,))
-        if target is not state.me:
-            state.marks.drop_accepted(1 << slot)
-        if target is state.me and slot in state.importing and state.claims_need_consent():
+            self._slot_map.marks.close(migrating=(slot,))
+        if target is not self._me:
+            self._slot_map.marks.drop_accepted(1 << slot)
+        if target is self._me and slot in self._slot_map.importing and self._slot_map.claims_need_consent():
             self._slots.accept(1 << slot)
             return
-        if target is state.me:
-            imported = slot in state.importing
-            state.marks.close(importing=(slot,))
+        if target is self._me:
+            imported = slot in self._slot_map.importing
+            self._slot_map.marks.close(importing=(slot,))
             if imported and self._config_epoch.take_greatest():
-                state.trace(
+                self._outbox.trace(
                     "warning",
-                    f"configEpoch updated to {state.me.config_epoch} after importing slot {slot}",
+                    f"configEpoch updated to {self._me.config_epoch} after importing slot {slot}",
                 )
             self._slots.claim(1 << slot, imported=imported)
         elif was_mine:
@@ -131,21 +140,22 @@ class SetslotCommands:
         fix` moves the keys. A replica does nothing, because it mirrors its primary. The keys of an atomic
         migration stay hidden, because they may be incomplete or outdated.
         """
-        state = self._state
-        if state.me.is_replica:
+        if self._me.is_replica:
             return
         unassigned = []
-        hidden = slots_of((*state.own_migrations.values(), *state.replicated_migrations.values()))
+        hidden = slots_of(
+            (*self._slot_map.own_migrations.values(), *self._slot_map.replicated_migrations.values())
+        )
         for slot in slotset.to_slots(slotset.without(slotset.from_slots(command.slots), hidden)):
-            owner = state.owners[slot]
+            owner = self._slot_map.owners[slot]
             if owner is None:
                 unassigned.append(slot)
-                state.trace(
+                self._outbox.trace(
                     "warning", f"I have keys for unassigned slot {slot}. Taking responsibility for it."
                 )
-            elif owner is not state.me and slot not in state.importing:
-                state.marks.set_importing((slot,), owner.node_id)
-                state.trace(
+            elif owner is not self._me and slot not in self._slot_map.importing:
+                self._slot_map.marks.set_importing((slot,), owner.node_id)
+                self._outbox.trace(
                     "warning",
                     f"I have keys for slot {slot}, but the slot is assigned to another node. "
                     "Setting it to importing state.",

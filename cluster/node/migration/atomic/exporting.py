@@ -111,7 +111,7 @@ class ExportJob(Job):
     def _offer(self) -> None:
         task = self.task
         try:
-            self._core.check_migration(task.slots, task.source_id, task.target_id)
+            self._core.queries.check_migration(task.slots, task.source_id, task.target_id)
         except CommandRefused as refusal:
             self._offer_answered(str(refusal))
             return
@@ -225,8 +225,8 @@ class ExportJob(Job):
 
     def _queue_libraries(self) -> None:
         # During an upgrade, the target may run a release that does not know this frame.
-        target = self._core.member(self.task.target_id)
-        if self._core.is_managed and target is not None and not target.lacks(Capability.AUTOPILOT):
+        target = self._core.members.get(self.task.target_id)
+        if self._core.management.is_managed and target is not None and not target.lacks(Capability.AUTOPILOT):
             self._queue(Frame(FrameKind.ALL_LIBRARIES))
         for library in self._server.scripting.libraries.by_name.values():
             if library.functions:
@@ -382,7 +382,7 @@ class ExportJob(Job):
         """Returns whether this node's disk may have data that the target's lacks. The target saves before the
         hand-over, because clients would otherwise wait for the save.
         """
-        task, target = self.task, self._core.member(self.task.target_id)
+        task, target = self.task, self._core.members.get(self.task.target_id)
         if target is None or not target.supports(Capability.SAVED_IMPORTS) or self._saves == SAVES_MAX:
             return False
         has_written = task.sent_bytes + task.queued_bytes > max(self._save_bytes, self._snapshot_bytes)

@@ -206,7 +206,9 @@ class ImportJob(Job):
                     raise CommandRefused("The source sent an invalid frame")
                 task.total_keys, task.memory_bytes = frame.keys, int(frame.payload)
                 check_memory_for(self._server, self._world.files, self._listener.tasks())
-            case FrameKind.ALL_LIBRARIES if not self._core.me.owned and len(self._core.migrations) == 1:
+            case FrameKind.ALL_LIBRARIES if (
+                not self._core.me.owned and len(self._core.slot_map.migrations) == 1
+            ):
                 # Clients send FUNCTION DELETE only to primaries with slots, so a spare's libraries are stale.
                 self._writer.flush_libraries()
             case FrameKind.LIBRARY:
@@ -250,7 +252,7 @@ class ImportJob(Job):
             self._acked, self._acked_ms, self.task.acked_ms = progress, now_ms, self._world.unix_ms()
             counts = b"%d" % applied_bytes, b"%d" % self._replicated_bytes
             flags = [handshake.SAVING] if self._save_id else []
-            source = self._core.member(self.task.source_id)
+            source = self._core.members.get(self.task.source_id)
             if source is not None and source.supports(Capability.SAVED_IMPORTS):  # Older ones take no flags.
                 flags += [handshake.BUFFER, b"%d" % server.replication.sync_buffer_limit_bytes]
             self._link.send(handshake.ACK, self.task.id.encode(), *counts, *flags)

@@ -116,7 +116,7 @@ class Job(ABC):
 
     def tick(self) -> None:
         """Detects a dead or silent peer, and runs a step for the timeouts. Called by the cron."""
-        peer = self._core.member(self.task.peer_id)
+        peer = self._core.members.get(self.task.peer_id)
         if peer is None or peer.fail_holds():
             self.abort(f"Node {self.task.peer_id} has failed or left the cluster")
         elif self._world.now_ms() - self._heard_ms > self._options.repl_timeout * 1000:
@@ -171,7 +171,7 @@ class Job(ABC):
         on_data: Callable[[bytes], None] | None = None,
         on_lost: Callable[[str], object] | None = None,
     ) -> PeerConnection:
-        peer = self._core.member(self.task.peer_id)
+        peer = self._core.members.get(self.task.peer_id)
         if peer is None:
             raise CommandRefused(f"ERR Unknown node {self.task.peer_id}")
         return PeerConnection(self._world, self._server, peer, request, on_reply, on_data, on_lost)

@@ -105,7 +105,7 @@ class Migrations:
         if any(task.is_running and task.slots & slots for task in self._tasks.values()):
             raise CommandRefused("ERR Some of the slots are already being migrated")
         try:
-            self._core.check_migration(slots, source_id, target_id)
+            self._core.queries.check_migration(slots, source_id, target_id)
         except CommandRefused as refusal:
             if not str(refusal).startswith(TRANSIENT):
                 raise
@@ -288,7 +288,11 @@ class Migrations:
         return self._new_task(migration_id, *parsed, is_export=is_export)
 
     def _check_unverified(self, migration_id: str) -> None:
-        if migration_id in self._jobs or migration_id in self._tasks or migration_id in self._core.migrations:
+        if (
+            migration_id in self._jobs
+            or migration_id in self._tasks
+            or migration_id in self._core.slot_map.migrations
+        ):
             raise CommandRefused("ERR This slot migration exists already")
         if not self._data_set.is_loaded or self._server.loading:
             raise CommandRefused("LOADING The node is loading its data")
@@ -311,7 +315,7 @@ class Migrations:
             and (job.task.slots, job.task.source_id) == (offer.slots, offer.source_id)
         ):
             raise CommandRefused(self._why_unknown(offer.id))
-        self._core.check_migration(offer.slots, offer.source_id, offer.target_id)
+        self._core.queries.check_migration(offer.slots, offer.source_id, offer.target_id)
         try:
             check_writable(self._server)
         except CommandRefused as refusal:
@@ -329,9 +333,11 @@ class Migrations:
         core = self._core
         self._records.update()
         self._visibility.update()
-        self._server.slot_state.holds_writes = bool(core.undecided_slots)
+        self._server.slot_state.holds_writes = bool(core.slot_map.undecided_slots)
         now_ms, before = self._world.now_ms(), self._undecided_since_ms
-        undecided = [each for each in core.migrations.values() if each.slots & core.undecided_slots]
+        undecided = [
+            each for each in core.slot_map.migrations.values() if each.slots & core.slot_map.undecided_slots
+        ]
         self._undecided_since_ms = {
             each.migration_id: before.get(each.migration_id, now_ms) for each in undecided
         }
@@ -356,7 +362,7 @@ class Migrations:
 
     def replication_advanced(self) -> None:
         """Called when replicas have acknowledged more of the stream, and by the cron."""
-        if self._core.migrations:
+        if self._core.slot_map.migrations:
             self.update()
         else:
             self._records.update()
@@ -366,7 +372,7 @@ class Migrations:
 
     def _aof_synced(self) -> None:
         self._saver.update()
-        if self._core.migrations:
+        if self._core.slot_map.migrations:
             self.replication_advanced()
             self._hooks.after_requests()
 

@@ -40,29 +40,33 @@ class MigrationRecords:
     def update(self) -> None:
         """Writes the records if they have changed, and reports those that have become durable."""
         core = self._core
-        if core.migrations_version == self._reported_version:
+        if core.slot_map.migrations_version == self._reported_version:
             return
         if core.me.is_replica:
             self._written.clear()
             self._new_copies.clear()
             return
-        if not core.acts_as_primary or self._server.replication.primary is not None or self._server.loading:
+        if (
+            not core.replication.acts_as_primary
+            or self._server.replication.primary is not None
+            or self._server.loading
+        ):
             return
-        if self._written_version != core.migrations_version:
+        if self._written_version != core.slot_map.migrations_version:
             self._write()
         self._report_durable()
 
     def _write(self) -> None:
         core, server = self._core, self._server
-        version = self._written_version = core.migrations_version
-        for key, record in core.own_migrations.items():
+        version = self._written_version = core.slot_map.migrations_version
+        for key, record in core.slot_map.own_migrations.items():
             before = server.slot_state.migrations.get(key)
             if record.phase is Phase.READY and (before is None or before.phase is not Phase.READY):
                 self._new_copies[key] = version
         has_changed = server.slot_state.publish_migrations()
         offset, now_ms = server.replication.offset, self._world.now_ms()
         self._written.append((version, offset, server.aof_buffer.fed_bytes, now_ms))
-        if has_changed or core.own_migrations:
+        if has_changed or core.slot_map.own_migrations:
             # As after a client's write, a replica that does not acknowledge it leaves the in-sync set.
             server.slot_state.written()
             server.replication.ask_for_acks()
@@ -70,7 +74,7 @@ class MigrationRecords:
                 self._write_acks.update(now_ms)
 
     def _report_durable(self) -> None:
-        records = self._core.own_migrations
+        records = self._core.slot_map.own_migrations
         self._new_copies = {
             key: version
             for key, version in self._new_copies.items()

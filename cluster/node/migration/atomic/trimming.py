@@ -50,15 +50,17 @@ class Trimmer:
 
     def update(self) -> None:
         """Starts trimming if any migration is ready for it."""
-        if not self._is_running and (due := next(filter(self._may_trim, self._core.migrations), None)):
+        if not self._is_running and (
+            due := next(filter(self._may_trim, self._core.slot_map.migrations), None)
+        ):
             self._is_running = True
             self._background.add(self._run(due))
 
     def _may_trim(self, migration_id: str) -> bool:
-        server, migration = self._server, self._core.migrations.get(migration_id)
+        server, migration = self._server, self._core.slot_map.migrations.get(migration_id)
         return (
             migration is not None
-            and self._core.may_trim(migration)
+            and self._core.queries.may_trim(migration)
             and server.replication.primary is None
             and not (server.loading or server.scripting.is_suspended or server.paused(writes=True))
         )
@@ -67,7 +69,7 @@ class Trimmer:
         """Returns the slots to trim, or None if trimming has to pause."""
         if not self._may_trim(migration_id):
             return None
-        return self._core.slots_to_trim(self._core.migrations[migration_id])
+        return self._core.queries.slots_to_trim(self._core.slot_map.migrations[migration_id])
 
     def _run(self, migration_id: str) -> Iterator[None]:
         self._started += 1

@@ -19,18 +19,18 @@ class Visibility:
         self._hidden = 0
 
     def update(self) -> None:
-        hidden, database = self._core.hidden_slots, self._server.databases[0]
+        hidden, database = self._core.slot_map.hidden_slots, self._server.databases[0]
         if hidden == self._hidden:
             return
         added, removed = slotset.without(hidden, self._hidden), slotset.without(self._hidden, hidden)
         self._hidden = hidden
-        for migration in self._core.migrations.values():
+        for migration in self._core.slot_map.migrations.values():
             if migration.is_export and migration.slots & added:
                 self._keys_left(set(slotset.to_slots(migration.slots & added)))
         for slot in slotset.to_slots(added):
             database.hide_slot(slot)
         # CLUSTER RESET ends all migrations, so nothing would trim their keys later.
-        was_reset = not (self._core.members or self._core.me.owned or self._server.loading)
+        was_reset = not (self._core.members.others or self._core.me.owned or self._server.loading)
         for slot in slotset.to_slots(removed):
             while was_reset and database.slot_count(slot):
                 delete_keys(self._server, slot)

@@ -153,7 +153,7 @@ class Transfer:
     def has_lost_target(self) -> bool:
         """Whether the node that the slot was migrating to has failed or been replaced."""
         core = self._host.server.core
-        target = core.member(self._target_id) if core is not None else None
+        target = core.members.get(self._target_id) if core is not None else None
         if core is None or target is None:
             return False
         return target.fail_holds() or core.migrating.get(self._slot, self._target_id) != self._target_id
@@ -244,7 +244,7 @@ class Transfer:
         core = self._host.server.core
         if core is None or not self._token_args or self._request.copy or not self._host.options.appendonly:
             return False
-        target = core.member(core.migrating.get(self._slot) or core.importing.get(self._slot, ""))
+        target = core.members.get(core.migrating.get(self._slot) or core.importing.get(self._slot, ""))
         return target is not None and target.supports(Capability.SAVED_IMPORTS)
 
     def _restore(self, key: bytes, is_in_doubt: bool) -> bytes:
@@ -483,7 +483,7 @@ class Transfers:
         core = self.host.server.core
         if core is None:
             return []
-        peer = core.member(core.migrating.get(slot) or core.importing.get(slot, ""))
+        peer = core.members.get(core.migrating.get(slot) or core.importing.get(slot, ""))
         if peer is None or not peer.supports(Capability.SLOT_FAILOVER):
             return []
         if request.port not in (peer.port, peer.tls_port) or _are_different(request.host, peer.host):

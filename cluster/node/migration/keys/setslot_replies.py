@@ -48,7 +48,7 @@ class OpenSlots:
         """The replication offset after the last change of a MIGRATING or IMPORTING state."""
         self._reported = 0
         self._lost_ms: dict[int, int] = {}
-        core.waits_for_replicas = True
+        core.slot_map.wait_for_replicas()
 
     def role_changed(self) -> None:
         self._has_new_role = True
@@ -60,7 +60,7 @@ class OpenSlots:
         """Replicates any changes of MIGRATING and IMPORTING states, before the next request runs."""
         core = self._core
         if core.me.is_replica:
-            primary = core.primary()
+            primary = core.members.my_primary()
             if primary is not None and primary.lacks(Capability.SLOT_FAILOVER):
                 # A primary on an older release does not replicate open slots, so it would never close those
                 # that this replica learned from an earlier primary.
@@ -71,13 +71,17 @@ class OpenSlots:
 
     def _may_write(self) -> bool:
         server = self._server
-        return self._core.acts_as_primary and server.replication.primary is None and not server.loading
+        return (
+            self._core.replication.acts_as_primary
+            and server.replication.primary is None
+            and not server.loading
+        )
 
     def _publish(self) -> None:
         core, state = self._core, self._state
         if state.publish_marks(core.slot_marks()):
             self._offset = self._server.replication.offset
-            if core.marks.accepted:
+            if core.slot_map.marks.accepted:
                 state.written()
                 self._server.replication.ask_for_acks()
         if self._has_new_role:
@@ -121,11 +125,11 @@ class OpenSlots:
             self._state.written()
             self._write_acks.update(self._world.now_ms())
         confirm_ms = max(CONFIRMATION_WAIT_MS, self._server.options.cluster_write_acks_timeout_ms)
-        confirm_ms += core.disk_allowance_ms
+        confirm_ms += core.outbox.disk_allowance_ms
         until_ms = self._world.now_ms() + (
             wait_ms or (confirm_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
         )
-        request = Setslot(slot, self._offset, slotset.contains(core.marks.accepted, slot), until_ms)
+        request = Setslot(slot, self._offset, slotset.contains(core.slot_map.marks.accepted, slot), until_ms)
         request.has_timeout = wait_ms is not None
         if not may_wait or self._is_done(request):
             return OK
@@ -141,11 +145,15 @@ class OpenSlots:
         core = self._core
         if (self._state.in_doubt.by_slot or self._lost_ms) and self._may_write():
             self._expire_doubts()
-        self._reported &= core.marks.accepted
-        is_published = core.marks.accepted and self._state.marks == core.slot_marks()
-        if is_published and core.marks.accepted != self._reported and self._replicas.have_marks(self._offset):
-            self._reported = core.marks.accepted
-            core.execute(self._world.now_ms(), MarksReplicated(core.marks.accepted))
+        self._reported &= core.slot_map.marks.accepted
+        is_published = core.slot_map.marks.accepted and self._state.marks == core.slot_marks()
+        if (
+            is_published
+            and core.slot_map.marks.accepted != self._reported
+            and self._replicas.have_marks(self._offset)
+        ):
+            self._reported = core.slot_map.marks.accepted
+            core.execute(self._world.now_ms(), MarksReplicated(core.slot_map.marks.accepted))
         for batch in list(self._batches):
             for request in batch.commands:
                 if request.reply is None:
@@ -171,7 +179,7 @@ class OpenSlots:
         return UNCONFIRMED if self._write_acks.is_on or request.has_timeout else OK
 
     def _is_done(self, request: Setslot) -> bool:
-        if self._write_acks.is_on and not self._core.is_durable:
+        if self._write_acks.is_on and not self._core.outbox.is_durable:
             return False
         if request.is_claim:
             return slotset.contains(self._core.me.claims, request.slot)

@@ -79,7 +79,7 @@ class StrayKeys:
         server = self._server
         database = server.databases[0]
         # An atomic migration trims its own slots, and may have started to import one again.
-        migrating = server.core.migration_slots if server.core is not None else 0
+        migrating = server.core.slot_map.migration_slots if server.core is not None else 0
         for slot in filter(database.slot_count, slots):
             if slotset.contains(migrating, slot):
                 continue

@@ -30,7 +30,7 @@ class Pair(Local):
             replication_offset=55,
         )
         self.core.peers[REPLICA_ID] = self.replica
-        self.core.set_primary(self.replica, self.core.me.node_id)
+        self.core.members.set_primary(self.replica, self.core.me.node_id)
         self.me = self.core.me.node_id.encode()
 
     def rows(self, *args: str | bytes) -> list[Any]:
@@ -52,7 +52,7 @@ def test_replicas_are_in_the_same_order_on_each_node() -> None:
     pair = Pair()
     for first in "fda":
         peer = pair.core.peers[first * 40] = Peer(first * 40, "10.0.0.3", 7003, 17003)
-        pair.core.set_primary(peer, pair.core.me.node_id)
+        pair.core.members.set_primary(peer, pair.core.me.node_id)
     expected = ["a" * 40, "d" * 40, REPLICA_ID, "f" * 40]
     (row,) = pair.rows("SLOTS")
     assert [node[2].decode() for node in row[3:]] == expected
@@ -135,8 +135,8 @@ def test_replicas_are_listed_by_their_primary() -> None:
 
 def test_info_has_redis_fields_in_redis_order() -> None:
     pair = Pair()
-    pair.core.messages_sent["ping"] = 3
-    pair.core.messages_sent["pong"] = 4
+    pair.core.outbox.messages_sent["ping"] = 3
+    pair.core.outbox.messages_sent["pong"] = 4
     pair.core.stats.duplicates = 7
     text = pair.call("CLUSTER", "INFO")
     assert isinstance(text, Verbatim)

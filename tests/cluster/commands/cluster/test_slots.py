@@ -12,13 +12,13 @@ def test_slots_can_be_unassigned_and_assigned() -> None:
     core = local.server.core
     assert core is not None
     assert local.call("CLUSTER", "DELSLOTSRANGE", "0", "99", "200", "299") == b"OK"
-    assert core.slot_ranges(core.me.node_id) == [(100, 199), (300, 16383)]
+    assert core.queries.slot_ranges(core.me.node_id) == [(100, 199), (300, 16383)]
     assert local.call("CLUSTER", "DELSLOTS", "5") == ErrorReply(b"ERR Slot 5 is already unassigned")
     assert local.call("CLUSTER", "ADDSLOTS", "5", "6") == b"OK"
     assert local.call("CLUSTER", "ADDSLOTSRANGE", "7", "9") == b"OK"
-    assert core.slot_ranges(core.me.node_id)[0] == (5, 9)
+    assert core.queries.slot_ranges(core.me.node_id)[0] == (5, 9)
     assert local.call("CLUSTER", "FLUSHSLOTS") == b"OK"
-    assert core.slots_assigned() == 0
+    assert core.queries.slots_assigned() == 0
 
 
 def test_repeated_slot_ranges_fail_at_the_first_duplicate() -> None:

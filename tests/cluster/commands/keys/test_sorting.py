@@ -60,7 +60,7 @@ def test_patterns_are_refused_while_the_slot_is_migrating() -> None:
     local = Local(cluster=True)
     local.call("RPUSH", "k", "1")
     assert local.server.core is not None
-    local.server.core.marks.set_migrating([key_slot(b"k")], "0" * 40)
+    local.server.core.slot_map.marks.set_migrating([key_slot(b"k")], "0" * 40)
     assert local.raw("SORT", "k", "BY", "{k}w*").startswith(b"-TRYAGAIN")
     assert local.call("SORT", "k", "GET", "#") == [b"1"]
 

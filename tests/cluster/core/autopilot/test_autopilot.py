@@ -73,7 +73,7 @@ def attach(core, number=5):
 
 
 def restarted(core):
-    return make_core(core.now_ms, nodes_format.saved_text(core))
+    return make_core(core.now_ms, nodes_format.saved_text(core.state))
 
 
 def test_a_term_is_promised_once_and_on_disk_before_the_reply():
@@ -143,7 +143,7 @@ def test_a_poll_from_the_far_future_blocks_others_for_one_lease():
 def test_a_promise_counts_only_from_a_node_with_the_same_voters(flaw):
     core = voter(shards=3)
     term = sent(pass_time(core, 1000), TermRequest)[0].message.term
-    witness = core.autopilot._voters.witness()
+    witness = core.autopilot._witnesses.witness()
     witness = {
         "none": witness,
         "other voters": Witness(witness.voters ^ 1),
@@ -159,7 +159,7 @@ def test_a_step_runs_once_even_across_a_restart():
     core = member()
     assert command(core, attach(core)).outcome is Outcome.DONE
     assert core.me.primary_id == node_id(2)
-    assert restarted(core).autopilot_saved.last_step == 5
+    assert restarted(core).management.saved.last_step == 5
 
 
 @pytest.mark.parametrize(("term", "age_ms"), [(0, 0), (1, COORDINATOR_LEASE_MS + 1), (1, -1)])
@@ -192,7 +192,7 @@ def test_a_replica_is_not_released_without_its_primarys_approval():
     assert command(core, step).error == "its shard may need its data"
     assert command(core, replace(step, number=6), Request.RUN_APPROVED).outcome is Outcome.DONE
     assert not core.me.is_replica
-    assert core.shard_id(core.me) != node_id(2)
+    assert core.members.shard_id(core.me) != node_id(2)
 
 
 @pytest.mark.parametrize(("synced", "outcome"), [((3,), Outcome.FAILED), ((3, 4), Outcome.DONE)])
@@ -218,7 +218,7 @@ def test_a_member_that_is_being_removed_gets_no_failover_vote(removed, votes):
 
 @pytest.mark.parametrize("text", ["*", "AAAA", "/" * 200])
 def test_a_damaged_autopilot_variable_is_reported(text):
-    saved = nodes_format.saved_text(make_core()).replace(" end 1", f" autopilot {text} end 1")
+    saved = nodes_format.saved_text(make_core().state).replace(" end 1", f" autopilot {text} end 1")
     with pytest.raises(nodes_format.CorruptNodesConf, match="bad autopilot"):
         nodes_format.parse(saved)
 

@@ -30,7 +30,7 @@ CONFIG = ClusterConfig(1, shape=Shape(1, 2))
 )
 def test_a_repeated_request_does_not_undo_a_later_change(change, has_change_by_revision, is_repeated):
     state, outbox = Mock(now_ms=0, rng=Random(0), config=CONFIG), Mock(header=lambda: ("me", 0, ""))
-    forwarder = ChangeForwarder(state, outbox, Mock())
+    forwarder = ChangeForwarder(state, state, state, outbox, Mock())
     forwarder.request(ChangeConfig(1, change))
     for revision, has_change in has_change_by_revision.items():
         state.config = replace(with_change(CONFIG, change, ()) if has_change else CONFIG, revision=revision)

@@ -44,6 +44,6 @@ def test_fields_of_a_later_release_are_ignored() -> None:
     ids=lambda text: text[120:140],
 )
 def test_a_malformed_record_is_rejected(text: str) -> None:
-    conf = saved_text(make_core()).replace(" end 1", f" migrations {text} end 1")
+    conf = saved_text(make_core().state).replace(" end 1", f" migrations {text} end 1")
     with pytest.raises(CorruptNodesConf, match="bad migrations"):
         parse(conf)

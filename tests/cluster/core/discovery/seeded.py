@@ -27,7 +27,9 @@ class Seeded(SimCluster):
         self.simulation.run_until(lambda: False, duration_ms)
 
     def founded_ids(self) -> set[str]:
-        return {core(host).cluster_id for host in self.alive() if not core(host).is_founding} - {""}
+        return {
+            core(host).management.cluster_id for host in self.alive() if not core(host).management.is_founding
+        } - {""}
 
     def is_whole(self) -> bool:
         """Returns whether all running nodes serve in one cluster and know each other."""
@@ -70,5 +72,5 @@ def remove(cluster: Seeded, host: SimHost) -> None:
     host.crash()
     for other in cluster.alive():
         member = core(other)
-        member.removed |= {core(host).me.node_id}
-        member._membership.drop_removed()
+        member.management.removed |= {core(host).me.node_id}
+        member._components.membership.drop_removed()

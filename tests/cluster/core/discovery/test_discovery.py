@@ -32,9 +32,9 @@ def test_a_node_joins_through_any_one_seed_of_the_same_name() -> None:
     wipe(spare, cluster_seeds="gone:7000 n2:7000", cluster_shards="0")
     wipe(outsider, cluster_name="other")
     cluster.until(lambda: core(spare).is_ok, LIMIT_MS)
-    assert core(spare).cluster_id == core(cluster.hosts[0]).cluster_id
+    assert core(spare).management.cluster_id == core(cluster.hosts[0]).management.cluster_id
     cluster.until_reason(outsider, "has cluster-name '', and this node has 'other'")
-    assert not core(outsider).members
+    assert not core(outsider).members.others
 
 
 def test_a_node_joins_a_cluster_that_was_formed_by_hand() -> None:
@@ -42,16 +42,16 @@ def test_a_node_joins_a_cluster_that_was_formed_by_hand() -> None:
     cluster.form(3)
     wipe(cluster.add_host(), cluster_seeds="10.0.0.2:7000")
     cluster.until_whole()
-    assert {core(host).cluster_id for host in cluster.hosts} == {""}
+    assert {core(host).management.cluster_id for host in cluster.hosts} == {""}
 
 
 @pytest.mark.slow
 def test_an_idle_cluster_sends_no_hello() -> None:
     cluster = founded(8)
     cluster.run(5000)
-    before = [core(host).messages_sent["hello"] for host in cluster.hosts]
+    before = [core(host).outbox.messages_sent["hello"] for host in cluster.hosts]
     cluster.run(10_000)
-    assert [core(host).messages_sent["hello"] for host in cluster.hosts] == before
+    assert [core(host).outbox.messages_sent["hello"] for host in cluster.hosts] == before
 
 
 @pytest.mark.parametrize("has_moved", [False, True])
@@ -62,8 +62,8 @@ def test_members_bring_back_seeds_that_were_all_wiped(has_moved: bool) -> None:
         if has_moved:
             host.host = cluster.network.names[f"n{number}"] = f"10.0.1.{number}"
         wipe(host)
-    cluster.until(lambda: all(core(host).cluster_id for host in cluster.hosts), LIMIT_MS)
-    assert {core(host).cluster_id for host in cluster.hosts} == ids
+    cluster.until(lambda: all(core(host).management.cluster_id for host in cluster.hosts), LIMIT_MS)
+    assert {core(host).management.cluster_id for host in cluster.hosts} == ids
 
 
 def test_nodes_that_all_have_new_addresses_find_each_other() -> None:
@@ -86,7 +86,9 @@ def test_two_clusters_never_merge() -> None:
     cluster.until(lambda: all(core(host).is_ok for host in cluster.hosts), LIMIT_MS)
     first, second = cluster.hosts[0], cluster.hosts[3]
     meet(first, second)
-    cluster.until(lambda: has_logged(first, f"its cluster id is {core(second).cluster_id}"), LIMIT_MS)
+    cluster.until(
+        lambda: has_logged(first, f"its cluster id is {core(second).management.cluster_id}"), LIMIT_MS
+    )
     cluster.network.names["n3"] = second.host
     cluster.until(lambda: bool(core(first).discovery.warnings), LIMIT_MS)
     assert core(first).discovery.warnings[0].startswith("seed n3:7000 belongs to cluster")
@@ -97,7 +99,7 @@ def test_a_blank_node_ignores_a_foreign_cluster_that_still_has_its_address() -> 
     cluster = founded(4)
     wipe(cluster.hosts[3], cluster_seeds=SECOND_SEEDS)
     cluster.run(5000)
-    assert core(cluster.hosts[3]).is_blank
+    assert core(cluster.hosts[3]).management.is_blank
 
 
 @pytest.mark.parametrize("is_initiator", [False, True])
@@ -109,7 +111,10 @@ def test_meet_gives_the_cluster_id_to_a_blank_node_only(is_initiator: bool) -> N
         meet(*((host, member) if is_initiator else (member, host)))
     cluster.until(lambda: core(blank).is_ok, LIMIT_MS)
     cluster.until(lambda: has_logged(owner if is_initiator else member, "Can't meet the node"), LIMIT_MS)
-    assert (core(blank).cluster_id, core(owner).cluster_id) == (core(member).cluster_id, "")
+    assert (core(blank).management.cluster_id, core(owner).management.cluster_id) == (
+        core(member).management.cluster_id,
+        "",
+    )
     assert (len(core(member).peers), len(core(owner).peers)) == (4, 1)
 
 
@@ -120,14 +125,14 @@ def test_a_soft_reset_leaves_the_cluster_under_a_new_node_id() -> None:
     cluster.until_whole()
     old_id = core(spare).me.node_id
     assert spare.call("CLUSTER", "RESET") == b"OK"
-    assert core(spare).is_blank
+    assert core(spare).management.is_blank
     assert core(spare).me.node_id != old_id
 
 
 def test_nodes_found_anew_if_the_cluster_is_wiped_while_one_joins_it() -> None:
     cluster = founded()
     old_ids, joiner = cluster.founded_ids(), cluster.add_host()
-    cluster.until(lambda: "meet" in core(joiner).messages_sent, LIMIT_MS)
+    cluster.until(lambda: "meet" in core(joiner).outbox.messages_sent, LIMIT_MS)
     for host in cluster.hosts[:3]:
         wipe(host)
     cluster.until_whole()
@@ -138,7 +143,7 @@ def test_a_node_joins_again_if_its_only_contact_dies_during_the_handshake() -> N
     cluster = founded(4)
     contact, joiner = cluster.hosts[3], cluster.add_host()
     wipe(joiner, cluster_seeds="n4:7000")
-    cluster.until(lambda: bool(core(joiner).cluster_id), LIMIT_MS)
+    cluster.until(lambda: bool(core(joiner).management.cluster_id), LIMIT_MS)
     wipe(contact)
     cluster.until_whole()
     assert core(joiner).discovery.reason == ""

@@ -32,8 +32,8 @@ def test_blank_nodes_found_a_cluster_without_gossip() -> None:
     assert len(cluster.founded_ids()) == 1
     assert cluster.agree()
     assert sorted(each.me.owned.bit_count() for each in cores) == [0, 0, 0, 0, 5461, 5461, 5462]
-    assert [each.synced for each in cores if each.me.is_replica] == [True] * 3
-    assert not any("rumor" in each.messages_sent for each in cores)
+    assert [each.replication.synced for each in cores if each.me.is_replica] == [True] * 3
+    assert not any("rumor" in each.outbox.messages_sent for each in cores)
     cluster.until(lambda: not any(why_not_ready(host.node.server) for host in cluster.hosts), LIMIT_MS)
     cluster.set("key", "value")
     assert cluster.get("key") == b"value"
@@ -51,10 +51,10 @@ def test_no_client_is_served_until_every_replica_has_synced() -> None:
 
 
 MOMENTS: dict[str, Callable[[Seeded], bool]] = {
-    "layout sent": lambda cluster: any(core(host).is_founding for host in cluster.hosts),
-    "all seated": lambda cluster: all(core(host).is_founding for host in cluster.hosts),
-    "founder committed": lambda cluster: any(core(host).is_committed for host in cluster.hosts),
-    "two committed": lambda cluster: sum(core(host).is_committed for host in cluster.hosts) > 1,
+    "layout sent": lambda cluster: any(core(host).management.is_founding for host in cluster.hosts),
+    "all seated": lambda cluster: all(core(host).management.is_founding for host in cluster.hosts),
+    "founder committed": lambda cluster: any(core(host).management.is_committed for host in cluster.hosts),
+    "two committed": lambda cluster: sum(core(host).management.is_committed for host in cluster.hosts) > 1,
 }
 
 
@@ -77,7 +77,7 @@ def test_a_commit_that_only_the_wiped_founder_knew_of_is_voided() -> None:
     cluster = Seeded(cluster_write_acks="1")
     cluster.until(lambda: MOMENTS["founder committed"](cluster), LIMIT_MS)
     first = founder(cluster)
-    attempt, former_ids = core(first).cluster_id, {core(host).me.node_id for host in cluster.hosts}
+    attempt, former_ids = core(first).management.cluster_id, {core(host).me.node_id for host in cluster.hosts}
     cluster.network.cut([first.host], [host.host for host in cluster.hosts if host is not first])
     cluster.run(1000)
     assert cluster.founded_ids() == set()
@@ -85,8 +85,8 @@ def test_a_commit_that_only_the_wiped_founder_knew_of_is_voided() -> None:
     cluster.network.heal()
     cluster.until_whole()
     assert attempt not in cluster.founded_ids()
-    assert former_ids.isdisjoint(core(first).member_ids)
-    assert all(former_ids.isdisjoint(core(host).sync_records) for host in cluster.hosts)
+    assert former_ids.isdisjoint(core(first).members.ids)
+    assert all(former_ids.isdisjoint(core(host).votes.records) for host in cluster.hosts)
 
 
 def test_two_wiped_seeds_do_not_found_again_behind_a_partition() -> None:
@@ -100,7 +100,7 @@ def test_two_wiped_seeds_do_not_found_again_behind_a_partition() -> None:
     cluster.run(8000)
     assert {core(host).discovery.reason for host in wiped} == {"seed n3:7000 does not answer"}
     cluster.network.heal()
-    cluster.until(lambda: {core(host).cluster_id for host in wiped} == founded, LIMIT_MS)
+    cluster.until(lambda: {core(host).management.cluster_id for host in wiped} == founded, LIMIT_MS)
 
 
 def test_stale_dns_does_not_make_another_blank_node_a_seed() -> None:
@@ -132,7 +132,7 @@ def test_a_seed_with_other_directives_is_named(directive: str, value: str, reaso
     assert seed.call("CONFIG", "SET", directive, value) == b"OK"
     cluster.run(3000)
     assert has_logged(cluster.hosts[4], f"Not in a cluster yet: seed n2:7000 {reason}")
-    assert not any(core(host).cluster_id for host in cluster.hosts)
+    assert not any(core(host).management.cluster_id for host in cluster.hosts)
     assert seed.call("CONFIG", "SET", directive, before) == b"OK"
     cluster.until_whole()
 

@@ -28,7 +28,7 @@ def just_founded(is_sharded, acks, seed):
     # The first primary is slow. It commits last, and reads the other seeds' answers in one batch.
     slow = cluster.hosts[0]
     for is_due in (
-        lambda: any(core(host).is_committed for host in cluster.hosts),
+        lambda: any(core(host).management.is_committed for host in cluster.hosts),
         lambda: core(slow).discovery.deadline_ms() > cluster.simulation.now_ms,
     ):
         cluster.until(is_due, 10_000)
@@ -51,7 +51,7 @@ def assert_survives(cluster, victim, fault):
     survivors = [host for host in cluster.hosts if host is not victim]
     lost_id, ends_ms = core(victim).me.node_id, cluster.simulation.now_ms + 4 * TIMEOUT_MS
     while not (
-        all(core(host).is_ok and lost_id not in core(host).primary_ids for host in survivors)
+        all(core(host).is_ok and lost_id not in core(host).members.primary_ids for host in survivors)
         and (length := write(survivors))
     ):
         assert cluster.simulation.now_ms < ends_ms, [core(host).discovery.reason for host in survivors]

@@ -20,24 +20,26 @@ ONE, TWO, OUTSIDER, CLUSTER = node_id(1), node_id(2), node_id(8), node_id(9)
 def seeded() -> tuple[Core, FirstLayout]:
     core = make_core(seeds=("a:7000",), shards=3, replicas=0)
     ids = (ONE, TWO, core.me.node_id)
-    members = tuple(replace(profile_of(core), node_id=each, host="10.0.0.1") for each in ids)
+    members = tuple(
+        replace(profile_of(core.state.env, core.members), node_id=each, host="10.0.0.1") for each in ids
+    )
     return core, FirstLayout(ONE, 0, CLUSTER, (ONE, TWO), members, tuple((each,) for each in ids))
 
 
 def test_the_attempt_survives_a_restart() -> None:
     core, layout = seeded()
     deliver(core, 1, decode(encode(layout)))
-    restarted = make_core(saved=saved_text(core))
-    assert (restarted.cluster_id, restarted.founding_seeds) == (CLUSTER, (ONE, TWO))
-    assert restarted.is_founding
-    assert restarted.slot_ranges(core.me.node_id) == [(10922, 16383)]
+    restarted = make_core(saved=saved_text(core.state))
+    assert (restarted.management.cluster_id, restarted.management.founding_seeds) == (CLUSTER, (ONE, TWO))
+    assert restarted.management.is_founding
+    assert restarted.queries.slot_ranges(core.me.node_id) == [(10922, 16383)]
 
 
 def test_a_seated_node_ignores_another_layout() -> None:
     core, layout = seeded()
     deliver(core, 1, layout)
     deliver(core, 1, replace(layout, cluster_id=OUTSIDER))
-    assert core.cluster_id == CLUSTER
+    assert core.management.cluster_id == CLUSTER
 
 
 @pytest.mark.parametrize(
@@ -56,4 +58,4 @@ def test_a_seated_node_ignores_another_layout() -> None:
 def test_an_inconsistent_layout_is_ignored(change: dict[str, Any]) -> None:
     core, layout = seeded()
     deliver(core, 1, replace(layout, **change))
-    assert core.is_blank
+    assert core.management.is_blank

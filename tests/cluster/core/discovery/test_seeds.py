@@ -23,7 +23,9 @@ def answer(core: Core, effects: list[Effect], nodes: dict[str, int]) -> None:
     for each in sent(effects, Hello):
         hello = each.message
         if each.to.host in nodes:
-            standing = standing_of(core, hello.standing.seeds_hash)
+            standing = standing_of(
+                core.state.env, core.members, core.slot_map, core.management, hello.standing.seeds_hash
+            )
             sender = node_id(nodes[each.to.host])
             core.receive(
                 core.now_ms, each.to, HelloAck(sender, 0, hello.number, hello.seed, each.to.host, standing)

@@ -29,7 +29,7 @@ def test_a_node_of_the_other_kind_joins_neither_by_seeds_nor_by_meet(ours, their
         assert source.call("CLUSTER", "MEET", target.host, "7000") == b"OK"
         cluster.run(1000)
         assert has_logged(source, f"Can't meet the node at {target.host}:17000 (cluster bus): it {text}")
-    assert (len(core(member).peers), core(other).is_blank) == (3, True)
+    assert (len(core(member).peers), core(other).management.is_blank) == (3, True)
 
 
 @BOTH_WAYS

@@ -81,7 +81,7 @@ def test_votes_for_different_shards_may_come_in_any_epoch_order() -> None:
         deliver(core, 8, bus.VoteRequest(node_id(8), 9, 8, 5, slotset.from_slots(range(900, 910)), False)),
         bus.Vote,
     )
-    assert core.last_vote_epoch == 9
+    assert core.epochs.last_vote == 9
 
 
 def test_a_winner_votes_only_above_the_epoch_it_won() -> None:
@@ -89,16 +89,16 @@ def test_a_winner_votes_only_above_the_epoch_it_won() -> None:
     core.me.config_epoch = 9
     assert sent(ask(core, 2, 8), bus.VoteRefused)
     assert sent(ask(core, 2, 9), bus.VoteRefused)
-    core.raise_epoch(10)
+    core.epochs.see(10)
     assert sent(ask(core, 2, 10), bus.Vote)
 
 
 def test_votes_about_one_primary_need_increasing_epochs() -> None:
     core = voter()
     assert sent(ask(core, 2, 9), bus.Vote)
-    core.now_ms += 2000
+    core.state.env.now_ms += 2000
     assert not sent(ask(core, 3, 8), bus.Vote)
-    core.raise_epoch(10)
+    core.epochs.see(10)
     assert sent(ask(core, 3, 10), bus.Vote)
 
 
@@ -108,7 +108,7 @@ def test_a_reset_node_may_vote_in_low_epochs_again(epoch: int) -> None:
     assert sent(ask(core, 2, 9), bus.Vote)
     assert not sent(ask(core, 3, epoch), bus.Vote)
     core.execute(core.now_ms, Reset(hard=True, keys=0))
-    assert (core.current_epoch, core.last_vote_epoch) == (0, 0)
+    assert (core.current_epoch, core.epochs.last_vote) == (0, 0)
     assert sent(ask(voter(core), 3, epoch), bus.Vote)
 
 
@@ -125,7 +125,7 @@ def test_a_rival_candidate_gets_no_vote_for_two_node_timeouts() -> None:
     core = voter()
     assert sent(ask(core, 2, 9), bus.Vote)
     assert not sent(ask(core, 3, 10), bus.Vote)
-    core.now_ms += 2000
+    core.state.env.now_ms += 2000
     assert sent(ask(core, 3, 11), bus.Vote)
 
 
@@ -197,7 +197,9 @@ def run(core: Core, duration_ms: int) -> list[Effect]:
             number = send.to.port - 17100
             if number != 1:
                 offset = core.peers[node_id(number)].replication_offset
-                ack = bus.Ack(node_id(number), 0, send.message.number, core.view_hash, offset, 0, False)
+                ack = bus.Ack(
+                    node_id(number), 0, send.message.number, core.members.view_hash, offset, 0, False
+                )
                 new += deliver(core, number, ack)
         effects += new
     return effects
@@ -227,11 +229,11 @@ def test_a_majority_of_votes_promotes_the_replica() -> None:
     deliver(core, 4, bus.Vote(node_id(4), epoch, epoch))
     deliver(core, 2, bus.Vote(node_id(2), epoch, epoch))
     deliver(core, 2, bus.Vote(node_id(2), epoch, epoch))
-    assert core.primary() is not None
+    assert core.members.my_primary() is not None
     effects = deliver(core, 3, bus.Vote(node_id(3), epoch, epoch))
-    assert core.primary() is None
+    assert core.members.my_primary() is None
     assert core.me.config_epoch == epoch
-    assert core.slot_ranges(core.me.node_id) == [(100, 199)]
+    assert core.queries.slot_ranges(core.me.node_id) == [(100, 199)]
     kinds = [type(effect) for effect in effects]
     assert kinds.index(Persist) < kinds.index(Send)
 
@@ -306,7 +308,7 @@ def test_a_replica_with_too_old_data_starts_no_election() -> None:
 def test_a_replica_that_never_synced_or_is_in_a_full_sync_starts_no_election() -> None:
     for status in (ReplicationStatus(0, False, 0), ReplicationStatus(500, False, 999_999, syncing=True)):
         core = candidate()
-        core.synced = status.syncing
+        core.replication.synced = status.syncing
         lose_primary(core)
         core.execute(core.now_ms, status)
         assert not sent(run(core, 3000), bus.VoteRequest)
@@ -330,7 +332,7 @@ def test_replica_no_failover_prevents_an_election() -> None:
     core = candidate(replica_no_failover=True)
     lose_primary(core)
     assert not sent(run(core, 3000), bus.VoteRequest)
-    assert ",nofailover " in core.nodes_text()
+    assert ",nofailover " in core.queries.nodes_text()
 
 
 @pytest.mark.slow

@@ -89,7 +89,7 @@ def test_a_successor_does_not_count_itself_while_its_predecessor_may_count(steps
         deliver(core, 2, rumor(2, bus.ClaimFact(node_id(1), 9, 1, core.me.node_id, 0)))
     core.execute(core.now_ms, ProposeInSync((node_id(4),)))
     core.take_effects()
-    answer(core, 2, core.sync_records[core.me.node_id])
+    answer(core, 2, core.votes.records[core.me.node_id])
     assert (core.agreed_in_sync is not None) == steps_down
     run(core, core.settings.node_timeout_ms + 200)
     assert core.now_ms > won_ms
@@ -112,7 +112,7 @@ def test_an_ack_does_not_count_if_another_voter_has_voted_to_replace_its_sender(
     add_member(core, 6, slots=range(300, 400), epoch=6)
     add_member(core, 7, slots=range(400, 500), epoch=7)
     core.execute(core.now_ms, ProposeInSync((R2,)))
-    record = core.sync_records[core.me.node_id]
+    record = core.votes.records[core.me.node_id]
     answer(core, 4, record)
     answer(core, 5, record, against=node_id(4))
     assert core.agreed_in_sync is None
@@ -216,7 +216,7 @@ def test_a_primary_without_a_lease_soon_asks_again() -> None:
     core = primary()
     core.settings.node_timeout_ms = 15_000
     ack_probe(core, 4, stale=True)
-    assert core._read_lease.deadline_ms() == core.now_ms + 100
+    assert core._components.read_lease.deadline_ms() == core.now_ms + 100
 
 
 def test_a_voter_that_another_has_voted_to_replace_does_not_extend_the_lease() -> None:
@@ -243,14 +243,14 @@ def test_an_ack_that_calls_our_claim_stale_grants_no_lease() -> None:
 def restarted(**settings: Any) -> Core:
     core = primary()
     answer(core, 4, propose(core, R2))
-    core = make_core(core.now_ms + 50, saved_text(core), write_acks=1, **settings)
+    core = make_core(core.now_ms + 50, saved_text(core.state), write_acks=1, **settings)
     core.execute(core.now_ms, DataLoaded(DataReport(Position(), Content.NOTHING)))
     return core
 
 
 def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_to_take_over() -> None:
     core = restarted()
-    assert core.is_comparing_data
+    assert core.replication.is_comparing_data
     estimate = DataReport(Position("a" * 40, 10), Content.KEYS, is_live=True)
     core.execute(core.now_ms + 1, ReplicaReported(R2, estimate, is_estimate=True))
     core.execute(core.now_ms + 2000, ReplicaReported(R2, estimate, is_estimate=True))
@@ -258,10 +258,10 @@ def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_
     assert _goes_to(request, 2)
     deliver(core, 2, bus.RestartedWithoutDataAck(R2, 0, True))
     core.tick(core.now_ms + 1000)
-    assert core.is_comparing_data
+    assert core.replication.is_comparing_data
     deliver(core, 2, bus.RestartedWithoutDataAck(R2, 0, False))
     core.tick(core.now_ms + 1000)
-    assert not core.is_comparing_data
+    assert not core.replication.is_comparing_data
 
 
 def test_a_restarted_primary_that_has_lost_its_slots_stops_waiting() -> None:
@@ -269,7 +269,7 @@ def test_a_restarted_primary_that_has_lost_its_slots_stops_waiting() -> None:
     deliver(core, 4, rumor(4, bus.ClaimFact(node_id(4), 2, 9, "", slotset.from_slots(range(400)))))
     core.tick(core.now_ms + 1000)
     assert not core.me.is_replica
-    assert not core.is_comparing_data
+    assert not core.replication.is_comparing_data
 
 
 def test_a_replica_takes_over_from_a_restarted_primary_if_it_has_the_data() -> None:
@@ -317,7 +317,7 @@ def test_a_demoted_primary_has_usable_data_unless_it_had_just_restarted(
 ) -> None:
     core = primary()
     answer(core, 4, propose(core, R2))
-    core.is_comparing_data = had_restarted
+    core.replication.is_comparing_data = had_restarted
     deliver(core, 2, rumor(2, bus.ClaimFact(R2, 9, 9, "", core.me.claims, core.me.node_id)))
     assert core.me.primary_id == R2
     core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms))

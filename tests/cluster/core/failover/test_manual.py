@@ -124,7 +124,7 @@ def test_takeover_requests_no_votes() -> None:
     core.take_effects()
     core.execute(core.now_ms, FailoverCommand("TAKEOVER"))
     assert not sent(core.take_effects(), bus.VoteRequest)
-    assert core.slot_ranges(core.me.node_id) == [(0, 9)]
+    assert core.queries.slot_ranges(core.me.node_id) == [(0, 9)]
     assert core.me.config_epoch == 3
 
 

@@ -36,14 +36,14 @@ def with_id(core: Core, node_id: str) -> Core:
     del core.peers[me.node_id]
     me.node_id = node_id
     core.peers[me.node_id] = me
-    core.list_members()
+    core.members.restore(())
     return core
 
 
 def fail(core: Core, number: int) -> None:
     peer = core.peers[node_id(number)]
     peer.failed, peer.failed_incarnation = True, peer.incarnation
-    core.failure_flags_changed(peer)
+    core.members.failure_flags_changed(peer)
 
 
 def new_primaries(core: Core, duration_ms: int) -> list[str | None]:
@@ -58,10 +58,10 @@ def new_primaries(core: Core, duration_ms: int) -> list[str | None]:
         for send in sent(effects, bus.Probe):
             number = send.to.port - 17100
             assert isinstance(send.message, bus.Probe)
-            ack = bus.Ack(node_id(number), 0, send.message.number, core.view_hash, 0, 0, False)
+            ack = bus.Ack(node_id(number), 0, send.message.number, core.members.view_hash, 0, 0, False)
             effects += deliver(core, number, ack)
         primary_ids += [effect.primary_id for effect in effects if isinstance(effect, RoleChanged)]
-    core.now_ms = end_ms
+    core.state.env.now_ms = end_ms
     return primary_ids
 
 
@@ -70,7 +70,7 @@ def test_the_spare_replica_with_the_smallest_id_migrates_after_a_delay() -> None
     fail(core, 14)
     assert new_primaries(core, 4900) == []
     assert new_primaries(core, 1200) == [node_id(2)]
-    assert not core.synced
+    assert not core.replication.synced
     assert new_primaries(core, 10_000) == []
 
 
@@ -106,7 +106,7 @@ def test_the_delay_restarts_if_the_orphan_had_a_replica_meanwhile() -> None:
     fail(core, 14)
     assert new_primaries(core, 4000) == []
     core.peers[node_id(14)].failed = False
-    core.failure_flags_changed(core.peers[node_id(14)])
+    core.members.failure_flags_changed(core.peers[node_id(14)])
     assert new_primaries(core, 1000) == []
     fail(core, 14)
     assert new_primaries(core, 4000) == []
@@ -126,7 +126,7 @@ def test_a_new_primary_wants_a_replica_only_if_the_cluster_has_replicas() -> Non
     add_member(core, 3)
     assert not core.peers[node_id(3)].wants_replicas
     claim = bus.ClaimFact(node_id(3), 2, 9, "", 1)
-    core._merge(claim, core.peers[node_id(3)])
+    core._components.merge(claim, core.peers[node_id(3)])
     assert core.peers[node_id(3)].wants_replicas
     without_replicas = make_core()
     add_member(without_replicas, 3, slots=range(10))
@@ -138,19 +138,19 @@ def test_a_suspected_replica_does_not_count_toward_the_barrier() -> None:
     core = with_id(spare(migration_barrier=2), FIRST)
     suspect = core.peers[node_id(13)]
     suspect.suspected = True
-    core.failure_flags_changed(suspect)
-    assert not core._spare._should_migrate()
+    core.members.failure_flags_changed(suspect)
+    assert not core._components.spare._should_migrate()
     suspect.suspected = False
-    core.failure_flags_changed(suspect)
-    assert core._spare._should_migrate()
+    core.members.failure_flags_changed(suspect)
+    assert core._components.spare._should_migrate()
 
 
 def test_the_last_working_replica_stays_whatever_the_barrier_is() -> None:
     core = with_id(spare(migration_barrier=0), FIRST)
     fail(core, 12)
-    assert core._spare._should_migrate()
+    assert core._components.spare._should_migrate()
     fail(core, 13)
-    assert not core._spare._should_migrate()
+    assert not core._components.spare._should_migrate()
 
 
 def test_among_equally_large_shards_the_smallest_replica_id_migrates() -> None:
@@ -158,13 +158,13 @@ def test_among_equally_large_shards_the_smallest_replica_id_migrates() -> None:
         core = with_id(spare(), node_id(11))
         add_member(core, other, of=2)
         add_member(core, 16, of=2)
-        assert core._spare._should_migrate() is migrates
+        assert core._components.spare._should_migrate() is migrates
 
 
 def test_the_shard_with_most_replicas_donates_unless_its_primary_has_failed() -> None:
     core = with_id(spare(), FIRST)
     for number in (15, 16, 17):
         add_member(core, number, of=2)
-    assert not core._spare._should_migrate()
+    assert not core._components.spare._should_migrate()
     fail(core, 2)
-    assert core._spare._should_migrate()
+    assert core._components.spare._should_migrate()

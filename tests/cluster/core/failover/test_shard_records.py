@@ -25,10 +25,10 @@ VERSION = 7
 
 def adopt(core: Core, *records: bus.SyncRecord, version: int = VERSION) -> None:
     """Delivers the slot owners as a list of voters, and the records that come with it."""
-    voters = bus.VoterList(0, version, core.primary_ids)
+    voters = bus.VoterList(0, version, core.members.primary_ids)
     epoch = max((each.vote_fence for each in records), default=0)
     deliver(core, 2, VoterState(node_id(2), epoch, voters, 0, epoch, (), (), (), records, (), (), 0, None))
-    assert core.voter_list.agreed == voters
+    assert core.voters.sharded_list.agreed == voters
 
 
 def announce(core: Core, number: int, epoch: int, *, of: int = 0) -> None:
@@ -72,7 +72,7 @@ def test_a_fence_binds_an_earlier_winner_after_the_old_primary_has_stepped_down(
     core = listed_voter()
     if source == "restart":
         assert sent(ask(core, 3, 10), bus.Vote)
-        core = make_core(saved=saved_text(core))
+        core = make_core(saved=saved_text(core.state))
     else:
         adopt(core, replace(record(1, 2, 3, fence=10), shard_id=SHARD), version=VERSION + 1)
     announce(core, 2, 9)
@@ -99,7 +99,7 @@ def test_a_vote_is_not_repeated_under_the_next_list() -> None:
 
 
 def ack_record(core: Core) -> None:
-    own = core.sync_records[core.me.node_id]
+    own = core.votes.records[core.me.node_id]
     deliver(core, 4, bus.InSyncAck(node_id(4), 0, own.config_epoch, own.version, True, 0, (), VERSION))
 
 
@@ -109,7 +109,7 @@ def test_a_re_elected_primary_has_no_in_sync_set_until_that_of_its_new_term_is_a
     propose(core, R2)
     ack_record(core)
     assert core.agreed_in_sync == (R2,)
-    core._reelection.start_soon()
+    core._components.reelection.start_soon()
     run(core, 1)
     epoch = core.current_epoch
     for number in (4, 5):
@@ -123,8 +123,8 @@ def test_a_re_elected_primary_has_no_in_sync_set_until_that_of_its_new_term_is_a
 @pytest.mark.parametrize("fence", [0, 9])
 def test_a_primary_counts_its_own_epoch_grant_only_without_a_fence_on_its_shard(fence: int) -> None:
     core = primary()
-    adopt(core, replace(record(2, 3, epoch=0, fence=fence), shard_id=core.shard_id(core.me)))
-    core._config_epoch.collided_epoch = core.me.config_epoch
+    adopt(core, replace(record(2, 3, epoch=0, fence=fence), shard_id=core.members.shard_id(core.me)))
+    core._components.config_epoch.collided_epoch = core.me.config_epoch
     core.tick(core.now_ms)
     epoch = core.current_epoch
     deliver(core, 4, bus.EpochGrant(node_id(4), epoch, epoch, (), VERSION))

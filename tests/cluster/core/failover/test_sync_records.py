@@ -49,7 +49,7 @@ def test_a_record_is_fsynced_before_it_is_acked() -> None:
     persist = next(effect for effect in effects if isinstance(effect, Persist))
     assert persist.durable
     again = make_core(saved=persist.text)
-    assert again.sync_records == core.sync_records
+    assert again.votes.records == core.votes.records
 
 
 def test_an_empty_record_lets_any_replica_be_elected() -> None:
@@ -64,7 +64,7 @@ def test_an_older_record_does_not_replace_a_newer_one() -> None:
     assert is_stored(send_record(core, 1, record(1, 2, version=5)))
     assert not is_stored(send_record(core, 1, record(1, 3, version=4)))
     assert is_stored(send_record(core, 1, record(1, 2, version=5)))
-    assert core.sync_records[node_id(1)].members == (node_id(2),)
+    assert core.votes.records[node_id(1)].members == (node_id(2),)
 
 
 def test_a_vote_against_a_primary_fences_its_records_for_that_term() -> None:
@@ -76,7 +76,7 @@ def test_a_vote_against_a_primary_fences_its_records_for_that_term() -> None:
     assert (answer.message.stored, answer.message.vote_fence) == (False, 9)
     # The fence survives a restart.
     again = make_core(saved="".join(_saved(core)))
-    assert again.sync_records[node_id(1)].vote_fence == 9
+    assert again.votes.records[node_id(1)].vote_fence == 9
 
 
 def test_votes_and_probe_acks_list_the_primaries_that_were_voted_against() -> None:
@@ -132,7 +132,7 @@ def test_the_vote_of_a_replaced_primary_does_not_complete_a_majority() -> None:
     cluster.split({"n2", "n4"}, {"n1", "n3", "n5", "n6", "n7", "n8", "n9"})
     cluster.execute("n4", FailoverCommand("FORCE"))
     cluster.run(12_000)
-    assert cluster.core("n3").slot_ranges(five) and cluster.core("n4").slot_ranges(two)
+    assert cluster.core("n3").queries.slot_ranges(five) and cluster.core("n4").queries.slot_ranges(two)
     cluster.split({"n2", "n4"}, {"n3"}, {"n1", "n5", "n6", "n7", "n8", "n9"})
     cluster.execute("n1", ProposeInSync((seven,)))
     cluster.run(50)
@@ -140,7 +140,7 @@ def test_the_vote_of_a_replaced_primary_does_not_complete_a_majority() -> None:
     cluster.kill("n1")
     cluster.heal()
     cluster.execute("n4", FailoverCommand("FORCE"))
-    cluster.run_until(lambda: not cluster.core("n3").slot_ranges(one), 10_000)
+    cluster.run_until(lambda: not cluster.core("n3").queries.slot_ranges(one), 10_000)
     assert cluster.owner(0, "n3") == "n7"
 
 
@@ -166,8 +166,8 @@ def cluster_in_a_re_election() -> Cluster:
         node.core.peers[cluster.id("n6")].capabilities &= ~Capability.AGREED_VOTERS
         node.core.settings.write_acks = 1
     cluster.kill("n1")
-    cluster.core("n3")._reelection.start_soon()
-    cluster.run_until(lambda: cluster.id("n3") in cluster.core("n2").sync_records, 1000)
+    cluster.core("n3")._components.reelection.start_soon()
+    cluster.run_until(lambda: cluster.id("n3") in cluster.core("n2").votes.records, 1000)
     return cluster
 
 
@@ -175,7 +175,7 @@ def test_a_new_primary_inherits_a_re_election_vote_without_voting_out_the_re_ele
     cluster = cluster_in_a_re_election()
     cluster.run_until(lambda: not cluster.core("n4").me.is_replica, 10_000)
     cluster.kill("n2")
-    assert cluster.core("n4").sync_records[cluster.id("n3")].vote_fence > cluster.core("n3").me.config_epoch
+    assert cluster.core("n4").votes.records[cluster.id("n3")].vote_fence > cluster.core("n3").me.config_epoch
     cluster.run_until(lambda: not cluster.core("n5").me.is_replica, 10_000)
 
 
@@ -198,7 +198,7 @@ def test_a_vote_for_a_replica_still_votes_out_its_primary_among_re_election_vote
         assert sent(ask(core, number, epoch, force=True), bus.Vote)
         if restarts:
             core = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
-    assert core.sync_records[node_id(1)].vote_fence == epoch
+    assert core.votes.records[node_id(1)].vote_fence == epoch
     assert voted_out_by(core) == ((node_id(1),) if 2 in candidates else ())
 
 
@@ -214,16 +214,16 @@ def test_a_new_primary_inherits_the_votes_of_any_of_its_voters(against) -> None:
         voted_out = (node_id(9),) if number in against else ()
         deliver(core, number, bus.Vote(node_id(number), epoch, epoch, (record(9, fence=2),), voted_out))
     assert not core.me.is_replica
-    assert core.sync_records[node_id(9)].vote_fence == 2
+    assert core.votes.records[node_id(9)].vote_fence == 2
     again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
     for each in (core, again):
-        assert (node_id(9) in each._records.voted_out()) == bool(against)
+        assert (node_id(9) in each._components.records.voted_out()) == bool(against)
 
 
 def test_a_restarted_voter_stores_no_record_for_one_node_timeout() -> None:
     core = voter()
     core.settings.write_acks = 1
-    core.save(durable=True)
+    core.outbox.save(durable=True)
     again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
     assert not is_stored(send_record(again, 1, record(1, 2)))
     again.tick(again.now_ms + again.settings.node_timeout_ms + 1)
@@ -244,7 +244,7 @@ def test_a_newly_elected_voter_stores_no_record_for_one_node_timeout() -> None:
 
 
 def _saved(core: Core) -> list[str]:
-    core.save(durable=True)
+    core.outbox.save(durable=True)
     core._settle()
     return [effect.text for effect in core.take_effects() if isinstance(effect, Persist)]
 
@@ -268,14 +268,14 @@ def test_a_successors_replicas_are_judged_by_the_record_that_names_it() -> None:
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
     deliver(core, 3, rumor(3, bus.ClaimFact(node_id(3), 9, 0, node_id(2), 0)))
     core.peers[node_id(2)].failed = True
-    core.raise_epoch(10)
+    core.epochs.see(10)
     assert not sent(ask(core, 3, 10, config_epoch=9), bus.Vote)
 
 
 def taken_over(core: Core) -> None:
     """Gossips to the node under test that member 2 has taken over member 1's slots."""
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
-    core.raise_epoch(10)
+    core.epochs.see(10)
 
 
 def test_a_candidate_is_judged_by_the_slot_owners_record_not_its_last_known_primarys() -> None:
@@ -293,7 +293,7 @@ def test_a_candidate_is_judged_by_the_slot_owners_record_not_its_last_known_prim
 def test_a_vote_fences_any_later_known_owner_of_its_slots() -> None:
     core = voter()
     send_record(core, 1, record(1, 2, 3))
-    core.raise_epoch(10)
+    core.epochs.see(10)
     assert sent(ask(core, 3, 10), bus.Vote)
     taken_over(core)
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 9, 2, node_id(2), 0)))
@@ -306,7 +306,7 @@ def test_a_successors_record_applies_before_its_claim_arrives() -> None:
     """
     core = voter()
     send_record(core, 1, record(1, 2, 3))
-    core._records.learn(bus.Vote(node_id(5), 9, 9, (record(2, 4, epoch=9),)))
+    core._components.records.learn(bus.Vote(node_id(5), 9, 9, (record(2, 4, epoch=9),)))
     assert not sent(ask(core, 3, 10), bus.Vote)
     assert sent(ask(core, 2, 10), bus.Vote)
 
@@ -316,7 +316,7 @@ def test_a_successors_record_is_rejected_while_the_old_primarys_lease_may_hold()
     deliver(core, 1, bus.Probe(node_id(1), 0, 1, 0, 0, 0))
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
     assert not is_stored(send_record(core, 2, record(2, 3, epoch=9)))
-    core.now_ms += core.settings.node_timeout_ms
+    core.state.env.now_ms += core.settings.node_timeout_ms
     assert is_stored(send_record(core, 2, record(2, 3, epoch=9)))
 
 
@@ -324,9 +324,9 @@ def test_a_record_is_taken_only_from_its_primary_or_forwarded_by_its_replica() -
     core = voter()
     assert not sent(send_record(core, 4, record(1, 2)), bus.InSyncAck)
     assert not is_stored(send_record(core, 2, record(2, 3)))
-    assert not core.sync_records
+    assert not core.votes.records
     assert not sent(send_record(core, 2, record(1, 2)), bus.InSyncAck)
-    assert core.sync_records == {node_id(1): record(1, 2)}
+    assert core.votes.records == {node_id(1): record(1, 2)}
 
 
 def test_records_round_trip_through_text() -> None:
@@ -342,28 +342,28 @@ def test_a_primary_may_be_re_elected_whichever_replicas_are_in_sync() -> None:
     core = voter()
     send_record(core, 1, record(1, 2))
     primary = core.peers[node_id(1)]
-    assert not core._records.forbids(primary, primary)
-    assert core._records.forbids(core.peers[node_id(3)], primary)
+    assert not core._components.records.forbids(primary, primary)
+    assert core._components.records.forbids(core.peers[node_id(3)], primary)
 
 
 def test_a_fence_alone_is_not_an_in_sync_record() -> None:
     core = voter()
     core.settings.write_acks = 1
-    core._records.fence(core.peers[node_id(1)], core.me, 9, core.peers[node_id(1)].owned)
-    assert core.sync_records[node_id(1)].vote_fence == 9
-    assert core._records.about(core.peers[node_id(1)]) is None
+    core._components.records.fence(core.peers[node_id(1)], core.me, 9, core.peers[node_id(1)].owned)
+    assert core.votes.records[node_id(1)].vote_fence == 9
+    assert core._components.records.about(core.peers[node_id(1)]) is None
 
 
 def test_a_predecessors_record_applies_from_the_takeover_until_the_successor_has_one() -> None:
     core = voter()
     send_record(core, 1, record(1, 2, 3, version=7))
     successor = core.peers[node_id(2)]
-    assert core._records.about(successor) is None
+    assert core._components.records.about(successor) is None
     claim = bus.ClaimFact(node_id(2), 2, 9, "", slotset.from_slots(SLOTS))
-    core._merge(claim, successor)
-    assert core._records.about(successor) == core.sync_records[node_id(1)]
-    core.sync_records[node_id(2)] = record(2, 3, epoch=9)
-    assert core._records.about(successor) == core.sync_records[node_id(2)]
+    core._components.merge(claim, successor)
+    assert core._components.records.about(successor) == core.votes.records[node_id(1)]
+    core.votes.records[node_id(2)] = record(2, 3, epoch=9)
+    assert core._components.records.about(successor) == core.votes.records[node_id(2)]
 
 
 def test_a_hard_reset_forgets_the_votes_of_the_former_cluster():

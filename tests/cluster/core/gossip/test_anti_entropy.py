@@ -23,17 +23,17 @@ def differ(core: Core, number: int = 1) -> list[Send]:
 
     Returns the requests to reconcile views that the node sends in response.
     """
-    core.now_ms += 250
-    return sent(deliver(core, number, probe(core.view_hash ^ 1)), bus.ViewRequest)
+    core.state.env.now_ms += 250
+    return sent(deliver(core, number, probe(core.members.view_hash ^ 1)), bus.ViewRequest)
 
 
 def test_only_a_lasting_mismatch_starts_an_exchange() -> None:
     core = make_core()
     add_member(core, 1)
     assert not differ(core)
-    assert not sent(deliver(core, 1, probe(core.view_hash)), bus.ViewRequest)
+    assert not sent(deliver(core, 1, probe(core.members.view_hash)), bus.ViewRequest)
     assert not differ(core)
-    assert not sent(deliver(core, 1, probe(core.view_hash ^ 1)), bus.ViewRequest)
+    assert not sent(deliver(core, 1, probe(core.members.view_hash ^ 1)), bus.ViewRequest)
     (request,) = differ(core)
     assert request.reliable
 
@@ -43,8 +43,8 @@ def test_a_matching_neighbor_does_not_hide_mismatches_with_others() -> None:
     for number in range(1, 4):
         add_member(core, number)
     assert not differ(core, 1)
-    assert not sent(deliver(core, 2, probe(core.view_hash ^ 1)), bus.ViewRequest)
-    assert not sent(deliver(core, 3, probe(core.view_hash)), bus.ViewRequest)
+    assert not sent(deliver(core, 2, probe(core.members.view_hash ^ 1)), bus.ViewRequest)
+    assert not sent(deliver(core, 3, probe(core.members.view_hash)), bus.ViewRequest)
     assert differ(core, 1)
 
 
@@ -61,8 +61,8 @@ def test_exchanges_are_rate_limited() -> None:
     add_member(core, 1)
     pulls = 0
     for _ in range(1000):
-        core.now_ms += 1
-        pulls += len(sent(deliver(core, 1, probe(core.view_hash ^ 1)), bus.ViewRequest))
+        core.state.env.now_ms += 1
+        pulls += len(sent(deliver(core, 1, probe(core.members.view_hash ^ 1)), bus.ViewRequest))
     assert 2 <= pulls <= 5
 
 
@@ -73,7 +73,7 @@ def test_a_reply_has_only_the_differing_parts_with_member_facts_first() -> None:
     far = f"{0xF << 156:040x}"
     deliver(core, 1, rumor(1, bus.MemberFact(far, 1, "10.0.0.1", 7999, 17999)))
     deliver(core, 1, rumor(1, bus.FailFact(node_id(2), 1, 2, 1, 0b11)))
-    own, *others = core.view.parts(16)
+    own, *others = core.members.view.parts(16)
     (answer,) = sent(deliver(core, 1, bus.ViewRequest(node_id(1), 0, (own ^ 1, *others), False)), bus.View)
     view = answer.message
     assert isinstance(view, bus.View)
@@ -126,12 +126,12 @@ def test_a_large_difference_is_sent_in_several_replies(monkeypatch: pytest.Monke
     names = sorted(cluster.nodes)
     cluster.split(set(names[:30]), set(names[30:]))
     for name in names:
-        cluster.core(name)._announcer.member()
-        cluster.core(name)._gossip.clear()
+        cluster.core(name)._components.announcer.member()
+        cluster.core(name)._components.gossip.clear()
     cluster.run(100)
     cluster.heal()
     begin = len(cluster.sent)
-    cluster.core(names[0])._anti_entropy.pull(cluster.core(names[0]).members[-1])
+    cluster.core(names[0])._components.anti_entropy.pull(cluster.core(names[0]).members.others[-1])
     cluster.run(50)
     views = [message for _, _, _, message in cluster.sent[begin:] if isinstance(message, bus.View)]
     assert sum(view.more for view in views) >= 3
@@ -144,13 +144,13 @@ def test_views_converge_even_if_every_rumor_is_lost() -> None:
     cluster.run(2000)
     cluster.cut = lambda source, target: source.name == "n1" and target.name != "n2"
     cluster.execute("n1", Forget(cluster.id("n6")))
-    cluster.core("n1")._announcer.claim()
-    cluster.core("n1")._gossip.clear()
+    cluster.core("n1")._components.announcer.claim()
+    cluster.core("n1")._components.gossip.clear()
     cluster.heal()
     cluster.run(70_000)
     took_ms = cluster.run_until(cluster.agree, 5000)
     assert took_ms < 5000
-    assert len(cluster.core("n1").members) == 5
+    assert len(cluster.core("n1").members.others) == 5
 
 
 def test_views_converge_after_a_partition_whose_sides_marked_each_other_fail() -> None:
@@ -253,6 +253,6 @@ def test_a_lasting_difference_is_reconciled_although_a_replica_keeps_agreeing() 
     effects = []
     for _ in range(6):
         core.tick(core.now_ms + 250)
-        for number, view in ((1, 7), (2, core.view_hash)):
+        for number, view in ((1, 7), (2, core.members.view_hash)):
             effects += deliver(core, number, bus.Probe(node_id(number), 0, 1, view, 0, 0))
     assert sent(effects, bus.ViewRequest)

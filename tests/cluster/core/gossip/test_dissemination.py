@@ -88,13 +88,13 @@ class RumorTracker:
                     self._learn(node, each, message.sender, ack.notified)
 
     def _learn(self, node: CoreNode, rumor: Rumor, member_id: str, notified: int) -> None:
-        member_ids = node.core.member_ids
+        member_ids = node.core.members.ids
         has = {node_id for index, node_id in enumerate(member_ids) if notified >> index & 1}
         self._of(node, rumor).update(has, (member_id,))
 
     def _of(self, node: CoreNode, rumor: Rumor) -> set[str]:
         key = _key(node, rumor)
-        periods = max(PERIODS_MIN, 2 * math.ceil(math.log2(len(node.core.member_ids))))
+        periods = max(PERIODS_MIN, 2 * math.ceil(math.log2(len(node.core.members.ids))))
         if self._cluster.now_ms - self._begun_ms.setdefault(key, self._cluster.now_ms) >= periods * PERIOD_MS:
             self._begun_ms[key] = self._cluster.now_ms
             self._known.pop(key, None)
@@ -121,12 +121,12 @@ def _key(node: CoreNode, rumor: Rumor) -> tuple[str, FactKey, int]:
 
 
 def equal(cluster: Cluster) -> bool:
-    return len({node.core.view_hash for node in cluster.running()}) == 1
+    return len({node.core.members.view_hash for node in cluster.running()}) == 1
 
 
 def is_idle(core: Core) -> bool:
     """Returns whether a node has no gossip left to send and no ack to wait for."""
-    return not core._gossip._open and not core._gossip._batches
+    return not core._components.gossip._open and not core._components.gossip._batches
 
 
 def idle(cluster: Cluster) -> bool:
@@ -196,7 +196,7 @@ def test_nodes_that_start_the_same_rumor_do_not_rely_on_each_other_in_a_cycle(si
             cluster._after(node)
         # This is too short for a retry or anti-entropy to help.
         cluster.run(20)
-        assert all(fact.node_id in node.core.failing for node in cluster.running())
+        assert all(fact.node_id in node.core.members.failing for node in cluster.running())
 
 
 def test_dead_forwarders_are_bypassed() -> None:
@@ -237,7 +237,7 @@ def test_a_newer_version_replaces_the_older_in_flight() -> None:
     core = make_core()
     add_member(core, 1)
     add_member(core, 2)
-    gossip = core._gossip
+    gossip = core._components.gossip
     for version in (5, 7, 6):
         gossip.spread(MemberFact(node_id(1), version, "10.0.0.1", 1, 2))
     assert [spreading.fact.version for spreading in gossip._spreading.values()] == [7]
@@ -246,7 +246,7 @@ def test_a_newer_version_replaces_the_older_in_flight() -> None:
     gossip.spread(MemberFact(node_id(1), 9, "10.0.0.1", 1, 2))
     versions = set()
     for _ in range(100):
-        core.now_ms += 10
+        core.state.env.now_ms += 10
         gossip.flush()
         for send in sent(core.take_effects(), Rumors):
             assert isinstance(send.message, Rumors)
@@ -257,12 +257,12 @@ def test_a_newer_version_replaces_the_older_in_flight() -> None:
 def test_an_unacked_rumor_is_resent_and_then_given_up() -> None:
     core = make_core()
     add_member(core, 1)
-    core._gossip.spread(core.me.member_fact())
+    core._components.gossip.spread(core.me.member_fact())
     sends = 0
     for _ in range(100):
-        core.now_ms += 10
-        core._gossip.tick()
-        core._gossip.flush()
+        core.state.env.now_ms += 10
+        core._components.gossip.tick()
+        core._components.gossip.flush()
         sends += len(sent(core.take_effects(), Rumors))
     assert sends == SENDS_MAX
     assert is_idle(core)
@@ -271,11 +271,11 @@ def test_an_unacked_rumor_is_resent_and_then_given_up() -> None:
 def test_a_stalled_node_reads_waiting_acks_before_it_resends() -> None:
     core = make_core()
     add_member(core, 1)
-    core._gossip.spread(core.me.member_fact())
-    core._gossip.flush()
+    core._components.gossip.spread(core.me.member_fact())
+    core._components.gossip.flush()
     (first,) = sent(core.take_effects(), Rumors)
     assert isinstance(first.message, Rumors)
-    core.now_ms += PERIOD_MS
+    core.state.env.now_ms += PERIOD_MS
     assert not sent(deliver(core, 1, IndirectAck(node_id(1), 0, node_id(2))), Rumors)
     deliver(core, 1, RumorAcks(node_id(1), 0, first.message.number, 0, (RumorAck(True, ALL),)))
     core.tick(core.now_ms)
@@ -288,7 +288,7 @@ def test_a_stalled_node_resends_less_often() -> None:
         add_member(core, 1)
         core.tick(core.deadline_ms() + late_ms)
         core.take_effects()
-        core._gossip.spread(core.me.member_fact())
+        core._components.gossip.spread(core.me.member_fact())
         return len(sent(pass_time(core, 200), Rumors))
 
     assert sends(0) > sends(600) >= 1
@@ -298,23 +298,23 @@ def test_an_acknowledged_rumor_is_not_sent_again() -> None:
     core = make_core()
     add_member(core, 1)
     before = core.stats.rumors
-    core._gossip.spread(core.me.member_fact())
-    core._gossip.flush()
+    core._components.gossip.spread(core.me.member_fact())
+    core._components.gossip.flush()
     (send,) = sent(core.take_effects(), Rumors)
     assert isinstance(send.message, Rumors)
     assert (core.open_rumors, core.stats.rumors) == (1, before + 1)
     deliver(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(True, ALL),)))
     assert core.open_rumors == 0
     assert is_idle(core)
-    assert core._gossip.deadline_ms() is None
+    assert core._components.gossip.deadline_ms() is None
 
 
 def test_acks_that_match_no_sent_batch_are_ignored() -> None:
     core = make_core()
     add_member(core, 1)
     add_member(core, 2)
-    core._gossip.spread(core.me.member_fact())
-    core._gossip.flush()
+    core._components.gossip.spread(core.me.member_fact())
+    core._components.gossip.flush()
     rumors = [send.message for send in sent(core.take_effects(), Rumors)]
     numbers = [message.number for message in rumors]  # type: ignore[attr-defined]
     deliver(core, 1, RumorAcks(node_id(1), 0, 99, 0, (RumorAck(True, ALL),)))
@@ -327,8 +327,8 @@ def test_the_sender_covers_a_duty_that_the_forwarder_declines() -> None:
     core = make_core(gossip_fanout=1)
     for number in (1, 2, 3):
         add_member(core, number)
-    core._gossip.spread(core.me.member_fact())
-    core._gossip.flush()
+    core._components.gossip.spread(core.me.member_fact())
+    core._components.gossip.flush()
     notified = []
     for _ in range(3):
         (send,) = sent(core.take_effects(), Rumors)
@@ -394,9 +394,9 @@ def test_a_forwarder_that_acked_one_range_is_not_resent_another() -> None:
     first = sends[0].message
     assert isinstance(first, Rumors)
     deliver(core, int(forwarder, 16), RumorAcks(forwarder, 0, first.number, 0, (RumorAck(True, ALL),)))
-    core.now_ms += PERIOD_MS * PERIODS_MIN // 2
-    core._gossip.tick()
-    core._gossip.flush()
+    core.state.env.now_ms += PERIOD_MS * PERIODS_MIN // 2
+    core._components.gossip.tick()
+    core._components.gossip.flush()
     assert [send.to.port for send in sent(core.take_effects(), Rumors)] == [17100 + int(second, 16)]
 
 
@@ -425,10 +425,10 @@ def test_a_fact_about_an_unknown_node_is_rejected_until_its_member_fact_arrives(
 def test_a_rejected_rumor_is_resent() -> None:
     core = make_core()
     add_member(core, 1)
-    core._gossip.spread(core.me.member_fact())
+    core._components.gossip.spread(core.me.member_fact())
     sends = 0
     for _ in range(100):
-        core.now_ms += 10
+        core.state.env.now_ms += 10
         core.tick(core.now_ms)
         for send in sent(core.take_effects(), Rumors):
             sends += 1
@@ -442,8 +442,8 @@ def test_several_rumors_share_datagrams_that_are_not_too_long(count: int) -> Non
     core = make_core()
     add_member(core, 1)
     for number in range(count):
-        core._gossip.spread(MemberFact(node_id(100 + number), 1, "10.0.0.1", 1, 2))
-    core._gossip.flush()
+        core._components.gossip.spread(MemberFact(node_id(100 + number), 1, "10.0.0.1", 1, 2))
+    core._components.gossip.flush()
     messages = [send.message for send in sent(core.take_effects(), Rumors)]
     assert all(len(encode(message)) <= DATAGRAM_BYTES_MAX for message in messages)
     assert len(messages) < count / 4 + 1
@@ -453,11 +453,11 @@ def test_a_rumor_expires_even_if_members_remain() -> None:
     core = make_core(gossip_fanout=1)
     for number in range(1, 101):
         add_member(core, number)
-    core._gossip.spread(core.me.member_fact())
+    core._components.gossip.spread(core.me.member_fact())
     for _ in range(2000):
-        core.now_ms += 1
-        core._gossip.tick()
-        core._gossip.flush()
+        core.state.env.now_ms += 1
+        core._components.gossip.tick()
+        core._components.gossip.flush()
         core.take_effects()
     assert is_idle(core)
 
@@ -467,9 +467,9 @@ def test_expired_rumors_are_dropped() -> None:
     add_member(core, 1)
     for _ in range(100):
         core.execute(core.now_ms + 1000, BumpEpoch())
-        core._announcer.member()
-        core._gossip.spread(MemberFact(node_id(1), core.now_ms, "10.0.0.1", 1, 2))
-    assert len(core._gossip._spreading) <= 4
+        core._components.announcer.member()
+        core._components.gossip.spread(MemberFact(node_id(1), core.now_ms, "10.0.0.1", 1, 2))
+    assert len(core._components.gossip._spreading) <= 4
 
 
 @pytest.mark.parametrize("number", [0, 5, 10])
@@ -478,17 +478,17 @@ def test_the_ack_of_a_duplicate_covers_only_members_between_receiver_and_sender(
     for other in range(1, 10):
         if other != number:
             add_member(core, other)
-    at = core.member_ids.index(core.me.node_id)
-    around = [int(node_id, 16) for node_id in core.member_ids[at:] + core.member_ids[:at]]
+    at = core.members.ids.index(core.me.node_id)
+    around = [int(node_id, 16) for node_id in core.members.ids[at:] + core.members.ids[:at]]
     fact = FailFact(node_id(around[4]), 1, 9, 1, (1 << 9) - 1)
     deliver(core, around[-1], rumor(around[-1], fact))
     for index in range(1, len(around) - 1):
         sender = around[index]
-        again = Rumors(node_id(sender), 0, 5, (Rumor(fact, core._gossip._members_hash(), 1),))
+        again = Rumors(node_id(sender), 0, 5, (Rumor(fact, core._components.gossip._members_hash(), 1),))
         (answer,) = sent(deliver(core, sender, again), RumorAcks)
         assert isinstance(answer.message, RumorAcks)
         (ack,) = answer.message.acks
-        notified = {int(one, 16) for bit, one in enumerate(core.member_ids) if ack.notified >> bit & 1}
+        notified = {int(one, 16) for bit, one in enumerate(core.members.ids) if ack.notified >> bit & 1}
         assert notified == set(around[:index])
 
 

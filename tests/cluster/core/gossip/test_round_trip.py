@@ -77,7 +77,7 @@ def core_with_five_members(node_timeout_ms: int = 5000) -> tuple[Core, Peer]:
     for number in range(1, 6):
         add_member(core, number)
     voted_out(core, None, 10_000)
-    return core, core.members[0]
+    return core, core.members.others[0]
 
 
 def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
@@ -88,7 +88,9 @@ def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
         other = node_id(send.to.port - 17100)
         if (silent is None or other != silent.node_id) and isinstance(send.message, bus.Probe):
             core.receive(
-                core.now_ms, send.to, bus.Ack(other, 0, send.message.number, core.view_hash, 0, 0, False)
+                core.now_ms,
+                send.to,
+                bus.Ack(other, 0, send.message.number, core.members.view_hash, 0, 0, False),
             )
 
 
@@ -109,7 +111,7 @@ def voted_out(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
 
 
 def suspect_after_ms(core: Core, silent: Peer) -> int:
-    core._prober.probe(silent, indirect=True)
+    core._components.prober.probe(silent, indirect=True)
     took_ms = voted_out(core, silent, 5000)
     assert took_ms is not None
     return took_ms
@@ -133,7 +135,7 @@ def test_a_stall_does_not_extend_the_node_timeout() -> None:
     """A partitioned primary relies on the node timeout to stop serving in time."""
     core, silent = core_with_five_members(1000)
     stall(core)
-    core._prober.probe(silent, indirect=True)
+    core._components.prober.probe(silent, indirect=True)
     begin_ms = core.now_ms
     while not silent.suspected:
         core.tick(core.deadline_ms() or 0)
@@ -143,7 +145,7 @@ def test_a_stall_does_not_extend_the_node_timeout() -> None:
 def test_an_ack_that_arrives_after_a_retry_is_sampled() -> None:
     core, silent = core_with_five_members()
     usual_ms = core.round_trip_ms
-    core._prober.probe(silent, indirect=True)
+    core._components.prober.probe(silent, indirect=True)
     probes = [one.message for one in sent(core.take_effects(), bus.Probe) if one.to.port == silent.bus_port]
     first = probes[0]
     assert isinstance(first, bus.Probe)
@@ -151,6 +153,6 @@ def test_an_ack_that_arrives_after_a_retry_is_sampled() -> None:
     while core.now_ms < begin_ms + 400:
         core.tick(core.deadline_ms() or 0)
         answer(core, core.take_effects(), silent)
-    ack = bus.Ack(silent.node_id, 0, first.number, core.view_hash, 0, 0, False)
+    ack = bus.Ack(silent.node_id, 0, first.number, core.members.view_hash, 0, 0, False)
     core.receive(core.now_ms, Address(silent.host, silent.bus_port), ack)
     assert core.round_trip_ms > usual_ms + 40

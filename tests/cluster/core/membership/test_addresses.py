@@ -45,7 +45,7 @@ def test_a_member_that_answers_at_its_announced_address_may_send_from_another() 
     while core.now_ms < end_ms:
         for probe in sent(effects, bus.Probe):
             assert isinstance(probe.message, bus.Probe)
-            answer = bus.Ack(node_id(1), 0, probe.message.number, core.view_hash, 0, 0, False)
+            answer = bus.Ack(node_id(1), 0, probe.message.number, core.members.view_hash, 0, 0, False)
             core.receive(core.now_ms, Address("10.0.0.77", 17101), answer)
         core.tick(core.deadline_ms() or 0)
         effects = core.take_effects()
@@ -60,7 +60,7 @@ def test_an_ack_of_a_probe_for_another_member_does_not_confirm_an_address() -> N
     effects = receive_from(core, 1, "10.0.0.77")
     (probe,) = sent(effects, bus.Probe)
     assert isinstance(probe.message, bus.Probe)
-    answer = bus.Ack(node_id(1), 0, probe.message.number + 100, core.view_hash, 0, 0, False)
+    answer = bus.Ack(node_id(1), 0, probe.message.number + 100, core.members.view_hash, 0, 0, False)
     core.receive(core.now_ms, Address("10.0.0.77", 17101), answer)
     assert sent(pass_time(core, 700), bus.AddressHint)
 
@@ -134,7 +134,7 @@ def test_the_hostname_of_a_silent_member_is_resolved() -> None:
     core = make_core()
     add_member(core, 1)
     core.peers[node_id(1)].hostname = "one.example"
-    core._prober.probe(core.peers[node_id(1)], indirect=True)
+    core._components.prober.probe(core.peers[node_id(1)], indirect=True)
     assert Resolve(node_id(1), "one.example") in pass_time(core, 700)
     core.execute(core.now_ms, HostnameResolved(node_id(1), (ME.host, "10.0.0.77")))
     assert [send.to.host for send in sent(core.take_effects(), bus.AddressHint)] == ["10.0.0.77"]

@@ -29,12 +29,14 @@ def restart_as_41037ec(cluster, name):
     like any other gossip message.
     """
     core = cluster.restart(name).core
-    for peer in core.members:
-        core._capabilities.forget(peer.node_id)
-    core._capabilities = Mock(receive_query=core._gossip.receive_rumors)
-    core._membership._listener = replace(core._membership._listener, member_changed=Mock())
-    numbers, make_probe = count(1), core._prober._message
-    core._prober._message = lambda peer: replace(make_probe(peer), number=next(numbers))
+    for peer in core.members.others:
+        core._components.capabilities.forget(peer.node_id)
+    core._components.capabilities = Mock(receive_query=core._components.gossip.receive_rumors)
+    core._components.membership._listener = replace(
+        core._components.membership._listener, member_changed=Mock()
+    )
+    numbers, make_probe = count(1), core._components.prober._message
+    core._components.prober._message = lambda peer: replace(make_probe(peer), number=next(numbers))
 
 
 def seen(cluster, name):
@@ -92,11 +94,11 @@ def test_queries_after_a_restart_are_paced_and_start_with_the_own_shard():
     cluster = Cluster()
     cluster.load(100, 1)
     cluster.run(1000)
-    cluster.core("n1").save(now=True)
+    cluster.core("n1").outbox.save(now=True)
     cluster.run(1000)
     core = cluster.restart("n1").core
     cluster.run_until(lambda: core.peers[cluster.id("n101")].capabilities is not None, 10)
-    cluster.run_until(lambda: all(peer.capabilities for peer in core.members), 400)
+    cluster.run_until(lambda: all(peer.capabilities for peer in core.members.others), 400)
     by_period = Counter(
         at_ms // BATCH_PERIOD_MS for at_ms, source, _, _ in queries(cluster) if source == "n1"
     )
@@ -136,7 +138,7 @@ def test_capabilities_stay_known_while_a_node_raises_its_incarnation():
     cluster.run(100)
     for _ in range(3):
         core = cluster.core("n1")
-        core._announcer.member(above=core.saved_incarnation)
+        core._components.announcer.member(above=core.members.saved_incarnation)
         for _ in range(300):
             cluster.run(1)
             assert all_known(cluster)
@@ -164,4 +166,4 @@ def test_an_unknown_fact_is_acked_and_known_facts_in_the_same_message_are_merged
     (answer,) = sent(deliver(core, 1, rumor(1, unknown, members[0])), bus.RumorAcks)
     assert answer.message.acks[0] == bus.RumorAck(True, 0)
     deliver(core, 1, bus.View(node_id(1), 0, (unknown, members[1]), 1, (0,), False, False))
-    assert len(core.members) == 3
+    assert len(core.members.others) == 3

@@ -22,7 +22,9 @@ def test_a_chain_of_meets_forms_a_full_mesh() -> None:
         cluster.add(f"n{number}")
     for number in range(1, 10):
         cluster.meet(f"n{number}", f"n{number + 1}")
-    took_ms = cluster.run_until(lambda: all(len(node.core.members) == 9 for node in cluster.running()), 5000)
+    took_ms = cluster.run_until(
+        lambda: all(len(node.core.members.others) == 9 for node in cluster.running()), 5000
+    )
     assert took_ms < 4000
 
 
@@ -36,7 +38,9 @@ def test_two_clusters_become_one() -> None:
         cluster.meet("n5", other)
     cluster.run(2000)
     cluster.meet("n2", "n7")
-    took_ms = cluster.run_until(lambda: all(len(node.core.members) == 7 for node in cluster.running()), 5000)
+    took_ms = cluster.run_until(
+        lambda: all(len(node.core.members.others) == 7 for node in cluster.running()), 5000
+    )
     assert took_ms < 2000
 
 
@@ -44,7 +48,7 @@ def test_nodes_that_listen_on_all_interfaces_learn_their_address() -> None:
     cluster = Cluster()
     cluster.add("n1", host="")
     cluster.add("n2", host="")
-    assert cluster.core("n1").nodes_text().split()[1] == ":7001@17001"
+    assert cluster.core("n1").queries.nodes_text().split()[1] == ":7001@17001"
     cluster.meet("n1", "n2")
     cluster.run(1000)
     assert cluster.agree()
@@ -64,7 +68,7 @@ def test_a_handshake_that_is_not_answered_is_dropped() -> None:
     core = make_core()
     core.execute(core.now_ms, Meet("10.0.0.9", 7009, 17009))
     core.execute(core.now_ms, Meet("10.0.0.9", 7009, 17009))
-    assert core.nodes_text().count("handshake") == 1
+    assert core.queries.nodes_text().count("handshake") == 1
     meets = 0
     while core.now_ms < 1_002_000:
         core.tick(core.deadline_ms() or 0)
@@ -135,7 +139,7 @@ def test_gossip_does_not_bring_back_a_forgotten_node_for_a_minute() -> None:
     news = rumor(1, bus.MemberFact(node_id(2), 9, "10.0.0.1", 7102, 17102))
     deliver(core, 1, news)
     assert node_id(2) not in core.peers
-    core.now_ms += 60_000
+    core.state.env.now_ms += 60_000
     deliver(core, 1, news)
     assert node_id(2) in core.peers
 
@@ -161,12 +165,12 @@ def test_only_a_hard_reset_changes_the_id_and_epoch() -> None:
     core.execute(core.now_ms, Reset(False, 0))
     assert core.me.node_id == before
     assert len(core.peers) == 1
-    assert core.slots_assigned() == 0
+    assert core.queries.slots_assigned() == 0
     assert core.current_epoch == 7
     core.execute(core.now_ms, Reset(True, 0))
     assert core.me.node_id != before
     assert core.current_epoch == 0
-    assert core.nodes_text().count("\n") == 1
+    assert core.queries.nodes_text().count("\n") == 1
     with pytest.raises(CommandRefused, match="can't be called with master nodes containing keys"):
         core.execute(core.now_ms, Reset(True, 1))
 
@@ -194,7 +198,7 @@ def test_a_meet_with_implausible_facts_is_ignored(bad_fields: dict[str, Any]) ->
     member = bus.MemberFact(node_id(1), 1, "10.0.0.1", 7101, 17101)
     meet = bus.Meet(node_id(1), 0, member, bus.ClaimFact(node_id(1), 1, 0, "", 0), "10.0.0.1", node_id(6))
     assert not sent(deliver(core, 1, replace(meet, **bad_fields)), bus.Welcome)
-    assert core.member(node_id(1)) is None
+    assert core.members.get(node_id(1)) is None
     assert sent(deliver(core, 1, meet), bus.Welcome)
 
 
@@ -218,7 +222,7 @@ def test_elections_work_after_a_bogus_message_has_raised_the_epoch_to_its_limit(
 def test_a_hard_reset_removes_the_old_id_from_the_view_hash() -> None:
     core = make_core()
     core.execute(core.now_ms, Reset(True, 0))
-    assert len([part for part in core.view.parts(PARTS_MAX) if part]) == 1
+    assert len([part for part in core.members.view.parts(PARTS_MAX) if part]) == 1
 
 
 def test_the_log_shows_the_tls_port_of_a_member_without_a_plain_port() -> None:
@@ -245,7 +249,7 @@ def sizes(cluster):
     count.
     """
     cluster.run(10_000)
-    assert not any(node.core.failing for node in cluster.running())
+    assert not any(node.core.members.failing for node in cluster.running())
     return [len(node.core.peers) for node in cluster.running()]
 
 

@@ -58,7 +58,11 @@ def test_all_primaries_are_probed_only_if_many_in_the_sample_are_silent(
     for send in sent(effects, bus.Probe)[-SAMPLE:][silent:]:
         assert isinstance(send.message, bus.Probe)
         number = send.to.port - 17100
-        deliver(core, number, bus.Ack(node_id(number), 0, send.message.number, core.view_hash, 0, 0, False))
+        deliver(
+            core,
+            number,
+            bus.Ack(node_id(number), 0, send.message.number, core.members.view_hash, 0, 0, False),
+        )
     end_ms, probed = core.now_ms + 300, set[int]()
     while (deadline_ms := core.deadline_ms() or 0) <= end_ms:
         core.tick(deadline_ms)
@@ -75,8 +79,8 @@ def test_a_node_in_a_large_cluster_sends_fanout_probes_per_period() -> None:
         core.tick(core.deadline_ms() or 0)
         for send in sent(core.take_effects(), bus.Probe):
             assert isinstance(send.message, bus.Probe)
-            number = int(next(p.node_id for p in core.members if p.bus_port == send.to.port), 16)
-            ack = bus.Ack(node_id(number), 0, send.message.number, core.view_hash, 0, 0, False)
+            number = int(next(p.node_id for p in core.members.others if p.bus_port == send.to.port), 16)
+            ack = bus.Ack(node_id(number), 0, send.message.number, core.members.view_hash, 0, 0, False)
             deliver(core, number, ack)
             probes += 1
     assert 60 <= probes <= 66
@@ -88,7 +92,9 @@ def test_one_broken_path_causes_no_suspicion() -> None:
     cluster.run(1000)
     cluster.cut = lambda source, target: {source.name, target.name} == {"n1", "n2"}
     cluster.run(10_000)
-    assert not any(peer.suspected or peer.failed for node in cluster.running() for peer in node.core.members)
+    assert not any(
+        peer.suspected or peer.failed for node in cluster.running() for peer in node.core.members.others
+    )
 
 
 def test_an_indirect_ack_is_sent_only_after_the_target_has_acked() -> None:
@@ -115,7 +121,7 @@ def test_pending_indirect_probe_requests_are_bounded() -> None:
         for number in range(2, 30):
             deliver(core, 1, bus.ProbeRequest(node_id(1), 0, node_id(number)))
             deliver(core, 1, bus.ProbeRequest(node_id(1), 0, node_id(9999)))
-    assert len(core._prober._indirect_requests) <= 28
+    assert len(core._components.prober._indirect_requests) <= 28
 
 
 def test_an_ack_updates_the_offset_and_the_pong_time() -> None:
@@ -131,8 +137,8 @@ def test_unanswered_probes_lead_to_indirect_probes_and_a_gossiped_suspicion() ->
     core = make_core()
     for number in range(1, 5):
         add_member(core, number)
-    core._prober.probe(core.members[0], indirect=True)
-    voted_out = core.members[0]
+    core._components.prober.probe(core.members.others[0], indirect=True)
+    voted_out = core.members.others[0]
     requested = notified = 0
     until_ms = core.now_ms + 900
     while (deadline_ms := core.deadline_ms() or 0) < until_ms:
@@ -141,7 +147,7 @@ def test_unanswered_probes_lead_to_indirect_probes_and_a_gossiped_suspicion() ->
         for send in sent(effects, bus.Probe):
             number = send.to.port - 17100
             if node_id(number) != voted_out.node_id and isinstance(send.message, bus.Probe):
-                answer = bus.Ack(node_id(number), 0, send.message.number, core.view_hash, 0, 0, False)
+                answer = bus.Ack(node_id(number), 0, send.message.number, core.members.view_hash, 0, 0, False)
                 deliver(core, number, answer)
         requested += len(sent(effects, bus.ProbeRequest))
         for send in sent(effects, bus.Rumors):
@@ -157,7 +163,7 @@ def test_an_indirect_probe_does_not_trigger_further_indirect_probes() -> None:
     core = make_core()
     for number in range(1, 5):
         add_member(core, number)
-    core._prober._next_ms = core.now_ms + 100_000
+    core._components.prober._next_ms = core.now_ms + 100_000
     deliver(core, 1, bus.ProbeRequest(node_id(1), 0, node_id(2)))
     for _ in range(90):
         core.tick(core.now_ms + 10)
@@ -168,7 +174,7 @@ def test_a_restarted_node_sends_its_address_to_a_suspect_it_never_heard_from() -
     saved = make_core()
     add_member(saved, 1)
     add_member(saved, 2)
-    core = make_core(saved=saved_text(saved))
+    core = make_core(saved=saved_text(saved.state))
     notified: set[int] = set()
     until_ms = core.now_ms + 2500
     while (deadline_ms := core.deadline_ms() or 0) < until_ms:
@@ -176,7 +182,9 @@ def test_a_restarted_node_sends_its_address_to_a_suspect_it_never_heard_from() -
         effects = core.take_effects()
         for send in sent(effects, bus.Probe):
             if send.to.port == 17102 and isinstance(send.message, bus.Probe):
-                deliver(core, 2, bus.Ack(node_id(2), 0, send.message.number, core.view_hash, 0, 0, False))
+                deliver(
+                    core, 2, bus.Ack(node_id(2), 0, send.message.number, core.members.view_hash, 0, 0, False)
+                )
         for send in sent(effects, bus.Rumors):
             assert isinstance(send.message, bus.Rumors)
             if bus.Rumor(core.me.member_fact()) in send.message.rumors:

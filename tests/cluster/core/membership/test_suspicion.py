@@ -18,12 +18,12 @@ def reports(
     """Builds a bus message in which the primaries `voters` report `suspect` as PFAIL. The first one
     sends it.
     """
-    core._suspicion._sync_member_list()
-    bitmap = sum(1 << (core.member_index(node_id(voter)) or 0) for voter in voters)
+    core._components.suspicion._sync_member_list()
+    bitmap = sum(1 << (core.members.index(node_id(voter)) or 0) for voter in voters)
     report = bus.FailureReport(node_id(suspect), incarnation, 0, age_ms)
-    index = core.member_index(node_id(voters[0])) or 0
+    index = core.members.index(node_id(voters[0])) or 0
     groups = (bus.FailureReportGroup(bitmap, (report,)),)
-    return bus.FailureReports(node_id(voters[0]), 0, core._suspicion._members_hash, index, groups)
+    return bus.FailureReports(node_id(voters[0]), 0, core._components.suspicion._members_hash, index, groups)
 
 
 def test_fail_needs_a_majority_of_the_slot_owners() -> None:
@@ -38,9 +38,9 @@ def test_fail_needs_a_majority_of_the_slot_owners() -> None:
     deliver(core, 1, reports(core, 5, 1))
     deliver(core, 2, reports(core, 5, 2))
     assert core.failure_reports(node_id(5)) == 2
-    assert core.slots_fail() == 0
+    assert core.queries.slots_fail() == 0
     deliver(core, 3, reports(core, 5, 3))
-    assert core.slots_fail() == 10
+    assert core.queries.slots_fail() == 10
     assert core.fail_voters(node_id(5)) == [node_id(1), node_id(2), node_id(3)]
 
 
@@ -51,9 +51,9 @@ def test_failure_reports_expire() -> None:
     deliver(core, 1, reports(core, 5, 1))
     deliver(core, 1, reports(core, 4, 1, age_ms=2000))
     assert (core.failure_reports(node_id(5)), core.failure_reports(node_id(4))) == (1, 0)
-    core.now_ms += 1999
+    core.state.env.now_ms += 1999
     assert core.failure_reports(node_id(5)) == 1
-    core.now_ms += 1
+    core.state.env.now_ms += 1
     assert core.failure_reports(node_id(5)) == 0
 
 
@@ -87,7 +87,7 @@ def test_bits_beyond_the_member_list_are_dropped() -> None:
     (group,) = message.groups
     deliver(core, 1, replace(message, groups=(replace(group, voters=group.voters | 1 << 30_000),)))
     assert core.failure_reports(node_id(2)) == 1
-    assert core._suspicion._reports.voters(node_id(2), 1).bit_length() <= len(core.member_ids)
+    assert core._components.suspicion._reports.voters(node_id(2), 1).bit_length() <= len(core.members.ids)
 
 
 def test_a_fail_with_more_voters_than_primaries_is_ignored() -> None:
@@ -103,11 +103,11 @@ def test_an_accusation_at_any_incarnation_can_be_refuted_or_is_ignored(incarnati
     core, other = make_core(), make_core(seed=8)
     add_member(core, 1, slots=range(10), epoch=1)
     add_member(other, 1, slots=range(10), epoch=1)
-    other._merge(core.me.member_fact(), other.peers[node_id(1)])
+    other._components.merge(core.me.member_fact(), other.peers[node_id(1)])
     fail = rumor(1, bus.FailFact(core.me.node_id, incarnation, 1, 1, 1))
     deliver(core, 1, fail)
     deliver(other, 1, fail)
-    other._merge(core.me.member_fact(), other.peers[node_id(1)])
+    other._components.merge(core.me.member_fact(), other.peers[node_id(1)])
     assert not other.peers[core.me.node_id].fail_holds()
 
 
@@ -118,7 +118,7 @@ def test_a_refutation_restarts_the_probe_timeout() -> None:
     assert peer.failed
     pass_time(core, 900)
     deliver(core, 1, rumor(1, bus.MemberFact(node_id(2), 2, "10.0.0.1", 7102, 17102)))
-    core._prober.probe(peer)
+    core._components.prober.probe(peer)
     pass_time(core, 900)
     assert not peer.suspected
     # The normal node timeout applies from the refutation on.
@@ -142,7 +142,7 @@ def core_awaiting_ack() -> Core:
     core = make_core()
     add_member(core, 1, slots=range(10), epoch=1)
     add_member(core, 2)
-    core._prober.probe(core.peers[node_id(2)])
+    core._components.prober.probe(core.peers[node_id(2)])
     return core
 
 
@@ -188,7 +188,7 @@ def test_a_slot_owner_stays_fail_for_twice_the_node_timeout() -> None:
     deliver(core, 1, rumor(1, bus.FailFact(node_id(2), 1, 2, 1, 0b11)))
     deliver(core, 1, rumor(1, bus.MemberFact(node_id(2), 2, "10.0.0.1", 7102, 17102)))
     assert failed.failed
-    core.now_ms += 1999
+    core.state.env.now_ms += 1999
     core.tick(core.now_ms)
     assert failed.failed
     core.tick(core.now_ms + 1)
@@ -220,14 +220,14 @@ def test_rechecks_are_limited_when_many_members_refute_at_once() -> None:
         add_member(core, number)
         peer = core.peers[node_id(number)]
         peer.suspected, peer.reachable = True, False
-        core.failure_flags_changed(peer)
+        core.members.failure_flags_changed(peer)
     rechecks = []
     for number in numbers:
         fact = bus.MemberFact(node_id(number), 2, "10.0.0.1", 7100 + number, 17100 + number)
         rechecks.append(len(sent(deliver(core, number, rumor(number, fact)), bus.Probe)))
-        core.now_ms += 10
+        core.state.env.now_ms += 10
     assert rechecks == [1] * RECHECKS_MAX + [0] * RECHECKS_MAX
-    assert not core.failing
+    assert not core.members.failing
     assert all(core.peers[node_id(number)].reachable for number in numbers)
 
 
@@ -261,7 +261,7 @@ def test_a_stalled_node_reports_no_failures() -> None:
         cluster.resume("n1")
         cluster.run(700)
         for node in cluster.running():
-            assert not any(peer.failed for peer in node.core.members)
+            assert not any(peer.failed for peer in node.core.members.others)
     assert not any(
         isinstance(message, bus.FailureReports) for _, source, _, message in cluster.sent if source == "n1"
     )
@@ -271,7 +271,7 @@ def make_pfail(core: Core, number: int) -> None:
     """Makes the member PFAIL, as if it had left a probe unanswered for the node timeout."""
     peer = core.peers[node_id(number)]
     peer.ping_sent_ms = core.now_ms - 1000
-    core._prober.probe(peer)
+    core._components.prober.probe(peer)
     core.tick(core.now_ms)
     assert peer.suspected
 
@@ -335,9 +335,9 @@ def test_one_of_two_primaries_cannot_mark_the_other_fail() -> None:
 def test_an_already_refuted_accusation_is_answered_without_a_new_incarnation() -> None:
     core = make_core()
     refuted = core.me.incarnation
-    core._announcer.member()
+    core._components.announcer.member()
     add_member(core, 1)
-    effects = deliver(core, 1, bus.Probe(node_id(1), 0, 1, core.view_hash, 0, refuted))
+    effects = deliver(core, 1, bus.Probe(node_id(1), 0, 1, core.members.view_hash, 0, refuted))
     assert core.me.incarnation == refuted + 1
     (replies,) = sent(effects, bus.Rumors)
     assert (replies.to.port, replies.message) == (17101, rumor_of(core))
@@ -354,7 +354,7 @@ def test_an_accusation_with_an_implausible_incarnation_is_ignored() -> None:
     core = make_core()
     add_member(core, 1)
     before = core.me.incarnation
-    deliver(core, 1, bus.Probe(node_id(1), 0, 1, core.view_hash, 0, bus.COUNTER_MAX + 1))
+    deliver(core, 1, bus.Probe(node_id(1), 0, 1, core.members.view_hash, 0, bus.COUNTER_MAX + 1))
     assert core.me.incarnation == before
 
 
@@ -381,7 +381,7 @@ def test_our_failure_report_is_withdrawn_when_the_suspect_proves_alive(sign: str
         probes = {send.to.port: send.message for send in sent(effects, bus.Probe)}
         probe = probes[17103]
         assert isinstance(probe, bus.Probe)
-        deliver(core, 3, bus.Ack(node_id(3), 0, probe.number, core.view_hash, 0, 0, False))
+        deliver(core, 3, bus.Ack(node_id(3), 0, probe.number, core.members.view_hash, 0, 0, False))
     else:
         deliver(core, 1, rumor(1, bus.MemberFact(node_id(3), 2, "10.0.0.1", 7103, 17103)))
     assert not core.peers[node_id(3)].suspected
@@ -395,7 +395,7 @@ def test_a_new_incarnation_that_arrives_in_a_meet_clears_fail() -> None:
     add_member(core, 1)
     peer = core.peers[node_id(1)]
     peer.failed, peer.failed_incarnation = True, peer.incarnation
-    core.failure_flags_changed(peer)
+    core.members.failure_flags_changed(peer)
     member = replace(peer.member_fact(), incarnation=peer.incarnation + 1)
     deliver(core, 1, bus.Meet(peer.node_id, 0, member, peer.claim_fact(), core.me.host, node_id(9)))
     assert not peer.failed

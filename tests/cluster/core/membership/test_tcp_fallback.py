@@ -35,7 +35,7 @@ class FirewalledMember:
         for send in sent(effects, bus.Probe):
             if (send.reliable or self.allows_udp) and not self.ignores_tcp:
                 assert isinstance(send.message, bus.Probe)
-                answer = bus.Ack(node_id(1), 0, send.message.number, core.view_hash, 0, 0, False)
+                answer = bus.Ack(node_id(1), 0, send.message.number, core.members.view_hash, 0, 0, False)
                 core.receive(core.now_ms, send.to._replace(by_link=send.reliable), answer)
                 self._answer(core.take_effects())
 
@@ -43,13 +43,13 @@ class FirewalledMember:
 def test_a_member_that_answers_only_over_tcp_uses_tcp_until_udp_works_again() -> None:
     member = FirewalledMember()
     member.run(3000)
-    assert member.core.by_link == {node_id(1)}
+    assert member.core.outbox.by_link == {node_id(1)}
     assert not member.core.peers[node_id(1)].suspected
     member.run(2 * TRY_PERIOD_MS)
     assert len(member.logged) == 1
     member.allows_udp = True
     member.run(TRY_PERIOD_MS + 2000)
-    assert not member.core.by_link
+    assert not member.core.outbox.by_link
     assert member.logged[1:] == ["Datagrams (UDP) reach all nodes again."]
 
 
@@ -66,27 +66,27 @@ def test_tcp_is_tried_again_after_a_member_refutes_its_suspicion() -> None:
         deliver(member.core, 1, rumor(1, MemberFact(node_id(1), incarnation, "10.0.0.1", 7101, 17101)))
         assert not member.core.peers[node_id(1)].suspected
         member.run(950)
-    assert member.core.by_link == {node_id(1)}
+    assert member.core.outbox.by_link == {node_id(1)}
 
 
 def test_occasional_datagram_loss_does_not_trigger_the_fallback() -> None:
     member = FirewalledMember()
     member.allows_udp = True
-    fallback = member.core._prober._tcp_fallback
+    fallback = member.core._components.prober._tcp_fallback
     peer = member.core.peers[node_id(1)]
     for number in range(10):
         for _ in range(LOST_MAX - 1):
             fallback.sent_by_link(peer, number)
             assert fallback.answered(peer, number)
         assert not fallback.answered(peer, 1000 + number)
-    assert not member.core.by_link
+    assert not member.core.outbox.by_link
 
 
 def test_a_message_received_over_tcp_is_answered_over_tcp() -> None:
     core: Core = make_core()
     address = add_member(core, 1)
     for by_link in (True, False):
-        probe = bus.Probe(node_id(1), 0, 7, core.view_hash, 0, 0)
+        probe = bus.Probe(node_id(1), 0, 7, core.members.view_hash, 0, 0)
         core.receive(core.now_ms, Address(*address[:2], by_link), probe)
         assert [send.reliable for send in sent(core.take_effects(), bus.Ack)] == [by_link]
 
@@ -94,5 +94,5 @@ def test_a_message_received_over_tcp_is_answered_over_tcp() -> None:
 def test_a_forgotten_member_is_removed_from_the_fallback_set() -> None:
     member = FirewalledMember()
     member.run(3000)
-    member.core._forgotten(node_id(1))
-    assert not member.core.by_link
+    member.core._components._forgotten(node_id(1))
+    assert not member.core.outbox.by_link

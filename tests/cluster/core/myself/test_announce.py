@@ -15,9 +15,9 @@ def test_each_announcement_raises_the_incarnation_and_a_restart_starts_above_it(
     saved = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
     seen = [core.me.incarnation]
     announcements: list[Callable[[], None]] = [
-        core._announcer.member,
-        core._announcer.claim,
-        partial(core._announcer.member, above=50),
+        core._components.announcer.member,
+        core._components.announcer.claim,
+        partial(core._components.announcer.member, above=50),
     ]
     for announce in announcements:
         announce()
@@ -36,7 +36,7 @@ def test_each_announcement_raises_the_incarnation_and_a_restart_starts_above_it(
 def test_a_claim_is_announced_together_with_a_member_fact() -> None:
     core = make_core()
     add_member(core, 1)
-    core._announcer.claim()
-    kinds = {type(spreading.fact).__name__ for spreading in core._gossip._spreading.values()}
+    core._components.announcer.claim()
+    kinds = {type(spreading.fact).__name__ for spreading in core._components.gossip._spreading.values()}
     assert kinds == {"ClaimFact", "MemberFact"}
     assert core.me.claim_version == core.me.incarnation

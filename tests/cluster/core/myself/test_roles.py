@@ -108,20 +108,20 @@ def test_a_shard_keeps_its_id_when_a_replica_takes_over() -> None:
     core = make_core()
     add_member(core, 1, slots=range(3), epoch=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    assert core.shard_id(core.me) == core.shard_id(core.peers[node_id(1)]) == node_id(1)
+    assert core.members.shard_id(core.me) == core.members.shard_id(core.peers[node_id(1)]) == node_id(1)
     core.execute(core.now_ms, FailoverCommand("TAKEOVER"))
     assert not core.me.is_replica
-    assert core.me.claim_fact().shard_id == core.shard_id(core.me) == node_id(1)
+    assert core.me.claim_fact().shard_id == core.members.shard_id(core.me) == node_id(1)
 
     core.take_effects()
     core.execute(core.now_ms, SaveConfig())
     saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
     assert make_core(saved=saved).me.shard_id == node_id(1)
-    assert "shard-id" not in core.nodes_text()
+    assert "shard-id" not in core.queries.nodes_text()
 
     # The old primary returns as a replica. After a reset, this node no longer has the shard's id.
     demotion = bus.ClaimFact(node_id(1), 9, 9, core.me.node_id, 0)
     deliver(core, 1, rumor(1, demotion))
-    assert core.shard_id(core.peers[node_id(1)]) == node_id(1)
+    assert core.members.shard_id(core.peers[node_id(1)]) == node_id(1)
     core.execute(core.now_ms, Reset(False, 0))
-    assert core.shard_id(core.me) not in (node_id(1), core.me.node_id)
+    assert core.members.shard_id(core.me) not in (node_id(1), core.me.node_id)

@@ -176,8 +176,8 @@ def test_messages_of_a_restarted_publisher_are_delivered() -> None:
     pubsub.cluster.run(300)
     pubsub.cluster.kill("n1")
     core = pubsub.cluster.core("n1")
-    core.saved_incarnation = core.me.incarnation
-    pubsub.cluster.nodes["n1"].disk = saved_text(core)
+    core.members.saved_incarnation = core.me.incarnation
+    pubsub.cluster.nodes["n1"].disk = saved_text(core.state)
     pubsub.cluster.restart("n1")
     pubsub.cluster.run(300)
     pubsub.publish("n1", b"2")
@@ -268,7 +268,7 @@ def test_a_duplicate_frame_is_forwarded_once_even_after_later_frames() -> None:
     core = make_core()
     for number in range(1, 5):
         add_member(core, number)
-    around = core.member_ids
+    around = core.members.ids
     until = around[around.index(core.me.node_id) - 1]
     for number, is_first in ((1, True), (1, False), (2, True), (1, False)):
         effects = deliver(core, 1, frame_from_member(number, [b"x"], first=number, until=until))
@@ -384,7 +384,7 @@ def test_the_sendbuf_limit_bounds_the_backlog_and_drops_are_counted(nodes):
     for text in messages:
         pubsub.publish("n1", text)
         pubsub.cluster.run(50)
-        outbox = core._publishing._receivers[pubsub.cluster.id(paused)].outbox
+        outbox = core._components.publishing._receivers[pubsub.cluster.id(paused)].outbox
         assert sum(frame.size for frame in outbox.frames()) <= 2 * limit + 101_000
     resume()
     pubsub.cluster.run(3000)

@@ -201,7 +201,7 @@ def test_a_takeover_revives_a_lone_node_whose_changes_then_prevail(cluster):
 def test_the_state_survives_records_from_which_an_earlier_release_has_dropped_it(cluster):
     crash(cluster.hosts)
     cluster.start(*cluster.hosts)
-    for saved in (core(host).autopilot_saved for host in cluster.hosts):
+    for saved in (core(host).management.saved for host in cluster.hosts):
         assert saved.record.shared.version == 1
         saved.record = replace(saved.record, shared=NO_STAMP)
     assert cluster.put(b"b", b"1").version == 2
@@ -238,7 +238,7 @@ def test_changes_work_while_paused_and_stay_when_the_autopilot_is_off():
     for host in cluster.hosts:
         host.settings["cluster_shards"] = "0"
         host.call("CONFIG", "SET", "cluster-shards", "0")
-    cluster.until(lambda: not any(core(host).is_managed for host in cluster.hosts), 10_000)
+    cluster.until(lambda: not any(core(host).management.is_managed for host in cluster.hosts), 10_000)
     with pytest.raises(CommandRefused, match="NOSHARE"):
         cluster.submit(host, b"a", b"2")
     host.crash()

@@ -39,8 +39,8 @@ def expire_expected_slots(core: Core) -> None:
     """Advances the clock past the grace period in which a released slot still counts as its old owner's, so
     that slots that no node claims become unassigned.
     """
-    core.now_ms += OVERRIDE_MS
-    core._slots.tick()
+    core.state.env.now_ms += OVERRIDE_MS
+    core._components.slots.tick()
 
 
 @settings(max_examples=60, deadline=None)
@@ -63,7 +63,7 @@ def test_ownership_does_not_depend_on_the_order_of_claims(
         for fact in facts:
             deliver(core, 1, rumor(1, fact))
         expire_expected_slots(core)
-        seen.append((owners(core), core.view_hash))
+        seen.append((owners(core), core.members.view_hash))
         shuffler.shuffle(facts)
     assert seen[0] == seen[1]
 
@@ -72,10 +72,10 @@ def test_the_greater_epoch_wins_and_released_slots_fall_back_to_the_other_claima
     core = make_core()
     add_member(core, 1, slots=range(10), epoch=1)
     add_member(core, 2, slots=range(5, 8), epoch=2)
-    assert core.slot_ranges(node_id(1)) == [(0, 4), (8, 9)]
-    assert core.slot_ranges(node_id(2)) == [(5, 7)]
+    assert core.queries.slot_ranges(node_id(1)) == [(0, 4), (8, 9)]
+    assert core.queries.slot_ranges(node_id(2)) == [(5, 7)]
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 2, 2, "", slotset.from_slots([5]))))
-    assert core.slot_ranges(node_id(1)) == [(0, 4), (6, 9)]
+    assert core.queries.slot_ranges(node_id(1)) == [(0, 4), (6, 9)]
 
 
 def test_a_released_slot_stays_with_its_old_owner_until_a_new_claim_or_timeout() -> None:
@@ -100,18 +100,18 @@ def test_a_demoted_primarys_successor_counts_as_a_primary_before_its_claim_arriv
     add_member(core, 2, of=1)
     add_member(core, 3, of=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.synced = True
+    core.replication.synced = True
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 1, node_id(2), 0)))
     assert core.is_ok
-    assert core.node_line(node_id(2)).split()[2:4] == ["master", "-"]
-    assert core.slot_ranges(node_id(2)) == [(0, 16383)]
-    assert make_core(saved=saved_text(core)).slot_ranges(node_id(2)) == [(0, 16383)]
+    assert core.queries.node_line(node_id(2)).split()[2:4] == ["master", "-"]
+    assert core.queries.slot_ranges(node_id(2)) == [(0, 16383)]
+    assert make_core(saved=saved_text(core.state)).queries.slot_ranges(node_id(2)) == [(0, 16383)]
     # The successor has the old primary's data, so this replica still counts as synced.
     assert core.me.primary_id == node_id(2)
-    assert core.synced
+    assert core.replication.synced
     expire_expected_slots(core)
-    assert core.node_line(node_id(2)).split()[2:4] == ["slave", node_id(1)]
-    assert core.slots_assigned() == 0
+    assert core.queries.node_line(node_id(2)).split()[2:4] == ["slave", node_id(1)]
+    assert core.queries.slots_assigned() == 0
 
 
 def test_a_handed_over_slot_goes_to_the_successor_of_a_replaced_target() -> None:
@@ -217,12 +217,12 @@ def test_delslots_is_not_announced_until_another_node_claims_the_slot() -> None:
     core.execute(core.now_ms, SetConfigEpoch(9))
     core.execute(core.now_ms, AddSlots((1, 2, 3)))
     add_member(core, 1, slots=range(10, 20), epoch=4)
-    announced, core.effects = core.me.claim_version, []
+    announced, core.outbox.effects = core.me.claim_version, []
     core.execute(core.now_ms, DelSlots((2,)))
-    assert core.slots_assigned() == 12
+    assert core.queries.slots_assigned() == 12
     assert not any(isinstance(effect, Send) for effect in core.take_effects())
     core.tick(core.now_ms + 5000)
-    assert core.slots_assigned() == 12
+    assert core.queries.slots_assigned() == 12
     assert core.me.claim_version == announced
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 4, "", slotset.from_slots([2, *range(10, 20)]))))
     assert core.owners[2] is core.peers[node_id(1)]
@@ -236,16 +236,16 @@ def test_a_deleted_slot_can_be_added_again() -> None:
     core.execute(core.now_ms, FlushSlots())
     core.execute(core.now_ms, AddSlots((2,)))
     core.tick(core.now_ms + 5000)
-    assert core.slot_ranges(core.me.node_id) == [(2, 2)]
+    assert core.queries.slot_ranges(core.me.node_id) == [(2, 2)]
 
 
 def test_add_delete_and_flush() -> None:
     core = make_core()
     core.execute(core.now_ms, AddSlots((1, 2, 3)))
     core.execute(core.now_ms, DelSlots((2,)))
-    assert core.slot_ranges(core.me.node_id) == [(1, 1), (3, 3)]
+    assert core.queries.slot_ranges(core.me.node_id) == [(1, 1), (3, 3)]
     core.execute(core.now_ms, FlushSlots())
-    assert core.slots_assigned() == 0
+    assert core.queries.slots_assigned() == 0
     with pytest.raises(CommandRefused, match=r"^ERR Slot 1 is already unassigned$"):
         core.execute(core.now_ms, DelSlots((1,)))
     with pytest.raises(CommandRefused, match=r"^ERR Slot 4 specified multiple times$"):
@@ -261,9 +261,9 @@ def test_a_forgotten_owners_slots_go_to_other_claimants_or_become_unassigned() -
     add_member(core, 1, slots=range(5), epoch=1)
     add_member(core, 2, slots=range(3), epoch=2)
     core.execute(core.now_ms, Forget(node_id(2)))
-    assert core.slot_ranges(node_id(1)) == [(0, 4)]
+    assert core.queries.slot_ranges(node_id(1)) == [(0, 4)]
     core.execute(core.now_ms, Forget(node_id(1)))
-    assert core.slots_assigned() == 0
+    assert core.queries.slots_assigned() == 0
 
 
 def test_our_claim_is_reannounced_above_a_version_that_our_disk_has_lost() -> None:
@@ -289,12 +289,12 @@ def test_unversioned_claims_from_nodes_conf_resolve_the_same_in_any_order() -> N
     views = set()
     for order in (facts, facts[::-1], [facts[1], facts[0], facts[2]]):
         core = make_core()
-        core._merge(bus.MemberFact(gone, 1, "10.0.0.1", 7101, 17101), core.me)
+        core._components.merge(bus.MemberFact(gone, 1, "10.0.0.1", 7101, 17101), core.me)
         for fact in order:
-            core._merge(fact, core.me)
+            core._components.merge(fact, core.me)
         expire_expected_slots(core)
         assert core.peers[gone].owned == newer_slots
         views.add(core.peers[gone].record_hash)
     assert len(views) == 1
-    assert not core._merge(facts[0], core.me)
-    assert core._merge(bus.ClaimFact(gone, 1, 1, "", 0), core.me)
+    assert not core._components.merge(facts[0], core.me)
+    assert core._components.merge(bus.ClaimFact(gone, 1, 1, "", 0), core.me)

@@ -5,7 +5,7 @@ from dataclasses import replace
 from starling.cluster.core.admin_commands import AddSlots, SetSlotNode
 from starling.cluster.core.effects import Address, Persist, Send
 from starling.cluster.core.gossip.dissemination import BUSY_CLAIMS, PERIOD_MS
-from starling.cluster.core.state.state import SLOT_SAVE_DELAY_MS
+from starling.cluster.core.state.outbox import SLOT_SAVE_DELAY_MS
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import ClaimFact, MemberFact, Rumor, Rumors
 from tests.cluster.core.single_core import add_member, make_core, node_id

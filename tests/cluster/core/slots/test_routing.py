@@ -66,15 +66,15 @@ def test_a_primary_routes_as_redis_does(slot: int, arguments: dict[str, object],
 
 def test_asking_is_accepted_only_for_importing_slots() -> None:
     core = primary()
-    assert [core.accepts_asking(slot) for slot in (MIGRATING, IMPORTED, MINE, FOREIGN)] == [
+    assert [core.slot_map.accepts_asking(slot) for slot in (MIGRATING, IMPORTED, MINE, FOREIGN)] == [
         False,
         True,
         False,
         False,
     ]
     assert route(core, IMPORTED, asking=True) is None
-    core.is_ok = False
-    assert not core.accepts_asking(IMPORTED)
+    core.slot_map.is_ok = False
+    assert not core.slot_map.accepts_asking(IMPORTED)
 
 
 def test_a_replica_serves_reads_only_after_readonly() -> None:
@@ -126,5 +126,5 @@ def test_redirects_use_the_tls_port_for_tls_clients(
     core.peers[node_id(1)].port, core.peers[node_id(1)].tls_port = port, tls_port
     assert route(core, FOREIGN, origin=ClientOrigin()) == f"MOVED {FOREIGN} 10.0.0.1:{plain}"
     assert route(core, FOREIGN, origin=ClientOrigin(by_tls=True)) == f"MOVED {FOREIGN} 10.0.0.1:{by_tls}"
-    assert f" 10.0.0.1:{plain}@" in core.nodes_text()
-    assert f" 10.0.0.1:{by_tls}@" in core.nodes_text(ClientOrigin(by_tls=True))
+    assert f" 10.0.0.1:{plain}@" in core.queries.nodes_text()
+    assert f" 10.0.0.1:{by_tls}@" in core.queries.nodes_text(ClientOrigin(by_tls=True))

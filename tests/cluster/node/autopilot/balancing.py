@@ -17,7 +17,7 @@ class RecordingCore:
     """Stands between a mover and the core, and collects the outcomes."""
 
     def __init__(self, core):
-        self.member = core.member
+        self.members = core.members
         self.ended = []
 
     def execute(self, _now_ms, command):
@@ -58,8 +58,8 @@ class Balancing(Moving):
         return ended.error
 
     def end_migrations(self):
-        self.until(lambda: not any(host.node.core.migrations for host in (self.source, self.target)))
+        self.until(lambda: not any(host.node.core.slot_map.migrations for host in (self.source, self.target)))
         self.run(300)
 
     def source_ranges(self):
-        return list(self.source.node.core.slot_ranges(node_id(self.source)))
+        return list(self.source.node.core.queries.slot_ranges(node_id(self.source)))

@@ -47,7 +47,7 @@ class Managed(SimCluster):
 
     def is_stable(self):
         cores = [host.node.core for host in self.alive()]
-        revision = max(core.config.revision for core in cores)
+        revision = max(core.management.config.revision for core in cores)
         return all(
             core.autopilot.state == "stable" and core.autopilot.progress.revision == revision
             for core in cores

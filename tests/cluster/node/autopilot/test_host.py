@@ -29,8 +29,8 @@ def test_a_cluster_without_the_directives_has_no_coordinator():
     cluster.run(5000)
     for host in cluster.hosts:
         core = host.node.core
-        assert (core.autopilot.state, core.cluster_id, core.autopilot.term) == ("off", "", 0)
-        assert not {"poll", "term-req"} & core.messages_sent.keys()
+        assert (core.autopilot.state, core.management.cluster_id, core.autopilot.term) == ("off", "", 0)
+        assert not {"poll", "term-req"} & core.outbox.messages_sent.keys()
     with pytest.raises(CommandRefused, match="not self-managing"):
         cluster.change(ChangeKind.PAUSE)
 
@@ -41,10 +41,10 @@ def test_a_cluster_is_adopted_only_when_all_nodes_have_the_directives():
     cluster.run(5000)
     first = cluster.hosts[0].node.core
     assert first.autopilot.reason == "only 5 of 6 nodes have the same cluster-shards and cluster-replicas"
-    assert first.config.revision == 0
+    assert first.management.config.revision == 0
     cluster.configure("cluster-shards", "3")
     cluster.until_stable()
-    [cluster_id] = {host.node.core.cluster_id for host in cluster.hosts}
+    [cluster_id] = {host.node.core.management.cluster_id for host in cluster.hosts}
     assert len(cluster_id) == 40
     assert not cluster.coordinator().node.core.autopilot.steps_done
 
@@ -86,7 +86,7 @@ def test_a_restart_with_the_old_directives_keeps_the_new_shape():
     cluster.configure("cluster-replicas", "0", cluster.hosts[1:])
     cluster.configure("cluster-write-acks", "0")
     cluster.run(3000)
-    assert cluster.hosts[0].node.core.config.shape == Shape(4, 1)
+    assert cluster.hosts[0].node.core.management.config.shape == Shape(4, 1)
     cluster.configure("cluster-replicas", "0")
     cluster.until(lambda: cluster.layout() == [0] * 3, 60_000)
 
@@ -131,7 +131,7 @@ def test_a_paused_autopilot_repairs_nothing_until_it_is_resumed():
 def test_an_impossible_shape_is_refused_and_changes_nothing():
     cluster = Managed()
     assert cluster.change(ChangeKind.SHAPE, Shape(3, 0)).startswith("ERR ")
-    assert {host.node.core.config.shape for host in cluster.hosts} == {Shape(3, 1)}
+    assert {host.node.core.management.config.shape for host in cluster.hosts} == {Shape(3, 1)}
 
 
 def test_a_change_times_out_without_a_majority():
@@ -146,7 +146,7 @@ def test_a_change_times_out_without_a_majority():
         "no-coordinator",
         "a majority of the primaries is not reachable",
     )
-    assert not survivor.node.core.config.is_paused
+    assert not survivor.node.core.management.config.is_paused
 
 
 def test_a_released_replica_that_crashes_before_its_files_are_emptied_comes_back_empty(monkeypatch):
@@ -220,6 +220,6 @@ def test_a_restarted_primary_stops_waiting_for_a_replica_whose_disk_is_lost(host
     replica.start()
     cluster.hosts[1].call("CLUSTER", "MEET", replica.host, str(PORT))
     cluster.run(3000)
-    assert primary.node.core.is_comparing_data == (not hostname)
+    assert primary.node.core.replication.is_comparing_data == (not hostname)
     cluster.until(lambda: cluster.layout() == [1] * 3 and cluster.is_stable(), 30_000)
     cluster.assert_keys_kept()

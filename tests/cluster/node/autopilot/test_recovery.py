@@ -43,7 +43,7 @@ def test_the_settings_survive_a_takeover_of_all_primaries():
 def test_a_member_that_is_ahead_of_the_surviving_record_takes_later_changes_and_steps():
     cluster = Managed(1)
     spare = cluster.hosts[6]
-    saved = spare.node.core.autopilot_saved
+    saved = spare.node.core.management.saved
     saved.config, saved.last_step = replace(saved.config, revision=9), 50
     assert cluster.change(ChangeKind.DRAIN, node_id=cluster.hosts[3].node.core.me.node_id, via=spare) == ""
     cluster.until(lambda: spare.node.core.me.is_replica, 5000)
@@ -54,7 +54,9 @@ def test_other_shards_are_repaired_while_a_committed_move_waits_for_its_dead_tar
     cluster.scale(4)
 
     def committed():
-        records = (each for host in cluster.hosts[:3] for each in host.node.core.own_migrations.values())
+        records = (
+            each for host in cluster.hosts[:3] for each in host.node.core.slot_map.own_migrations.values()
+        )
         return any(each.phase is Phase.COMMITTED for each in records)
 
     cluster.until(committed, 30_000)
@@ -76,7 +78,7 @@ def test_a_hostname_that_all_nodes_share_does_not_mark_a_replica_as_replaced():
     replica.crash()
     primary.start()
     cluster.run(5000)
-    assert primary.node.core.is_comparing_data
+    assert primary.node.core.replication.is_comparing_data
 
 
 @pytest.mark.parametrize("lost", [0, 3], ids=["primary", "replica"])

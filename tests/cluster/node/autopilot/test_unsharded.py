@@ -21,7 +21,7 @@ def node_id(host):
 def is_stable(cluster):
     core = cluster.owner().node.core
     status = parse_status(cluster.owner().call("CLUSTER", "AUTOPILOT", "STATUS"))
-    return status.is_stable and len(core.voters.ids) == core.config.shape.size
+    return status.is_stable and len(core.voters.ids) == core.management.config.shape.size
 
 
 def until_stable(cluster):
@@ -61,7 +61,7 @@ def test_a_drained_primary_loses_its_vote_before_it_may_be_stopped():
     cluster = stable(4)
     old = cluster.primary.node.core
     assert cluster.replica.call("CLUSTER", "DRAIN", node_id(cluster.primary)) == b"OK"
-    cluster.until(lambda: old.autopilot_saved.is_released, 20_000)
+    cluster.until(lambda: old.management.saved.is_released, 20_000)
     assert {*cluster.voters()} == {*cluster.hosts} - {cluster.primary}
     cluster.primary.crash()
     cluster.run(1500)

@@ -218,7 +218,9 @@ def test_a_cluster_can_enable_and_rotate_a_secret_and_still_fail_over() -> None:
             cluster.simulation.run_for(100)
         cluster.set("key", secrets)
         cluster.simulation.run_for(5000)
-        assert all(host.node.core is not None and not host.node.core.failing for host in cluster.hosts)
+        assert all(
+            host.node.core is not None and not host.node.core.members.failing for host in cluster.hosts
+        )
     assert cluster.hosts[0].call("CLUSTER", "SLOTS") == before
     assert cluster.hosts[0].call("CONFIG", "GET", "cluster-secret") == [b"cluster-secret", OTHER.encode()]
     cluster.hosts[0].crash()

@@ -163,4 +163,4 @@ def test_a_node_that_was_reset_can_join_again():
     first, last = cluster.hosts[0], cluster.hosts[3]
     assert last.call("CLUSTER", "RESET", "HARD") == b"OK"
     assert last.call("CLUSTER", "MEET", first.host, "7000") == b"OK"
-    cluster.until(lambda: len(last.node.core.member_ids) == 5 and last.node.core.is_ok, 2000)
+    cluster.until(lambda: len(last.node.core.members.ids) == 5 and last.node.core.is_ok, 2000)

@@ -74,7 +74,7 @@ class Translated(Seeded):
     def is_healthy(self):
         addresses = {core(host).me.node_id: host.host for host in self.hosts}
         return self.is_whole() and all(
-            not core(host).failing
+            not core(host).members.failing
             and all(core(host).peers[node_id].host == address for node_id, address in addresses.items())
             and (host.node.replication.link_up or not core(host).me.is_replica)
             for host in self.hosts

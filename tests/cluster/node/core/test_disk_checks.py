@@ -15,5 +15,5 @@ def test_repeated_checks_let_a_slow_voter_finish_saving():
     cluster.primary.disk.fault = "full"
     cluster.primary.call("BGSAVE")
     core = cluster.replica.node.core
-    cluster.until(lambda: not core.is_durable, 10_000)
-    cluster.until(lambda: core.is_durable, 30_000)
+    cluster.until(lambda: not core.outbox.is_durable, 10_000)
+    cluster.until(lambda: core.outbox.is_durable, 30_000)

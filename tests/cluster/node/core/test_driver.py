@@ -25,6 +25,7 @@ from starling.protocol.gossip.messages import Message, PauseRequest, Probe
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.network import Network
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
+from tests.cluster.core.single_core import make_core
 
 TO = Address("10.0.0.2", 17000)
 MESSAGE = PauseRequest("a" * 40, 1)
@@ -43,6 +44,7 @@ class Script:
         self.due_ms: int | None = None
         self.me = Peer("a" * 40, "10.0.0.1", 7000, 17000)
         self.current_epoch = 7
+        self.outbox = make_core().outbox
         self.is_settled = False
         self._ticks = list(ticks)
         self._effects: list[Effect] = []

@@ -37,7 +37,7 @@ def test_service_goes_on_while_no_node_can_save(kind, fault):
         cluster.run(TIMEOUT_MS // 2)
         cluster.write(1)
         assert cluster.held_by(cluster.primary) == cluster.written
-        assert not any(host.node.core.failing for host in cluster.hosts)
+        assert not any(host.node.core.members.failing for host in cluster.hosts)
     cluster.primary.call("PUBLISH", "news", "hello")
     assert subscriber.reply()[2] == b"hello"
 
@@ -60,7 +60,7 @@ def test_a_vote_is_sent_only_after_its_fsync():
     voter = cluster.hosts[1]
     voter.disk.fault = "hanging-fsync"
     cluster.primary.crash()
-    cluster.until(lambda: voter.node.core.last_vote_epoch, 5 * TIMEOUT_MS)
+    cluster.until(lambda: voter.node.core.epochs.last_vote, 5 * TIMEOUT_MS)
     cluster.run(1000)
     assert not has_successor(cluster)
     assert voter.call("PING") == b"PONG"
@@ -117,7 +117,7 @@ def test_a_request_for_votes_does_not_queue_behind_the_save_of_the_failure():
     core = cluster.replica.node.core
     epoch = core.current_epoch
     cluster.until(lambda: core.current_epoch > epoch, 5 * TIMEOUT_MS)
-    cluster.until(lambda: cluster.hosts[1].node.core.last_vote_epoch > epoch, 7000)
+    cluster.until(lambda: cluster.hosts[1].node.core.epochs.last_vote > epoch, 7000)
 
 
 def test_a_winner_waits_for_the_replicas_from_which_its_slow_save_hides_the_promotion():

@@ -207,7 +207,7 @@ def test_a_disk_check_queues_no_save_on_a_stalled_disk():
     cluster.write(1)
     cluster.until(lambda: all(host.node.server.sickness for host in stalled), 8000)
     cluster.run(3000)
-    assert all(host.node.core.is_durable for host in stalled)
+    assert all(host.node.core.outbox.is_durable for host in stalled)
     assert not cluster.primary.node.core.is_failing_over
 
 

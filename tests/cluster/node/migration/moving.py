@@ -94,7 +94,7 @@ class Moving(Migrating):
         self.until(
             lambda: (
                 not any(
-                    node.core.migrations or any(each.is_running for each in node.migrations.tasks())
+                    node.core.slot_map.migrations or any(each.is_running for each in node.migrations.tasks())
                     for node in nodes
                 )
             ),
@@ -125,7 +125,7 @@ class Moving(Migrating):
     def hold(self):
         """Runs a migration up to the hand-over, and suspends the target there."""
         self.start()
-        self.until(lambda: self.source.node.core.held_slots)
+        self.until(lambda: self.source.node.core.slot_map.held_slots)
         self.target.world.pause()
 
     @staticmethod

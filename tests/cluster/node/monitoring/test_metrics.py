@@ -85,7 +85,7 @@ def test_gossip_metrics_match_cluster_info() -> None:
     host = cluster.hosts[0]
     core = host.node.core
     assert core is not None
-    cluster.until(lambda: core.members_fail() == 1, 10_000)
+    cluster.until(lambda: core.queries.members_fail() == 1, 10_000)
     found = scrape(host.node.server)
     text = host.call("CLUSTER", "INFO")
     assert isinstance(text, Verbatim | bytes)

@@ -44,7 +44,10 @@ def test_the_files_are_kept_whenever_the_power_fails() -> None:
         host.start()
         disk.changes_left = changes
         cluster.until(
-            lambda: not host.world.alive or (core(host).me.node_id != old_id and not core(host).retired_id),
+            lambda: (
+                not host.world.alive
+                or (core(host).me.node_id != old_id and not core(host).management.retired_id)
+            ),
             LIMIT_MS,
         )
         was_cut = not host.world.alive

@@ -75,7 +75,7 @@ def test_a_voter_that_missed_the_last_in_sync_record_still_votes():
     shard.primary.call("RPUSH", "{06S}unacknowledged", "x")
     shard.run(2 * TIMEOUT_MS)
     assert shard.primary.call("LLEN", "{06S}unacknowledged") == 1  # This read removes the dead replica.
-    shard.until(lambda: voter.node.core.sync_records[primary_id].members == (primary_id,), 30_000)
+    shard.until(lambda: voter.node.core.votes.records[primary_id].members == (primary_id,), 30_000)
     shard.network.cut([shard.primary.host], [voter.host])
     shard.replica.start()
     replica_id = shard.replica.node.core.me.node_id
@@ -138,7 +138,7 @@ def test_a_primary_that_voted_for_its_replica_serves_again_if_the_replica_loses_
     monkeypatch.setattr(core, "receive", lambda *args: isinstance(args[-1], Vote) or receive(*args))
     shard.restart(shard.primary)
     shard.run(4000)
-    assert shard.primary.node.core.last_vote_epoch
+    assert shard.primary.node.core.epochs.last_vote
     shard.restart(shard.replica, files={})
     shard.settle()
     assert shard.primary.call("SET", "{06S}key", "x") == b"OK"

@@ -47,7 +47,9 @@ def reject(shard, *hosts):
 
 def has_replica_lease(host):
     core = host.node.core
-    return core.sync_records[core.me.node_id].has_replica_lease and not core._in_sync.is_proposing()
+    return (
+        core.votes.records[core.me.node_id].has_replica_lease and not core._components.in_sync.is_proposing()
+    )
 
 
 @pytest.mark.parametrize(("replicas", "acks", "limit_ms"), [(1, 0, 100), (2, 0, 100), (2, 1, 1200)])
@@ -197,11 +199,11 @@ def test_a_crash_loop_causes_one_election():
 
 def test_the_cluster_is_down_if_the_successor_dies_too_and_serves_when_the_primary_is_back():
     shard = fast(**AOF)
-    shard.replica.node.core._candidate.receive_vote = lambda *_: None
+    shard.replica.node.core._components.candidate.receive_vote = lambda *_: None
     shard.primary.crash()
     shard.run(100)
     other = shard.hosts[1].node.core
-    assert other.failed_primaries
+    assert other.members.failed_primaries
     assert other.is_ok
     shard.run(2000)
     assert not other.is_ok

@@ -52,7 +52,7 @@ def test_a_load_outlasts_a_change_of_primary(kind):
     release()
     cluster.run(500)
     assert stored(loading) == 1
-    assert not loading.node.core.synced  # It may lack writes that the successor has acknowledged.
+    assert not loading.node.core.replication.synced  # It may lack writes that the successor has acknowledged.
     successor.start()
     cluster.primary.start()
     cluster.assert_nothing_lost()

@@ -241,7 +241,7 @@ def test_a_restarted_primary_does_not_compete_with_the_replica_that_it_has_chose
     monkeypatch.setattr(core, "receive", lambda *args: isinstance(args[-1], Vote) or receive(*args))
     shard.restart(shard.primary)
     shard.run(TIMEOUT_MS)
-    assert shard.hosts[1].node.core.last_vote_epoch > epoch
+    assert shard.hosts[1].node.core.epochs.last_vote > epoch
     assert shard.primary.node.core.me.config_epoch == epoch
 
 
@@ -265,7 +265,7 @@ def test_a_vote_in_a_lost_election_is_withdrawn_after_its_voter_has_changed(monk
     shard.run(TIMEOUT_MS)
     candidate, changed = shard.hosts[6], shard.hosts[2]
     core, voted_against = candidate.node.core, shard.hosts[1].node.core.me.node_id
-    monkeypatch.setattr(core._candidate, "receive_vote", lambda *_: None)
+    monkeypatch.setattr(core._components.candidate, "receive_vote", lambda *_: None)
     assert candidate.call("CLUSTER", "FAILOVER", "FORCE") == b"OK"
     shard.run(20)
     candidate.world.pause()
@@ -276,7 +276,7 @@ def test_a_vote_in_a_lost_election_is_withdrawn_after_its_voter_has_changed(monk
         changed = shard.hosts[7]
         assert changed.call("CLUSTER", "FAILOVER") == b"OK"
         shard.until(lambda: is_promoted(changed), 1000)
-    assert voted_against in changed.node.core._records.voted_out()
+    assert voted_against in changed.node.core._components.records.voted_out()
     for host in (shard.primary, shard.hosts[4]):
         host.crash()
     shard.restart(candidate)

@@ -84,7 +84,7 @@ def test_a_suspended_candidate_is_passed_over_and_serves_nothing_when_it_resumes
 
 def may_serve(host):
     core = host.node.core
-    return core.serving[0] and (not core.settings.write_acks or core._in_sync.agreed is not None)
+    return core.serving[0] and (not core.settings.write_acks or core._components.in_sync.agreed is not None)
 
 
 def test_a_restarted_candidate_releases_its_votes():

@@ -152,7 +152,7 @@ def test_a_shard_loses_power_during_a_slot_migration(victim, after_ms):
     cut_power(shard, primary, *replicas)
     start(*replicas)
     shard.settle()
-    shard.until(lambda: not any(host.node.core.migrations for host in shard.alive()), 10_000)
+    shard.until(lambda: not any(host.node.core.slot_map.migrations for host in shard.alive()), 10_000)
     shard.write()
     assert shard.ask("LRANGE", KEY, "0", "-1") == shard.written
 
@@ -161,7 +161,7 @@ def test_an_old_aof_proves_nothing_beside_a_primary_that_counts_unsaved_acks():
     shard = Unsharded(**DURABLE)
     shard.write()
     for host in shard.replicas:
-        host.node.core.primary().capabilities &= ~Capability.AGREED_VOTERS
+        host.node.core.members.my_primary().capabilities &= ~Capability.AGREED_VOTERS
         host.disk.rewrite_ms, host.node.replication.link.wants_full_sync = 1000, True
         host.call("CLIENT", "KILL", "TYPE", "master")
     shard.run(300)
@@ -331,7 +331,7 @@ def test_a_restarted_replica_remembers_whose_data_its_files_hold():
     primary = shard.primary.node.core.me
     cut_power(shard)
     shard.replica.start()
-    assert shard.replica.node.core.data_source == (primary.node_id, primary.config_epoch)
+    assert shard.replica.node.core.replication.data_source == (primary.node_id, primary.config_epoch)
 
 
 @in_both_modes
@@ -382,8 +382,8 @@ def test_a_voter_whose_old_vote_kept_the_record_out_still_elects_a_replica_in_it
     shard.replica.call("CONFIG", "SET", "replica-priority", "0")
     shard.run(100)
     shard.primary.crash()
-    record = voter.sync_records[primary.node_id]
-    voter.sync_records[primary.node_id] = replace(
+    record = voter.votes.records[primary.node_id]
+    voter.votes.records[primary.node_id] = replace(
         record,
         config_epoch=record.config_epoch - 1,
         vote_fence=record.config_epoch + 1,

@@ -132,7 +132,7 @@ def test_a_released_replica_keeps_no_keys():
     cluster = InOtherDatabase(4, **AOF)
     me = cluster.replica.node.core.me.node_id
     assert cluster.primary.call("CLUSTER", "DRAIN", me) == b"OK"
-    cluster.until(lambda: cluster.replica.node.core.autopilot_saved.is_released, 20_000)
+    cluster.until(lambda: cluster.replica.node.core.management.saved.is_released, 20_000)
     cluster.isolate(cluster.replica)
     cluster.restart(cluster.replica)
     cluster.run(100)
@@ -163,7 +163,7 @@ def test_a_new_node_that_holds_keys_takes_no_slot_and_is_not_overwritten():
     host.start()
     cluster.run(4000)
     core = host.node.core
-    assert not (core.me.claims or core.members)
+    assert not (core.me.claims or core.members.others)
     assert "keys" in core.discovery.reason
     assert keys(host) == {9: [KEY.encode()]}
 

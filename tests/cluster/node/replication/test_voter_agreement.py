@@ -54,7 +54,7 @@ def assert_kept(cluster, values):
 
 def wait_for_voters(cluster, hosts):
     wanted = tuple(sorted(map(id_of, hosts)))
-    lists = lambda: [host.node.core.voter_list for host in cluster.alive()]  # noqa: E731
+    lists = lambda: [host.node.core.voters.sharded_list for host in cluster.alive()]  # noqa: E731
     cluster.until(lambda: all(each.agreed.ids == wanted and not each.accepted for each in lists()), 30_000)
 
 
@@ -132,7 +132,7 @@ def test_primaries_that_lose_their_last_slots_at_once_leave_the_records_behind()
     values = try_writes(cluster, a)
     assert values
     for host in drained:
-        [slots] = host.node.core.slot_ranges(id_of(host))
+        [slots] = host.node.core.queries.slot_ranges(id_of(host))
         assert host.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *map(str, slots), "NODE", id_of(b)) == b"OK"
     cluster.until(lambda: len(lagging.node.core.voters.ids) == 3, 20_000)
     regroup(cluster, a, in_sync)
@@ -156,7 +156,7 @@ def test_each_primary_can_die_as_soon_as_the_last_is_replaced(fast_failover):
 def test_a_change_is_completed_after_a_power_cut(victims):
     cluster = cluster_of(**AOF)
     cluster.send(cluster.replica.host, "CLUSTER", "FAILOVER", "FORCE")
-    cluster.until(lambda: cluster.hosts[1].node.core.voter_list.accepted is not None, 2000)
+    cluster.until(lambda: cluster.hosts[1].node.core.voters.sharded_list.accepted is not None, 2000)
     hosts = {"proposer": [cluster.replica], "voters": cluster.hosts[:3], "all": cluster.hosts}[victims]
     for host in hosts:
         host.crash()
@@ -177,7 +177,7 @@ def test_a_replaced_primary_ends_its_migration_although_its_shard_has_dissolved(
     cluster.isolate(source)
     cluster.until(lambda: cluster.replica.node.core.me.primary_id == id_of(target), 20_000)
     assert_kept(cluster, [])
-    cluster.until(lambda: not source.node.core.own_migrations, 20_000)
+    cluster.until(lambda: not source.node.core.slot_map.own_migrations, 20_000)
 
 
 def test_other_shards_keep_their_read_leases_during_a_change():
@@ -196,7 +196,7 @@ def test_the_longest_node_timeout_fits_into_a_change():
     cluster.run(3000)
     cluster.replica.call("CLUSTER", "FAILOVER")
     cluster.until(lambda: owns(cluster.replica), 5000)
-    state = cluster.hosts[1].node.core._agreement._states.own()
+    state = cluster.hosts[1].node.core._components.agreement._states.own()
     assert decode(encode(state)) == state
 
 
@@ -240,10 +240,10 @@ def test_taking_the_slots_of_most_voters_revives_the_cluster(wait_ms):
 
 def test_a_takeover_keeps_a_list_that_has_its_majority():
     cluster = cluster_of()
-    version = cluster.replica.node.core.voter_list.agreed.version
+    version = cluster.replica.node.core.voters.sharded_list.agreed.version
     assert cluster.replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     wait_for_voters(cluster, cluster.hosts[1:4])
-    assert cluster.replica.node.core.voter_list.agreed.version == version + 1
+    assert cluster.replica.node.core.voters.sharded_list.agreed.version == version + 1
 
 
 def test_there_is_no_list_while_a_member_runs_an_older_release():
@@ -254,7 +254,7 @@ def test_there_is_no_list_while_a_member_runs_an_older_release():
     old.call("CLUSTER", "MEET", cluster.primary.host, str(PORT))
     wait_for_voters(cluster, [])
     cluster.run(3000)
-    assert not any(host.node.core.voter_list.stated_version for host in cluster.hosts)
+    assert not any(host.node.core.voters.stated_version for host in cluster.hosts)
     cluster.write()
     cluster.restart(old)
     wait_for_voters(cluster, cluster.hosts[:3])

@@ -47,7 +47,9 @@ def test_two_replicas_that_vote_for_themselves_in_one_epoch_do_not_collide_again
     cluster.network.conditions = Conditions(latency_us=5000, jitter_us=0)
     primary_id = cluster.primary.node.core.me.node_id
     cluster.primary.crash()
-    cluster.until(lambda: all(each.node.core.member(primary_id).failed for each in cluster.replicas), 10_000)
+    cluster.until(
+        lambda: all(each.node.core.members.get(primary_id).failed for each in cluster.replicas), 10_000
+    )
     cluster.run(50)
     # Both election delays end during the pause.
     for replica in cluster.replicas:
@@ -112,9 +114,9 @@ def test_a_restarted_primary_without_data_hands_over_although_one_node_is_down()
 
 def test_all_nodes_restart_at_once():
     cluster = running(**AOF)
-    before = cluster.primary.node.core.voters.listed
+    before = cluster.primary.node.core.voters.unsharded_list
     cluster.restart(*cluster.hosts)
-    assert all(host.node.core.voters.listed == before for host in cluster.hosts)
+    assert all(host.node.core.voters.unsharded_list == before for host in cluster.hosts)
     cluster.settle()
     cluster.write()
     cluster.assert_nothing_lost()
@@ -163,11 +165,11 @@ def test_a_voter_refuses_a_candidate_with_an_older_list_and_sends_its_own():
     cluster = running()
     cluster.primary.world.pause()
     candidate, voter = (host.node.core for host in cluster.replicas)
-    known = voter.voters.listed
+    known = voter.voters.unsharded_list
     # In this list, the candidate and the voter are no majority.
     newer = VoterList(known.ballot, known.version + 1, tuple(sorted((*known.ids, "f" * 40))))
-    voter.set_voters(newer)
+    voter.voters.adopt_unsharded(newer)
     assert cluster.replica.call("CLUSTER", "FAILOVER", "FORCE") == b"OK"
     cluster.run(1000)
-    assert candidate.voters.listed == newer
+    assert candidate.voters.unsharded_list == newer
     assert candidate.me.is_replica

@@ -146,7 +146,7 @@ def test_no_vote_is_sent_until_it_is_saved_and_the_voter_stays_alive(error):
     voter.disk.errors.fail(error, ["files.write_atomically", "files.replace"])
     assert replica.call("CLUSTER", "FAILOVER") == b"OK"
     cluster.simulation.run_for(1000)
-    assert voter.node.core.last_vote_epoch
+    assert voter.node.core.epochs.last_vote
     assert replica.node.core.me.is_replica
     assert b"cluster_config_save_status:err" in voter.call("CLUSTER", "INFO")
     assert voter.call("CLUSTER", "SAVECONFIG").startswith(b"ERR error saving")
@@ -154,7 +154,7 @@ def test_no_vote_is_sent_until_it_is_saved_and_the_voter_stays_alive(error):
     cluster.until(lambda: not replica.node.core.me.is_replica, 1000)
     assert b"cluster_config_save_status:ok" in voter.call("CLUSTER", "INFO")
     voter.disk.cut_power(random.Random(1))
-    assert b"lastVoteEpoch %d " % voter.node.core.last_vote_epoch in voter.disk.contents["nodes.conf"]
+    assert b"lastVoteEpoch %d " % voter.node.core.epochs.last_vote in voter.disk.contents["nodes.conf"]
 
 
 def test_a_vote_is_saved_before_it_is_sent_even_if_the_core_fails_right_after_casting_it():
@@ -162,7 +162,7 @@ def test_a_vote_is_saved_before_it_is_sent_even_if_the_core_fails_right_after_ca
     cluster.form(1)
     voter, replica = cluster.hosts
     cluster.until(lambda: replica.node.replication.link_up, 10_000)
-    election, bus, saved = voter.node.core._voter, voter.node.bus, []
+    election, bus, saved = voter.node.core._components.voter, voter.node.bus, []
     vote, send = election.receive_request, bus.send
 
     def watched(to, message, **how):
@@ -173,7 +173,7 @@ def test_a_vote_is_saved_before_it_is_sent_even_if_the_core_fails_right_after_ca
     election.receive_request, bus.send = lambda *request: broken(vote(*request)), watched
     replica.call("CLUSTER", "FAILOVER")
     cluster.until(lambda: bool(saved), 5000)
-    assert b"lastVoteEpoch %d " % voter.node.core.last_vote_epoch in saved[0]
+    assert b"lastVoteEpoch %d " % voter.node.core.epochs.last_vote in saved[0]
 
 
 def test_a_rejected_manifest_that_reached_the_disk_is_rolled_back():

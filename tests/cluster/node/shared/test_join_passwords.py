@@ -38,7 +38,8 @@ def call(cluster, password, line):
 def joined(cluster, *hosts, after_ms=2000):
     cluster.simulation.run_until(lambda: False, after_ms)
     return [
-        any(core_of(each).member(id_of(host)) for each in cluster.hosts) or bool(core_of(host).members)
+        any(core_of(each).members.get(id_of(host)) for each in cluster.hosts)
+        or bool(core_of(host).members.others)
         for host in hosts
     ]
 
@@ -61,7 +62,7 @@ def test_only_a_node_with_the_password_joins(is_sharded, is_shared):
     members = cluster.hosts[:]
     if is_shared:
         call(cluster, "", "CLUSTER SHARED CONFIG SET requirepass pw")
-    proofs = [core_of(host).messages_sent.get("password-proof") for host in members]
+    proofs = [core_of(host).outbox.messages_sent.get("password-proof") for host in members]
     seedless = {"cluster_seeds": f"10.0.0.99:{PORT}"}
     refused = [add(cluster), add(cluster, "wrong"), add(cluster, **seedless), add(cluster, **seedless)]
     assert refused[2].call("CLUSTER", "MEET", members[0].host, str(PORT)) == b"OK"
@@ -71,7 +72,7 @@ def test_only_a_node_with_the_password_joins(is_sharded, is_shared):
         assert "current password" in why_not_ready(host.node.server)
         assert logged(host, "refuses this node") == 1
     assert any(logged(host, "it knows no valid password") for host in members)
-    assert [core_of(host).messages_sent.get("password-proof") for host in members] == proofs
+    assert [core_of(host).outbox.messages_sent.get("password-proof") for host in members] == proofs
     refused[0].call("CONFIG", "SET", "requirepass", "pw", "masterauth", "pw")
     assert joined(cluster, refused[0]) == [True]
 
@@ -101,7 +102,7 @@ def test_a_removed_member_joins_again_with_the_password_in_its_files():
     call(cluster, "", "CLUSTER SHARED CONFIG SET requirepass old")
     spare.crash()
     call(cluster, "old", "CLUSTER SHARED CONFIG SET requirepass new")
-    cluster.until(lambda: id_of(spare) in core_of(cluster.hosts[0]).removed, 60_000)
+    cluster.until(lambda: id_of(spare) in core_of(cluster.hosts[0]).management.removed, 60_000)
     spare.start()
     assert joined(cluster, spare, after_ms=4000) == [False]
     restart(spare, requirepass="new")
@@ -130,7 +131,9 @@ def test_founding_waits_for_a_seed_that_lacks_the_password(choose):
     cluster = blank_nodes(3, **login("pw"))
     restart(seed := choose(cluster.hosts, key=id_of), **login(""))
     others = [host for host in cluster.hosts if host is not seed]
-    assert not cluster.simulation.run_until(lambda: any(core_of(host).members for host in others), 8000)
+    assert not cluster.simulation.run_until(
+        lambda: any(core_of(host).members.others for host in others), 8000
+    )
     assert all("password" in why_not_ready(host.node.server) for host in (seed, min(others, key=id_of)))
     restart(seed, **login("pw"))
     wait_stable(cluster)

@@ -46,11 +46,11 @@ def test_fix_does_not_turn_a_spare_into_a_shard(starling) -> None:
     cluster = stable_cluster(4)
     coordinator = coordinator_of(cluster)
     coordinator.call("CLUSTER", "AUTOPILOT", "PAUSE")
-    slot = str(core_of(coordinator).slot_ranges(id_of(coordinator))[0][0])
+    slot = str(core_of(coordinator).queries.slot_ranges(id_of(coordinator))[0][0])
     for host in cluster.hosts:
         host.call("CLUSTER", "DELSLOTS", slot)
     starling(cluster, f"fix {FIRST}", code=0)
-    assert (core_of(coordinator).size(), core_of(coordinator).slots_assigned()) == (3, 16384)
+    assert (core_of(coordinator).queries.size(), core_of(coordinator).queries.slots_assigned()) == (3, 16384)
 
 
 def test_create_leaves_nodes_with_seeds_alone(starling) -> None:

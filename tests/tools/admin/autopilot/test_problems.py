@@ -87,7 +87,7 @@ def test_a_replica_that_was_not_in_sync_is_preferred_to_an_empty_one(starling):
 def test_a_restarted_replica_in_a_self_managing_cluster(starling):
     cluster = stable_cluster(6, replicas=1)
     replica = next(host for host in cluster.hosts if core_of(host).me.is_replica)
-    next(host for host in cluster.hosts if host.host == core_of(replica).primary().host).crash()
+    next(host for host in cluster.hosts if host.host == core_of(replica).members.my_primary().host).crash()
     replica.crash()
     replica.start()
     cluster.simulation.run_for(TIMEOUT_MS)

@@ -57,7 +57,7 @@ def test_a_change_of_two_voters_at_once_is_found(monkeypatch):
     def in_pairs(self, ids):
         once = wanted(self, ids)
         twice = wanted(self, once)
-        is_growing = len(ids) + 2 == self._state.config.shape.size
+        is_growing = len(ids) + 2 == self._management.config.shape.size
         return twice if len(twice ^ ids) == 2 or not is_growing else ids
 
     monkeypatch.setattr(VoterChanges, "_wanted", in_pairs)

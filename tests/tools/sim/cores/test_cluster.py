@@ -113,7 +113,7 @@ def test_slow_fsync_delays_outgoing_messages() -> None:
     cluster.run(1500)
     node = cluster.nodes["n1"]
     node.fsync_us = 300_000
-    node.core.me.incarnation = node.core.saved_incarnation + 1
+    node.core.me.incarnation = node.core.members.saved_incarnation + 1
     incarnation = cluster.core("n2").peers[cluster.id("n1")].incarnation
     cluster.set_hostname("n1", "slow.one")
     assert node.busy_until_us == cluster.now_us + 300_000

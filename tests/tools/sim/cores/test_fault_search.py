@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.cluster.core.core import Core
+from starling.cluster.core.components import Components
 from starling.cluster.core.failover.candidate import Candidate
 from starling.cluster.core.failover.voter import Voter
 from starling.cluster.core.gossip.anti_entropy import AntiEntropy
@@ -12,8 +12,8 @@ from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.nodes_format import SavedView
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.state.state import State
-from starling.cluster.core.state.voters import VoterSet
+from starling.cluster.core.state.outbox import Outbox
+from starling.cluster.core.state.voters import Voters
 from starling.protocol.gossip.messages import Vote
 from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.fault_search import Plan, run_checked, try_seed
@@ -70,31 +70,31 @@ def test_double_vote_is_found_and_shrunk_to_a_reproducing_script(
 
 def test_core_that_does_not_persist_its_votes_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without persistence, a node can vote, crash, restart and vote again in the same epoch."""
-    monkeypatch.setattr(State, "save", lambda *_args, **_kwargs: None)
+    monkeypatch.setattr(Outbox, "save", lambda *_args, **_kwargs: None)
     assert any(try_seed(seed, shortest=False) for seed in range(150))
 
 
 def test_core_with_too_small_a_quorum_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(VoterSet, "quorum", property(lambda voters: len(voters.ids) // 2))
+    monkeypatch.setattr(Voters, "quorum", property(lambda voters: len(voters.ids) // 2))
     broken = next(found for found in map(try_seed, range(100)) if found is not None)
     assert "FAIL by" in broken.reason or "win epoch" in broken.reason
 
 
-def _begins_at_epoch_0(core: Core, loaded: SavedView) -> None:
-    loaded.me.config_epoch = 0
-    _restore(core, loaded)
+def _begins_at_epoch_0(components: Components, loaded: SavedView) -> None:
+    components._state.members.me.config_epoch = 0
+    _restore(components, loaded)
 
 
 def _prefers_itself(slots: Slots, changed: int) -> list[tuple[int, str, int]]:
-    return sorted(_contenders(slots, changed), key=lambda one: one[1] != slots._state.me.node_id)
+    return sorted(_contenders(slots, changed), key=lambda one: one[1] != slots._me.node_id)
 
 
-_restore, _contenders = Core._restore, Slots._contenders
+_restore, _contenders = Components.restore, Slots._contenders
 WRONG_RULES = {
-    "configEpoch goes from": (Core, "_restore", _begins_at_epoch_0),
+    "configEpoch goes from": (Components, "restore", _begins_at_epoch_0),
     "no agreement within 30000 ms on slot ownership": (Slots, "_contenders", _prefers_itself),
     "no agreement within 30000 ms on the views": (AntiEntropy, "compare", lambda *_: None),
-    "BusyLoop: n": (Candidate, "deadline_ms", lambda candidate: candidate._state.now_ms),
+    "BusyLoop: n": (Candidate, "deadline_ms", lambda candidate: candidate._env.now_ms),
 }
 
 
@@ -107,7 +107,7 @@ def test_each_injected_bug_violates_the_expected_invariant(monkeypatch: pytest.M
 
 def test_election_without_a_majority_produces_two_winners(monkeypatch: pytest.MonkeyPatch) -> None:
     def takes_any_vote(candidate: Candidate, _source: Peer, message: Vote) -> None:
-        primary = candidate._state.primary()
+        primary = candidate._members.my_primary()
         if primary is not None and message.election_epoch == candidate._election.epoch:
             candidate.take_over(primary, message.election_epoch)
 

@@ -47,9 +47,9 @@ def test_loaded_partition_matches_a_simulated_one(seed: int) -> None:
             peer and peer.node_id for peer in core.owners[:]
         ]
         # A replica does not vote, and detects unreachable nodes one at a time.
-        assert other.failing.keys() <= core.failing.keys()
+        assert other.members.failing.keys() <= core.members.failing.keys()
         if not core.me.is_replica:
-            assert other.failing.keys() == core.failing.keys()
+            assert other.members.failing.keys() == core.members.failing.keys()
             assert other.is_ok == core.is_ok
 
 

@@ -71,13 +71,13 @@ def test_fail_requires_real_failure_reports_from_a_majority(voters: list[str], w
     cluster, _ = checked_cluster()
     peer = cluster.core("n1").peers[cluster.id("n2")]
     peer.suspected = True
-    cluster.core("n1").failure_flags_changed(peer)
+    cluster.core("n1").members.failure_flags_changed(peer)
     check_node(cluster, "n1")
     peer.failed, peer.failed_incarnation, peer.failed_primary_count = True, peer.incarnation, 3
     core = cluster.core("n1")
-    peer.failed_voters = sum(1 << (core.member_index(cluster.id(name)) or 0) for name in voters)
+    peer.failed_voters = sum(1 << (core.members.index(cluster.id(name)) or 0) for name in voters)
     core.fail_voters(peer.node_id)
-    peer.failed_members_hash = core._suspicion._members_hash
+    peer.failed_members_hash = core._components.suspicion._members_hash
     with pytest.raises(InvariantBroken, match=why):
         check_node(cluster, "n1")
 

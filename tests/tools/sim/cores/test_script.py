@@ -56,7 +56,7 @@ def test_admin_fault_and_inspection_commands_run() -> None:
 def test_a_cluster_can_be_formed_and_grow() -> None:
     script = Script()
     script.run(["form 3 1", "new n7", "order n7 meet n1", "settle"])
-    assert all(len(node.core.members) == 6 for node in script.cluster.running())
+    assert all(len(node.core.members.others) == 6 for node in script.cluster.running())
     script.run(["offset n1 500", "run 1000"])
     assert script.cluster.nodes["n4"].offset == 500
 

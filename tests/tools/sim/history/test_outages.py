@@ -36,6 +36,6 @@ def test_a_sick_primary_that_stays_is_found(monkeypatch, kind):
 
 def test_flapping_is_found_when_a_sick_replica_may_take_over(monkeypatch):
     monkeypatch.setattr(NodeHealth, "is_sick", False)
-    monkeypatch.setattr(StepDown, "_is_unfit", lambda self: self._state.me.health is NodeHealth.SAVE_FAILED)
+    monkeypatch.setattr(StepDown, "_is_unfit", lambda self: self._members.me.health is NodeHealth.SAVE_FAILED)
     monkeypatch.setattr(StepDown, "_is_better", lambda *_: True)
     assert any("primaries flap" in each.reason for each in outcomes(unsharded, "all-sick"))

@@ -84,7 +84,7 @@ def test_the_loss_is_found_when_the_source_resumes_after_a_timeout(monkeypatch):
     hand_over = Source._hand_over
 
     def resume_after_timeout(self, task):
-        if self._state.held_slots & task.record.slots and self._state.now_ms - task.report_ms > 20:
+        if self._slot_map.held_slots & task.record.slots and self._env.now_ms - task.report_ms > 20:
             self._table.remove(task)
             self._table.report_outcome(task, "timed out")
         else:
@@ -159,10 +159,10 @@ def drop_stalled_replicas(monkeypatch):
 
 
 def let_in_sync_replicas_age_out(monkeypatch):
-    def obstacle(state):
-        return (
-            obstacles.Obstacle.DATA_TOO_OLD if obstacles.is_too_old(state) else obstacles.data_obstacle(state)
-        )
+    def obstacle(env, members, replication):
+        if replication.is_too_old():
+            return obstacles.Obstacle.DATA_TOO_OLD
+        return obstacles.data_obstacle(env, members, replication)
 
     monkeypatch.setattr(eligibility, "data_obstacle", obstacle)
 

@@ -46,7 +46,7 @@ def test_sickness_of_all_nodes_is_no_worse_with_the_directive(kind, shards):
 
 
 def test_a_hand_over_among_slow_disks_is_found(monkeypatch):
-    monkeypatch.setattr(DiskCheck, "end", lambda self: list(self._state.members))
+    monkeypatch.setattr(DiskCheck, "end", lambda self: list(self._members.others))
     assert "longer outage: no writes" in run_plan(in_turn("slow")).reason
 
 

@@ -42,13 +42,13 @@ def test_an_impossible_migration_is_refused(command: StartExport | StartImport, 
     core = primary()
     with pytest.raises(CommandRefused, match=text):
         core.execute(core.now_ms, command)
-    assert not core.migrations
+    assert not core.slot_map.migrations
 
 
 def test_slots_cannot_move_to_their_owner() -> None:
     core = primary()
     with pytest.raises(CommandRefused, match="same shard"):
-        core.check_migration(0b10, core.me.node_id, core.me.node_id)
+        core.queries.check_migration(0b10, core.me.node_id, core.me.node_id)
 
 
 @pytest.mark.parametrize("capabilities", [NO_CAPABILITIES, Capability.EXTENSIBLE | Capability.SLOT_FAILOVER])
@@ -71,12 +71,12 @@ def test_a_replica_of_an_older_release_that_joins_later_ends_it() -> None:
     core = primary()
     core.execute(core.now_ms, StartImport(ID, 1 << 10, node_id(1)))
     replica = core.peers[node_id(2)]
-    core.set_primary(replica, core.me.node_id)
+    core.members.set_primary(replica, core.me.node_id)
     replica.capabilities = NO_CAPABILITIES
     core.tick(core.now_ms)
     (ended,) = [effect for effect in core.take_effects() if isinstance(effect, MigrationEnded)]
     assert "does not support" in ended.error
-    assert core.slots_to_trim(core.migrations[ID]) == 1 << 10
+    assert core.queries.slots_to_trim(core.slot_map.migrations[ID]) == 1 << 10
 
 
 def test_it_waits_for_the_claim_of_a_promoted_source() -> None:
@@ -86,7 +86,7 @@ def test_it_waits_for_the_claim_of_a_promoted_source() -> None:
     cluster.run(1500)
     core = cluster.core("n1")
     old = core.peers[cluster.id("n2")]
-    (successor,) = core.replicas_of(old.node_id)
+    (successor,) = core.members.replicas_of(old.node_id)
     slots = old.owned
     demotion = replace(old.claim_fact(), version=old.claim_version + 1, primary_id=successor.node_id, slots=0)
     core.receive(core.now_ms, cluster.nodes["n2"].address, Update(old.node_id, core.current_epoch, demotion))

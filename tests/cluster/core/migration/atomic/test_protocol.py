@@ -38,24 +38,24 @@ def started() -> CoreCluster:
 
 
 def make_durable(cluster: CoreCluster, name: str) -> None:
-    cluster.run_admin(name, MigrationsDurable(cluster.core(name).migrations_version))
+    cluster.run_admin(name, MigrationsDurable(cluster.core(name).slot_map.migrations_version))
     cluster.run(50)
 
 
 def phases(cluster: CoreCluster) -> list[Phase | None]:
-    records = (cluster.core(name).migrations.get(ID) for name in ("n1", "n2"))
+    records = (cluster.core(name).slot_map.migrations.get(ID) for name in ("n1", "n2"))
     return [record and record.phase for record in records]
 
 
 def test_each_step_waits_until_the_previous_one_is_durable() -> None:
     cluster = started()
     source, target = cluster.core("n1"), cluster.core("n2")
-    assert (source.held_slots, target.hidden_slots) == (0, SLOTS)
+    assert (source.slot_map.held_slots, target.slot_map.hidden_slots) == (0, SLOTS)
     cluster.run_admin("n1", HoldSlots(ID, 5000))
     cluster.run_admin("n2", ImportComplete(ID))
     cluster.run(500)
     assert phases(cluster) == [Phase.HOLDING, Phase.READY]
-    assert (source.held_slots, source.serving[0], source.serving[3]) == (SLOTS, 0, 1)
+    assert (source.slot_map.held_slots, source.serving[0], source.serving[3]) == (SLOTS, 0, 1)
 
     make_durable(cluster, "n2")
     cluster.run(500)
@@ -65,7 +65,12 @@ def test_each_step_waits_until_the_previous_one_is_durable() -> None:
 
     make_durable(cluster, "n1")
     assert phases(cluster) == [Phase.RELEASED, Phase.READY]
-    assert (source.held_slots, source.hidden_slots, target.hidden_slots, target.serving[0]) == (
+    assert (
+        source.slot_map.held_slots,
+        source.slot_map.hidden_slots,
+        target.slot_map.hidden_slots,
+        target.serving[0],
+    ) == (
         0,
         SLOTS,
         0,
@@ -74,15 +79,15 @@ def test_each_step_waits_until_the_previous_one_is_durable() -> None:
 
     make_durable(cluster, "n1")
     assert phases(cluster) == [Phase.RELEASED, None]
-    assert not source.slots_to_trim(source.migrations[ID])
+    assert not source.queries.slots_to_trim(source.slot_map.migrations[ID])
     make_durable(cluster, "n2")
-    assert source.slots_to_trim(source.migrations[ID]) == SLOTS
+    assert source.queries.slots_to_trim(source.slot_map.migrations[ID]) == SLOTS
 
 
 def test_the_hand_over_waits_for_no_timer() -> None:
     script = Script()
     script.run(["cluster latency=1 jitter=0", "load 6 3", "migrate 0-99 n2 holding"])
-    elapsed_ms = script.cluster.run_until(lambda: not script.cluster.core("n1").held_slots, 1000)
+    elapsed_ms = script.cluster.run_until(lambda: not script.cluster.core("n1").slot_map.held_slots, 1000)
     assert elapsed_ms is not None
     assert elapsed_ms < 25
     assert script.cluster.core("n2").serving[0]
@@ -129,7 +134,7 @@ def test_hidden_keys_do_not_open_their_slots() -> None:
 def test_reset_ends_a_migration() -> None:
     cluster = started()
     cluster.run_admin("n2", Reset(hard=False, keys=0))
-    assert not cluster.core("n2").migrations
+    assert not cluster.core("n2").slot_map.migrations
 
 
 def test_a_voter_refuses_an_epoch_that_would_win_migrated_slots_back() -> None:
@@ -160,7 +165,7 @@ def test_a_source_that_resumes_after_a_timeout_is_caught(monkeypatch: pytest.Mon
     hand_over = Source._hand_over
 
     def resume_after_timeout(self: Source, task: Task) -> None:
-        if self._state.now_ms - task.report_ms > 200:
+        if self._env.now_ms - task.report_ms > 200:
             self._table.remove(task)
         else:
             hand_over(self, task)

@@ -54,11 +54,11 @@ def source() -> Core:
 )
 def test_an_invalid_setslot_is_refused_and_changes_nothing(command: AdminCommand, text: str) -> None:
     core = source()
-    before = core.nodes_text()
+    before = core.queries.nodes_text()
     with pytest.raises(CommandRefused) as refused:
         core.execute(core.now_ms, command)
     assert str(refused.value) == text
-    assert core.nodes_text() == before
+    assert core.queries.nodes_text() == before
 
 
 def test_setslot_is_refused_on_a_replica() -> None:
@@ -73,11 +73,11 @@ def test_open_slots_are_shown_and_closed() -> None:
     core = source()
     core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
     core.execute(core.now_ms, SetSlotImporting(12, node_id(1)))
-    line = core.node_line(core.me.node_id)
+    line = core.queries.node_line(core.me.node_id)
     assert line.endswith(f"1-2 [1->-{node_id(1)}] [12-<-{node_id(1)}]")
     core.execute(core.now_ms, SetSlotStable(1))
     core.execute(core.now_ms, SetSlotStable(12))
-    assert core.node_line(core.me.node_id).endswith(" 1-2")
+    assert core.queries.node_line(core.me.node_id).endswith(" 1-2")
 
 
 def test_a_migrating_slot_cannot_get_a_second_target_while_the_first_is_usable() -> None:
@@ -122,7 +122,7 @@ def test_the_target_takes_the_greatest_epoch_once() -> None:
         core.execute(core.now_ms, SetSlotNode(slot, core.me.node_id, 0))
         assert core.me.config_epoch == epoch
     assert core.importing == {}
-    assert core.slot_ranges(core.me.node_id) == [(1, 2), (12, 13)]
+    assert core.queries.slot_ranges(core.me.node_id) == [(1, 2), (12, 13)]
 
 
 def test_the_source_claims_until_the_targets_claim_is_seen() -> None:
@@ -153,8 +153,8 @@ def test_setslot_node_on_a_third_node_expires_without_the_new_owners_claim() -> 
 def test_loaded_keys_in_foreign_slots_make_a_node_claim_or_import_them() -> None:
     core = source()
     core.execute(core.now_ms, KeysLoaded((1, 12, 500)))
-    assert core.node_line(core.me.node_id).endswith(f" 1-2 500 [12-<-{node_id(1)}]")
-    assert f"[12-<-{node_id(1)}]" in saved_text(core)
+    assert core.queries.node_line(core.me.node_id).endswith(f" 1-2 500 [12-<-{node_id(1)}]")
+    assert f"[12-<-{node_id(1)}]" in saved_text(core.state)
 
 
 def test_a_replica_ignores_loaded_keys_in_foreign_slots() -> None:
@@ -191,10 +191,10 @@ def test_a_new_owner_outbids_a_late_claim_of_the_source() -> None:
     late = bus.ClaimFact(node_id(1), 2, 9, "", slotset.from_slots(range(10, 20)))
     deliver(core, 1, rumor(1, late))
     assert core.me.config_epoch == 10
-    assert core.slot_ranges(core.me.node_id) == [(1, 2), (12, 12)]
+    assert core.queries.slot_ranges(core.me.node_id) == [(1, 2), (12, 12)]
     core.execute(core.now_ms, SetSlotMigrating(12, node_id(1)))
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 3, 11, "", late.slots)))
-    assert core.slot_ranges(core.me.node_id) == [(1, 2)]
+    assert core.queries.slot_ranges(core.me.node_id) == [(1, 2)]
 
 
 @pytest.mark.parametrize("seed", range(30))
@@ -237,9 +237,9 @@ def test_a_node_claims_handed_over_slots_unless_a_third_node_owns_them() -> None
     add_member(core, 3, slots=range(30, 31), epoch=6)
     handed_over = slotset.from_slots([10, 30, 40])
     deliver(core, 1, bus.SlotsHandedOver(node_id(1), 3, handed_over))
-    assert core.slot_ranges(core.me.node_id) == [(1, 2)], "the sender has taken a new epoch since"
+    assert core.queries.slot_ranges(core.me.node_id) == [(1, 2)], "the sender has taken a new epoch since"
     deliver(core, 1, bus.SlotsHandedOver(node_id(1), 4, handed_over))
-    assert core.slot_ranges(core.me.node_id) == [(1, 2), (10, 10), (40, 40)]
+    assert core.queries.slot_ranges(core.me.node_id) == [(1, 2), (10, 10), (40, 40)]
     assert core.me.config_epoch == 7
 
 

@@ -85,7 +85,7 @@ def test_a_target_that_is_reset_keeps_no_imported_key():
     moving = Moving()
     moving.target = moving.cluster.add_host()
     assert moving.target.call("CLUSTER", "MEET", moving.source.host, str(PORT)) == b"OK"
-    moving.until(lambda: all(len(host.node.core.member_ids) == 4 for host in moving.cluster.hosts))
+    moving.until(lambda: all(len(host.node.core.members.ids) == 4 for host in moving.cluster.hosts))
     moving.settle()
     moving.start_slowly()
     assert moving.target.call("CLUSTER", "RESET") == b"OK"
@@ -181,7 +181,7 @@ def test_a_move_that_cannot_catch_up_with_the_writes_fails():
     for _ in range(200):
         client.send(["SET", f"{TAG}0", "x" * 2000])
         moving.run(100)
-        if not moving.source.node.core.migrations:
+        if not moving.source.node.core.slot_map.migrations:
             break
     assert moving.fail() == "The target is not catching up with the writes"
 
@@ -221,7 +221,7 @@ def test_a_paused_target_imports_nothing():
     moving.speed_up()
     moving.run(1000)
     assert moving.stored(moving.target) == stored
-    assert not moving.source.node.core.held_slots
+    assert not moving.source.node.core.slot_map.held_slots
     assert moving.target.call("CLIENT", "UNPAUSE") == b"OK"
     moving.complete()
 
@@ -258,7 +258,7 @@ def test_a_client_cannot_start_or_disturb_a_move_with_the_internal_requests():
         assert request(source, *malformed) == b"ERR syntax error"
     for host in (source, target):
         assert host.call("CLUSTER", "MIGRATION", "STATUS", "ALL") == []
-        assert not host.node.core.migrations
+        assert not host.node.core.slot_map.migrations
 
     moving.start_slowly()
     assert isinstance(request(source, "PULL", moving.id, FORGED_ID, "0"), ErrorReply)

@@ -47,7 +47,7 @@ def test_a_target_of_an_earlier_release_is_not_asked_to_give_up_its_libraries():
     source, target = cluster.hosts[0], cluster.hosts[6]
     assert source.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
     load(target, "own", "f")
-    peer = source.node.core.member(target.node.core.me.node_id)
+    peer = source.node.core.members.get(target.node.core.me.node_id)
     peer.capabilities &= ~Capability.AUTOPILOT
     task = source.node.migrations.start_export(1, peer.node_id)
     cluster.until(lambda: not task.is_running, 10_000)

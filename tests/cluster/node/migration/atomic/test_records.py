@@ -21,7 +21,7 @@ KEYS = 1200
 def run_to(moving, host, phase):
     moving.fill(KEYS)
     moving.start()
-    moving.until(lambda: any(each.phase is phase for each in host.node.core.migrations.values()))
+    moving.until(lambda: any(each.phase is phase for each in host.node.core.slot_map.migrations.values()))
 
 
 def assert_whole_on(moving, owner):
@@ -40,7 +40,7 @@ def assert_whole_on(moving, owner):
 def test_requests_wait_for_round_trips_only(acks):
     moving = Moving(acks, replicas=1, appendonly="yes")
     run_to(moving, moving.source, Phase.HOLDING)
-    moving.until(lambda: not moving.source.node.core.held_slots, timeout_ms=30)
+    moving.until(lambda: not moving.source.node.core.slot_map.held_slots, timeout_ms=30)
     assert_whole_on(moving, moving.target)
 
 
@@ -110,7 +110,7 @@ def test_a_source_that_restarts_from_an_older_snapshot_keeps_its_commit():
     moving.source.crash()
     moving.source.start()
     moving.until(lambda: moving.source.node.is_loaded)
-    assert moving.source.node.core.held_slots
+    assert moving.source.node.core.slot_map.held_slots
     moving.target.world.resume()
     assert_whole_on(moving, moving.target)
 
@@ -141,6 +141,6 @@ def test_keys_of_a_moved_slot_are_kept_once_it_has_begun_to_come_back_key_by_key
     moving = Moving()
     moving.move()
     core = moving.source.node.core
-    assert core.departed & 1
+    assert core.slot_map.departed & 1
     moving.open(source=moving.target, target=moving.source)
-    assert not core.departed & 1
+    assert not core.slot_map.departed & 1

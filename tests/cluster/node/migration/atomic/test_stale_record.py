@@ -19,11 +19,13 @@ def test_a_target_with_only_an_outdated_record_does_not_wait_for_its_replica():
     cluster.until(lambda: target.node.server.databases[0].slot_count(0) > 0, 60_000)
     assert target.call("SAVE") == b"OK"
     assert target.call("CLUSTER", "MIGRATION", "CANCEL", "ALL") == 1
-    cluster.until(lambda: not (target.node.core.migrations or replica.node.core.migrations), 60_000)
+    cluster.until(
+        lambda: not (target.node.core.slot_map.migrations or replica.node.core.slot_map.migrations), 60_000
+    )
     target.crash()
     target.start()
-    cluster.until(lambda: target.node.core.is_comparing_data, 60_000)
+    cluster.until(lambda: target.node.core.replication.is_comparing_data, 60_000)
     cluster.until(lambda: cluster.is_ok(target) and replica.node.replication.link_up, 60_000)
-    cluster.until(lambda: not target.node.core.migrations, 60_000)
+    cluster.until(lambda: not target.node.core.slot_map.migrations, 60_000)
     assert target.node.server.databases[0].slot_count(0) == 0
     assert source.call("CLUSTER", "COUNTKEYSINSLOT", "0") == 100

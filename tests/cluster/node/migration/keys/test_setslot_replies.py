@@ -159,8 +159,8 @@ def test_setslot_replies_once_the_replica_has_the_new_slot_state(acks):
     assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", node_id(run.source)) == b"OK"
     (replica,) = run.target.node.replication.replicas
     assert replica.ack_offset >= before + len(b"slot-state:")
-    assert 0 in run.target_replica.node.core.replicated_marks
-    assert bool(run.third.node.core.sync_records) == bool(acks), "only write acks restrict elections"
+    assert 0 in run.target_replica.node.core.slot_map.replicated_marks
+    assert bool(run.third.node.core.votes.records) == bool(acks), "only write acks restrict elections"
 
 
 @pytest.mark.parametrize(("acks", "reply"), [(0, b"OK"), (1, b"NOREPLICAS")])
@@ -176,7 +176,7 @@ def test_setslot_works_in_a_transaction():
     client.call("MULTI")
     client.call("CLUSTER", "SETSLOT", "0", "STABLE")
     assert client.call("EXEC") == [b"OK"]
-    run.until(lambda: not run.source_replica.node.core.replicated_marks)
+    run.until(lambda: not run.source_replica.node.core.slot_map.replicated_marks)
 
 
 def test_a_replica_redirects_a_read_of_a_moved_key():
@@ -330,7 +330,7 @@ def test_votes_about_slots_that_have_left_a_shard_do_not_block_their_new_owner()
     run.finish()
     run.fail_over(run.source, run.source_replica, "manual")
     voter = run.third.node.core
-    assert not voter._records.has_voted_against(voter.peers[node_id(run.target)])
+    assert not voter._components.records.has_voted_against(voter.peers[node_id(run.target)])
     assert run.target.call("CLUSTER", "SETSLOT", "1", "IMPORTING", node_id(run.source_replica)) == b"OK"
     assert run.target.call("CLUSTER", "SETSLOT", "1", "NODE", node_id(run.target)) == b"OK"
 
@@ -340,7 +340,7 @@ def test_a_target_that_is_refused_a_new_epoch_gets_the_slot_through_an_election(
     for voter in (run.source, run.third):
         core = voter.node.core
         slots = core.peers[node_id(run.target)].owned
-        core.granted_votes.add("0" * 40, "1" * 40, core.current_epoch + 1, slots, 0)
+        core.votes.granted.add("0" * 40, "1" * 40, core.current_epoch + 1, slots, 0)
     assert run.migrate(OTHER) == b"OK"
     assert run.third.call("CLUSTER", "BUMPEPOCH").startswith((b"BUMPED", b"STILL"))
     run.settle()

@@ -1,0 +1,214 @@
+"""Passes each admin command and report of the server to the component that handles it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from starling.cluster.core import unsharded
+from starling.cluster.core.admin_commands import (
+    AddSlots,
+    AdminCommand,
+    BumpEpoch,
+    DelSlots,
+    FailoverCommand,
+    FlushSlots,
+    Forget,
+    HandOver,
+    Meet,
+    PlannedFailover,
+    ProposeInSync,
+    Publish,
+    Replicate,
+    Reset,
+    SaveConfig,
+    SetConfigEpoch,
+    SetSlotImporting,
+    SetSlotMigrating,
+    SetSlotNode,
+    SetSlotStable,
+)
+from starling.cluster.core.components import Components
+from starling.cluster.core.data.autopilot_io import AutopilotCommand
+from starling.cluster.core.data.migration_commands import MigrationCommand
+from starling.cluster.core.data.shared_io import SharedCommand
+from starling.cluster.core.failover import missed_writes
+from starling.cluster.core.migration.atomic import admission
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.server_reports import (
+    ConfigSaved,
+    ConfigSaveFailed,
+    ConnectionRefused,
+    DataLoaded,
+    DataSaved,
+    DataSetAside,
+    HostnameResolved,
+    KeysLoaded,
+    MarksChanged,
+    MarksLoaded,
+    MarksReplicated,
+    ReplicaReported,
+    ReplicationStatus,
+    SeedResolved,
+    WritesSaved,
+)
+from starling.cluster.core.state import parts
+from starling.protocol.position import Content
+
+
+@dataclass(eq=False, repr=False)
+class CommandDispatch:
+    _env: parts.Environment
+    _outbox: parts.Outbox
+    _members: parts.Members
+    _voters: parts.Voters
+    _slot_map: parts.SlotMap
+    _replication: parts.Replication
+    _management: parts.Management
+    _to: Components
+
+    def execute(self, command: AdminCommand) -> str:
+        if self._slot_map.own_migrations:
+            admission.check_command(self._members, self._slot_map, command)
+        if self._env.settings.unsharded:
+            unsharded.check_command(self._members, self._voters, command)
+        match command:
+            case ReplicationStatus():
+                self._update_replication_status(command)
+            case Meet():
+                self._to.membership.meet(command)
+            case Forget():
+                self._to.membership.forget(command.node_id)
+            case Reset():
+                self._to.reset(command)
+            case Replicate():
+                self._to.roles.execute(command)
+            case DataLoaded():
+                self._data_loaded(command)
+            case DataSaved():
+                self._replication.data_saved(command.saved)
+            case WritesSaved():
+                missed_writes.notify_replicas(self._outbox, self._members, command)
+            case ReplicaReported():
+                self._to.restart.replica_reported(command)
+            case FailoverCommand(mode="TAKEOVER"):
+                self._take_over()
+            case FailoverCommand():
+                self._to.manual.start(command.mode)
+            case HandOver():
+                self._to.manual.hand_over(command)
+            case PlannedFailover():
+                self._to.manual.plan()
+            case BumpEpoch():
+                self._to.agreement.note_override()
+                return self._to.config_epoch.bump()
+            case SetConfigEpoch():
+                self._to.config_epoch.assign(command.epoch)
+            case SaveConfig():
+                self._outbox.save(durable=True)
+            case ConfigSaved():
+                self._outbox.config_saved()
+                self._to.in_sync.config_saved()
+            case ConfigSaveFailed():
+                self._to.step_down.config_save_failed()
+            case ProposeInSync():
+                self._to.in_sync.propose(command.members, command.replication_id)
+            case _:
+                self._execute_other(command)
+        return "OK"
+
+    def _execute_other(self, command: AdminCommand) -> None:
+        match command:
+            case ConnectionRefused():
+                self._to.crashes.refused(command.host, command.port)
+            case HostnameResolved():
+                self._to.addresses.hostname_resolved(command.node_id, command.hosts)
+            case SeedResolved() | DataSetAside():
+                self._to.discovery.execute(command)
+            case Publish():
+                self._to.publishing.publish(command)
+            case _ if isinstance(command, AutopilotCommand):
+                self._to.autopilot.execute(command)
+            case _ if isinstance(command, SharedCommand):
+                self._to.shared.execute(command)
+            case _:
+                self._execute_slot_command(command)
+
+    def _data_loaded(self, report: DataLoaded) -> None:
+        self._to.atomic.inherit_replicated()
+        self._to.restored.data_loaded(report.verified)
+        self._to.restart.data_loaded(report.data)
+        self._to.roles.set_loading(
+            report.data.content is not Content.KEYS and not self._replication.has_proven_data
+        )
+
+    def _take_over(self) -> None:
+        """Runs CLUSTER FAILOVER TAKEOVER, which also revives an unsharded cluster without a majority."""
+        me = self._members.me
+        revives = (
+            self._voters.include_replicas and bool(self._voters.ids) and not self._voters.can_reach_majority()
+        )
+        if revives and me.owned:
+            self._to.config_epoch.take_next()
+            self._to.announcer.claim()
+        if self._replication.is_comparing_data and not me.is_replica:
+            self._to.restart.keep_loaded_data()
+        elif not (revives and me.owned):
+            self._to.manual.start("TAKEOVER")
+            self._to.agreement.note_override()
+        if revives:
+            self._to.voter_changes.drop_unreachable()
+        self._to.shared.catch_up.took_over()
+
+    def _execute_slot_command(self, command: AdminCommand) -> None:
+        match command:
+            case AddSlots():
+                self._to.slots.add(command.slots)
+                self._outbox.save(
+                    durable=True
+                )  # No other node would give these slots back after a power cut.
+                self._to.agreement.note_override()
+            case DelSlots():
+                self._to.slots.delete(command.slots)
+            case FlushSlots():
+                self._to.slots.flush()
+            case SetSlotMigrating():
+                self._to.setslot.migrating(command)
+            case SetSlotImporting():
+                self._to.setslot.importing(command)
+            case SetSlotStable():
+                self._to.setslot.stable(command)
+            case SetSlotNode():
+                self._to.setslot.node(command)
+            case KeysLoaded() if not (self._management.retired_id or self._management.saved.is_released):
+                self._to.atomic.trim_outdated(command.slots)
+                self._to.setslot.keys_loaded(command)
+            case MarksLoaded():
+                self._to.slot_failover.marks_loaded()
+                self._to.atomic.inherit_replicated()
+            case MarksReplicated():
+                self._to.slot_claims.replicated(command.slots)
+            case MarksChanged() if (primary := self._members.my_primary()) is not None:
+                self._to.atomic.outdated.marks_changed()
+                self._merge_replicated_claims(command, primary)
+            case _ if isinstance(command, MigrationCommand):
+                self._to.atomic.execute(command)
+
+    def _merge_replicated_claims(self, command: MarksChanged, primary: Peer) -> None:
+        # The new owners come first, so that the slots never seem to be without one.
+        for claim in filter(None, (*command.owners, command.claim)):
+            self._to.merge(claim, primary)
+        if command.owners:
+            # The deletion of the keys follows, and after a power loss we must not take their slots over.
+            self._outbox.save(durable=True)
+        elif command.claim is not None and self._replication.saved_data is not None:
+            # The AOF omits the claim, and after a restart we must take over the slots that have arrived.
+            self._outbox.save(durable=True)
+
+    def _update_replication_status(self, command: ReplicationStatus) -> None:
+        self._replication.status_reported(command)
+        self._management.note_keys(command.has_keys)
+        self._to.step_down.status_reported(command)
+        self._to.prober.announce_health(self._to.autopilot.coordinator_id)
+        # A founding cluster has no data to lack, and is spared a rumor from each of its replicas.
+        if (command.link_up or command.void or command.diverged) and not self._management.is_founding:
+            self._to.roles.set_loading(command.void or command.diverged)
