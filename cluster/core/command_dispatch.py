@@ -4,29 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from starling.cluster.core import admin_commands as admin
+from starling.cluster.core import server_reports as reports
 from starling.cluster.core import unsharded
-from starling.cluster.core.admin_commands import (
-    AddSlots,
-    AdminCommand,
-    BumpEpoch,
-    DelSlots,
-    FailoverCommand,
-    FlushSlots,
-    Forget,
-    HandOver,
-    Meet,
-    PlannedFailover,
-    ProposeInSync,
-    Publish,
-    Replicate,
-    Reset,
-    SaveConfig,
-    SetConfigEpoch,
-    SetSlotImporting,
-    SetSlotMigrating,
-    SetSlotNode,
-    SetSlotStable,
-)
 from starling.cluster.core.components import Components
 from starling.cluster.core.data.autopilot_io import AutopilotCommand
 from starling.cluster.core.data.migration_commands import MigrationCommand
@@ -34,23 +14,6 @@ from starling.cluster.core.data.shared_io import SharedCommand
 from starling.cluster.core.failover import missed_writes
 from starling.cluster.core.migration.atomic import admission
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.server_reports import (
-    ConfigSaved,
-    ConfigSaveFailed,
-    ConnectionRefused,
-    DataLoaded,
-    DataSaved,
-    DataSetAside,
-    HostnameResolved,
-    KeysLoaded,
-    MarksChanged,
-    MarksLoaded,
-    MarksReplicated,
-    ReplicaReported,
-    ReplicationStatus,
-    SeedResolved,
-    WritesSaved,
-)
 from starling.cluster.core.state import parts
 from starling.protocol.position import Content
 
@@ -66,65 +29,65 @@ class CommandDispatch:
     _management: parts.Management
     _to: Components
 
-    def execute(self, command: AdminCommand) -> str:
+    def execute(self, command: admin.AdminCommand) -> str:
         if self._slot_map.own_migrations:
             admission.check_command(self._members, self._slot_map, command)
         if self._env.settings.unsharded:
             unsharded.check_command(self._members, self._voters, command)
         match command:
-            case ReplicationStatus():
+            case reports.ReplicationStatus():
                 self._update_replication_status(command)
-            case Meet():
+            case admin.Meet():
                 self._to.membership.meet(command)
-            case Forget():
+            case admin.Forget():
                 self._to.membership.forget(command.node_id)
-            case Reset():
+            case admin.Reset():
                 self._to.reset(command)
-            case Replicate():
+            case admin.Replicate():
                 self._to.roles.execute(command)
-            case DataLoaded():
+            case reports.DataLoaded():
                 self._data_loaded(command)
-            case DataSaved():
+            case reports.DataSaved():
                 self._replication.data_saved(command.saved)
-            case WritesSaved():
+            case reports.WritesSaved():
                 missed_writes.notify_replicas(self._outbox, self._members, command)
-            case ReplicaReported():
+            case reports.ReplicaReported():
                 self._to.restart.replica_reported(command)
-            case FailoverCommand(mode="TAKEOVER"):
+            case admin.FailoverCommand(mode="TAKEOVER"):
                 self._take_over()
-            case FailoverCommand():
+            case admin.FailoverCommand():
                 self._to.manual.start(command.mode)
-            case HandOver():
+            case admin.HandOver():
                 self._to.manual.hand_over(command)
-            case PlannedFailover():
+            case admin.PlannedFailover():
                 self._to.manual.plan()
-            case BumpEpoch():
+            case admin.BumpEpoch():
                 self._to.agreement.note_override()
                 return self._to.config_epoch.bump()
-            case SetConfigEpoch():
+            case admin.SetConfigEpoch():
                 self._to.config_epoch.assign(command.epoch)
-            case SaveConfig():
+            case admin.SaveConfig():
                 self._outbox.save(durable=True)
-            case ConfigSaved():
+            case reports.ConfigSaved():
                 self._outbox.config_saved()
                 self._to.in_sync.config_saved()
-            case ConfigSaveFailed():
+            case reports.ConfigSaveFailed():
                 self._to.step_down.config_save_failed()
-            case ProposeInSync():
+            case admin.ProposeInSync():
                 self._to.in_sync.propose(command.members, command.replication_id)
             case _:
                 self._execute_other(command)
         return "OK"
 
-    def _execute_other(self, command: AdminCommand) -> None:
+    def _execute_other(self, command: admin.AdminCommand) -> None:
         match command:
-            case ConnectionRefused():
+            case reports.ConnectionRefused():
                 self._to.crashes.refused(command.host, command.port)
-            case HostnameResolved():
+            case reports.HostnameResolved():
                 self._to.addresses.hostname_resolved(command.node_id, command.hosts)
-            case SeedResolved() | DataSetAside():
+            case reports.SeedResolved() | reports.DataSetAside():
                 self._to.discovery.execute(command)
-            case Publish():
+            case admin.Publish():
                 self._to.publishing.publish(command)
             case _ if isinstance(command, AutopilotCommand):
                 self._to.autopilot.execute(command)
@@ -133,7 +96,7 @@ class CommandDispatch:
             case _:
                 self._execute_slot_command(command)
 
-    def _data_loaded(self, report: DataLoaded) -> None:
+    def _data_loaded(self, report: reports.DataLoaded) -> None:
         self._to.atomic.inherit_replicated()
         self._to.restored.data_loaded(report.verified)
         self._to.restart.data_loaded(report.data)
@@ -143,10 +106,9 @@ class CommandDispatch:
 
     def _take_over(self) -> None:
         """Runs CLUSTER FAILOVER TAKEOVER, which also revives an unsharded cluster without a majority."""
+        voters = self._voters
         me = self._members.me
-        revives = (
-            self._voters.include_replicas and bool(self._voters.ids) and not self._voters.can_reach_majority()
-        )
+        revives = voters.include_replicas and bool(voters.ids) and not voters.can_reach_majority()
         if revives and me.owned:
             self._to.config_epoch.take_next()
             self._to.announcer.claim()
@@ -159,41 +121,42 @@ class CommandDispatch:
             self._to.voter_changes.drop_unreachable()
         self._to.shared.catch_up.took_over()
 
-    def _execute_slot_command(self, command: AdminCommand) -> None:
+    def _execute_slot_command(self, command: admin.AdminCommand) -> None:
+        management = self._management
         match command:
-            case AddSlots():
+            case admin.AddSlots():
                 self._to.slots.add(command.slots)
                 self._outbox.save(
                     durable=True
                 )  # No other node would give these slots back after a power cut.
                 self._to.agreement.note_override()
-            case DelSlots():
+            case admin.DelSlots():
                 self._to.slots.delete(command.slots)
-            case FlushSlots():
+            case admin.FlushSlots():
                 self._to.slots.flush()
-            case SetSlotMigrating():
+            case admin.SetSlotMigrating():
                 self._to.setslot.migrating(command)
-            case SetSlotImporting():
+            case admin.SetSlotImporting():
                 self._to.setslot.importing(command)
-            case SetSlotStable():
+            case admin.SetSlotStable():
                 self._to.setslot.stable(command)
-            case SetSlotNode():
+            case admin.SetSlotNode():
                 self._to.setslot.node(command)
-            case KeysLoaded() if not (self._management.retired_id or self._management.saved.is_released):
+            case reports.KeysLoaded() if not (management.retired_id or management.saved.is_released):
                 self._to.atomic.trim_outdated(command.slots)
                 self._to.setslot.keys_loaded(command)
-            case MarksLoaded():
+            case reports.MarksLoaded():
                 self._to.slot_failover.marks_loaded()
                 self._to.atomic.inherit_replicated()
-            case MarksReplicated():
+            case reports.MarksReplicated():
                 self._to.slot_claims.replicated(command.slots)
-            case MarksChanged() if (primary := self._members.my_primary()) is not None:
+            case reports.MarksChanged() if (primary := self._members.my_primary()) is not None:
                 self._to.atomic.outdated.marks_changed()
                 self._merge_replicated_claims(command, primary)
             case _ if isinstance(command, MigrationCommand):
                 self._to.atomic.execute(command)
 
-    def _merge_replicated_claims(self, command: MarksChanged, primary: Peer) -> None:
+    def _merge_replicated_claims(self, command: reports.MarksChanged, primary: Peer) -> None:
         # The new owners come first, so that the slots never seem to be without one.
         for claim in filter(None, (*command.owners, command.claim)):
             self._to.merge(claim, primary)
@@ -204,7 +167,7 @@ class CommandDispatch:
             # The AOF omits the claim, and after a restart we must take over the slots that have arrived.
             self._outbox.save(durable=True)
 
-    def _update_replication_status(self, command: ReplicationStatus) -> None:
+    def _update_replication_status(self, command: reports.ReplicationStatus) -> None:
         self._replication.status_reported(command)
         self._management.note_keys(command.has_keys)
         self._to.step_down.status_reported(command)

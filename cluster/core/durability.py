@@ -47,21 +47,11 @@ class OwnState:
 
 
 def own_state(state: State) -> OwnState:
-    me = state.members.me
+    me, slot_map, management = state.members.me, state.slot_map, state.management
     layout = (
-        *(
-            me.node_id,
-            me.primary_id,
-            (state.members.my_primary() or me).owned,
-            state.management.is_founding,
-            state.replication.saved_data,
-        ),
-        *(
-            dict(state.slot_map.migrating),
-            dict(state.slot_map.importing),
-            dict(state.slot_map.own_migrations),
-        ),
-        state.management.saved.is_released,
+        *(me.node_id, me.primary_id, (state.members.my_primary() or me).owned, state.replication.saved_data),
+        *(dict(slot_map.migrating), dict(slot_map.importing), dict(slot_map.own_migrations)),
+        *(management.is_founding, management.saved.is_released),
     )
     promise_ms = state.promises.longest_ms or state.env.settings.node_timeout_ms
     identity = me.node_id, state.members.saved_incarnation, me.is_replica, me.config_epoch

@@ -121,13 +121,12 @@ class Health:
         The other shards keep serving meanwhile, because clients back off for long from a moment's
         CLUSTERDOWN.
         """
+        members = self._members
         if not self._settings.fast_failover:
             return False
-        if self._covered_for != self._members.changes:
-            self._covered_for = self._members.changes
-            self._covered_until_ms = min(
-                self._takeover_ends_ms(each) for each in self._members.failed_primaries
-            )
+        if self._covered_for != members.changes:
+            self._covered_for = members.changes
+            self._covered_until_ms = min(self._takeover_ends_ms(each) for each in members.failed_primaries)
         return self._env.now_ms < self._covered_until_ms
 
     def _takeover_ends_ms(self, primary_id: str) -> int:
@@ -159,29 +158,23 @@ class Health:
         return self._minority_ms is not None and now_ms - self._minority_ms < self._rejoin_delay_ms()
 
     def _mark_serving(self) -> None:
+        slot_map = self._slot_map
         primary = self._members.my_primary()
         replicated = primary.owned if primary is not None else 0
         # An open slot always needs a routing check, on a replica too, because a missing key must be
         # redirected.
-        open_slots = self._slot_map.replicated_marks if self._me.is_replica else self._slot_map.migrating
-        held = self._slot_map.held_slots
-        served_for = (
-            self._slot_map.is_ok,
-            self._me.is_replica,
-            self._me.owned,
-            replicated,
-            held,
-            *open_slots,
-        )
+        open_slots = slot_map.replicated_marks if self._me.is_replica else slot_map.migrating
+        held = slot_map.held_slots
+        served_for = (slot_map.is_ok, self._me.is_replica, self._me.owned, replicated, held, *open_slots)
         if served_for == self._served_for:
             return
         self._served_for = served_for
         served = read = 0
-        if self._slot_map.is_ok and self._me.is_replica:
+        if slot_map.is_ok and self._me.is_replica:
             read = replicated
-        elif self._slot_map.is_ok:
+        elif slot_map.is_ok:
             served = slotset.without(self._me.owned, held)
         if open_slots:
             mask = slotset.from_slots(open_slots)
             served, read = slotset.without(served, mask), slotset.without(read, mask)
-        self._slot_map.serve(served, read)
+        slot_map.serve(served, read)

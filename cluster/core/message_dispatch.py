@@ -156,7 +156,7 @@ class MessageDispatch:
         if peer.stale():
             self._send_current_owners(peer)
         if successor is not None:
-            self._outbox.send(peer, bus.Update(*self._outbox.header(), successor.claim_fact()))
+            self._outbox.send_claim(peer, successor)
         promise_ms = 0 if stale else self._promises.promise(peer, message)
         if message.accused:
             self._to.suspicion.answer_accuser(peer, message.accused)
@@ -175,4 +175,4 @@ class MessageDispatch:
         for node_id in sorted(self._slot_map.owners.among(lost)):
             owner = self._members.peers[node_id]
             if owner is not peer:
-                self._outbox.send(peer, bus.Update(*self._outbox.header(), owner.claim_fact()))
+                self._outbox.send_claim(peer, owner)

@@ -45,7 +45,7 @@ class ReplicationStatus:
 @value
 class DataLoaded:
     """Reports, once at startup, the replication position of the data loaded from disk, and how much of
-    `State.saved_data` has turned out to be true of it.
+    `Replication.saved_data` has turned out to be true of it.
     """
 
     data: DataReport
@@ -94,7 +94,7 @@ class ReplicaReported:
 @value
 class MarksChanged:
     """Reports that the replication stream has changed this replica's copy of its primary's migrating and
-    importing slots (`State.replicated_marks`).
+    importing slots (`SlotMap.replicated_marks`).
 
     `claim` holds the primary's slots and config epoch at that point in the stream. `owners` holds those of
     the nodes that have taken slots from the primary by atomic migration.
@@ -106,7 +106,7 @@ class MarksChanged:
 
 @value
 class MarksLoaded:
-    """The node has loaded its migrating and importing slots (`State.replicated_marks`) from the AOF."""
+    """The node has loaded its migrating and importing slots (`SlotMap.replicated_marks`) from the AOF."""
 
 
 @value

@@ -149,13 +149,9 @@ class Autopilot:
 
     def update(self) -> None:
         """Does whatever is due. Called after every message, command and timer."""
+        management = self._management
         local, edits = self._messenger.local, self.shared.forwarder
-        if not (
-            self._management.saved.term
-            or self._management.is_managed
-            or self._changes.pending
-            or edits.pending
-        ):
+        if not (management.saved.term or management.is_managed or self._changes.pending or edits.pending):
             return
         while True:
             self._participant.update()
@@ -244,13 +240,10 @@ class Autopilot:
     @property
     def reason(self) -> str:
         """What the node or the cluster waits for, or ""."""
-        if (
-            (reason := self._discovery.reason)
-            or self._management.is_founding
-            or not self._management.is_managed
-        ):
+        management = self._management
+        if (reason := self._discovery.reason) or management.is_founding or not management.is_managed:
             return reason
-        if (progress := self.progress) is not None and self._management.config.shape.shards:
+        if (progress := self.progress) is not None and management.config.shape.shards:
             return progress.reason
         for peer in self._members.others:
             if peer.lacks(Capability.AUTOPILOT) and not peer.failed:
@@ -323,15 +316,12 @@ class Autopilot:
         """Whether an unsharded cluster is about to make this node a voter: it is a replica, it was started in
         place of a voter, or a voter is missing.
         """
+        me = self._me
         voters = self._voters
         if not voters.include_replicas or voters.include_me or not self._may_be_attached():
             return False
         machines = [each.machine for each in voters.peers]
-        return (
-            self._me.is_replica
-            or self._me.machine in machines
-            or len(machines) < self._management.config.shape.size
-        )
+        return me.is_replica or me.machine in machines or len(machines) < self._management.config.shape.size
 
     def _may_be_attached(self) -> bool:
         config = self._management.config
@@ -346,21 +336,17 @@ class Autopilot:
         """Whether this node is a spare that the coordinator is about to attach to a shard: the shard has no
         working replica, or this node was started in place of one of its members.
         """
-        me, config = self._me, self._management.config
-        if (
-            not self._management.is_managed
-            or me.is_replica
-            or me.owned
-            or self._members.replica_index.of(me.node_id)
-        ):
+        members, management = self._members, self._management
+        me, config = self._me, management.config
+        if not management.is_managed or me.is_replica or me.owned or members.replica_index.of(me.node_id):
             return False
         if not config.shape.shards:
-            return bool(self._management.cluster_id) and self.progress is None
+            return bool(management.cluster_id) and self.progress is None
         if not self._may_be_attached():
             return False
-        former = [each for each in self._members.others if each.machine == me.machine and not each.failed]
-        for primary in self._members.primaries:
-            replicas = [self._members.peers[each] for each in self._members.replica_index.of(primary.node_id)]
+        former = [each for each in members.others if each.machine == me.machine and not each.failed]
+        for primary in members.primaries:
+            replicas = [members.peers[each] for each in members.replica_index.of(primary.node_id)]
             if config.shape.replicas and all(each.failed for each in replicas):
                 return True
             # More than one match means that the nodes merely announce a common hostname.

@@ -43,13 +43,12 @@ class ChangeForwarder:
 
     def request(self, command: ChangeConfig) -> None:
         """Raises CommandRefused, or answers later with a ChangeAnswered effect."""
+        now_ms = self._env.now_ms
         if not self._management.is_managed:
             raise CommandRefused(NOT_MANAGED)
         if len(self.pending) >= PENDING_MAX:
             raise CommandRefused("TRYAGAIN Too many changes are waiting for the coordinator")
-        pending = _Pending(
-            command, self._env.now_ms, self._env.now_ms + TIMEOUT_MS, self._management.config.revision
-        )
+        pending = _Pending(command, now_ms, now_ms + TIMEOUT_MS, self._management.config.revision)
         self.pending[self._env.rng.getrandbits(63)] = pending
 
     def receive(self, reply: ChangeReply) -> None:

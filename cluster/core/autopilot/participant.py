@@ -122,17 +122,16 @@ class Participant:
 
     def update(self) -> None:
         """Notices the end of a step. Called after every input."""
-        saved, step = self._management.saved, self._step
-        if saved.is_released and (
-            self._me.is_replica or self._slot_map.importing or self._slot_map.can_be_failed_over()
-        ):
-            self._management.set_released(is_released=False)
+        management, me, slot_map = self._management, self._me, self._slot_map
+        saved, step = management.saved, self._step
+        if saved.is_released and (me.is_replica or slot_map.importing or slot_map.can_be_failed_over()):
+            management.set_released(is_released=False)
         if step is None:
             return
         if self.leaving_replica:
             self._check_approval(step)
         elif step.kind is StepKind.FAILOVER and not self._manual_status.is_pending:
-            self._end("the failover did not succeed" if self._me.is_replica else "")
+            self._end("the failover did not succeed" if me.is_replica else "")
 
     def reset(self) -> None:
         self._cancel()
@@ -192,6 +191,7 @@ class Participant:
             raise CommandRefused("the node's role has changed")
 
     def _attach(self, step: Step) -> None:
+        slot_map = self._slot_map
         me = self._me
         primary = self._primary(step.peer_id)
         shard = self._members.my_primary() or me
@@ -200,13 +200,7 @@ class Participant:
             # itself.
             self._end("")
             return
-        if (
-            shard.owned
-            or me.claims
-            or self._slot_map.importing
-            or self._slot_map.migrations
-            or self._slot_map.replicated_marks
-        ):
+        if shard.owned or me.claims or slot_map.importing or slot_map.migrations or slot_map.replicated_marks:
             raise CommandRefused("the node is not a spare")
         if primary.owned and self._members.same_shard(me, primary):
             # This node has missed a failover of its shard.
@@ -219,15 +213,12 @@ class Participant:
         self._end("")
 
     def _release(self, step: Step, *, is_approved: bool) -> None:
+        slot_map = self._slot_map
         primary = self._members.my_primary()
         self._require_replica_of(step.peer_id)
         if primary is not None and primary.owned and (primary.failing or not is_approved):
             raise CommandRefused("its shard may need its data")
-        if (
-            self._slot_map.replicated_migrations
-            or self._slot_map.replicated_marks
-            or self._manual_status.is_pending
-        ):
+        if slot_map.replicated_migrations or slot_map.replicated_marks or self._manual_status.is_pending:
             raise CommandRefused("its shard is in a slot migration or a failover")
         self._management.set_released(is_released=True)
         # A new shard id keeps other nodes from taking this node for its primary's successor.

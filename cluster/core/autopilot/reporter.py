@@ -38,14 +38,11 @@ class Reporter:
     @property
     def coordinator_id(self) -> str:
         """The id of the coordinator, or "" if it has gone silent, has failed or has lost its slots."""
+        members = self._members
         poll = self.poll
-        if (
-            poll is None
-            or self._env.now_ms >= self.expires_ms
-            or self._members.primary_index(poll.sender) is None
-        ):
+        if poll is None or self._env.now_ms >= self.expires_ms or members.primary_index(poll.sender) is None:
             return ""
-        return "" if poll.sender in self._members.failed_primaries else poll.sender
+        return "" if poll.sender in members.failed_primaries else poll.sender
 
     @property
     def expires_ms(self) -> int:
@@ -95,19 +92,18 @@ class Reporter:
         self._messenger.send(poll.sender, report)
 
     def _condition(self) -> Condition:
+        settings, slot_map = self._settings, self._slot_map
         saved, participant = self._management.saved, self._participant
-        has_open_slots = bool(
-            self._slot_map.own_migrations or self._slot_map.migrating or self._slot_map.importing
-        )
+        has_open_slots = bool(slot_map.own_migrations or slot_map.migrating or slot_map.importing)
         return Condition(
             stored_term=saved.record.term,
             stored_number=saved.record.number,
             revision=saved.config.revision,
             claim_version=self._members.me.claim_version,
-            shape=self._settings.shape,
-            zone=self._settings.zone,
-            balance=self._settings.balance,
-            ordinal=self._settings.ordinal + 1,
+            shape=settings.shape,
+            zone=settings.zone,
+            balance=settings.balance,
+            ordinal=settings.ordinal + 1,
             busy_with=self._busy_with(),
             attached_step=saved.attached_step,
             in_sync=participant.in_sync(),

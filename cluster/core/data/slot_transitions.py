@@ -5,7 +5,7 @@ decide its owner (ownership.py). TemporaryState lists the cases in which this no
 show. A slot can be in several states at once, such as IMPORTED and DEFENDED, so each row of TRANSITIONS names
 the states that an event ends and the state that it starts.
 
-These states are local to one node. The migrating and importing states of CLUSTER SETSLOT (marks.py) are
+These states are local to one node. The migrating and importing states of CLUSTER SETSLOT (slot_marks.py) are
 separate: they decide routing rather than ownership, and they are saved and replicated.
 """
 
@@ -146,12 +146,7 @@ class Transition(NamedTuple):
     illegal_in: tuple[TemporaryState, ...] = ()
 
 
-HANDED_OVER = TemporaryState.HANDED_OVER
-DELETED = TemporaryState.DELETED
-EXPECTED = TemporaryState.EXPECTED
-OVERRIDDEN = TemporaryState.OVERRIDDEN
-IMPORTED = TemporaryState.IMPORTED
-DEFENDED = TemporaryState.DEFENDED
+HANDED_OVER, DELETED, EXPECTED, OVERRIDDEN, IMPORTED, DEFENDED = TemporaryState
 
 TRANSITIONS: dict[SlotEvent, Transition] = {
     SlotEvent.CLAIM:               Transition(ends=(HANDED_OVER, DELETED)),

@@ -102,12 +102,7 @@ class Discovery:
         return tuple(text for text, until_ms in self._warnings.items() if until_ms > self._env.now_ms)
 
     def _is_active(self) -> bool:
-        return bool(
-            self._settings.seeds
-            or self._management.is_founding
-            or self._management.retired_id
-            or self._notifier
-        )
+        return bool(self._settings.seeds or self._management.refuses_members or self._notifier)
 
     def _is_searching(self) -> bool:
         return (
@@ -169,21 +164,20 @@ class Discovery:
 
     def _advance(self) -> str:
         """Acts on the answers of the last rounds, and returns what this node is waiting for."""
-        if self._management.retired_id:
+        management = self._management
+        if management.retired_id:
             self._removal.request_set_aside()
             return f"was removed, and must set its old data aside: {self._removal.error or 'in progress'}"
-        if self._management.is_founding:
+        if management.is_founding:
             reason = self._founding.advance()
-            return reason if self._management.is_founding else ""
-        if self._management.is_blank:
+            return reason if management.is_founding else ""
+        if management.is_blank:
             reason = self._candidates.reason_to_wait()
             if not reason:
                 self._founding.start(self._candidates.layout())
             return reason or "is founding the cluster"
-        if self._management.cluster_id:
-            return next(
-                iter(self.warnings), f"waits for a member of its cluster {self._management.cluster_id}"
-            )
+        if management.cluster_id:
+            return next(iter(self.warnings), f"waits for a member of its cluster {management.cluster_id}")
         return "has keys, slots or members of its own, so it neither founds nor joins a cluster"
 
     def _set_reason(self, reason: str) -> None:
@@ -298,7 +292,7 @@ class Discovery:
         peer = self._members.get(message.sender)
         if peer is not None and theirs.cluster_id == self._management.cluster_id and source.host != peer.host:
             self._addresses.observed_at(peer, source.host)
-        if theirs.phase is not Phase.MEMBER or self._management.is_founding or self._management.retired_id:
+        if theirs.phase is not Phase.MEMBER or self._management.refuses_members:
             return
         if message.sender == self._me.node_id:
             return  # An answer to a source address on loopback can reach this node itself.

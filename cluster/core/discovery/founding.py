@@ -258,16 +258,15 @@ class Founding:
             self._finish()
 
     def _notify(self, node_ids: Iterable[str]) -> None:
+        members, outbox = self._members, self._outbox
         standing = replace(
-            standing_of(self._env, self._members, self._slot_map, self._management, self._seeds.hash),
+            standing_of(self._env, members, self._slot_map, self._management, self._seeds.hash),
             phase=Phase.MEMBER,
         )
-        notice = HelloAck(*self._outbox.header(), 0, "", "", standing, is_member=True)
+        notice = HelloAck(*outbox.header(), 0, "", "", standing, is_member=True)
         for node_id in node_ids:
-            if node_id != self._me.node_id and node_id in self._members.peers:
-                self._outbox.send(
-                    self._members.peers.peek(node_id), notice, reliable=node_id in self._outbox.by_link
-                )
+            if node_id != self._me.node_id and node_id in members.peers:
+                outbox.send(members.peers.peek(node_id), notice, reliable=node_id in outbox.by_link)
 
     def _finish(self) -> None:
         self._management.end_founding()

@@ -56,7 +56,9 @@ class Seeds:
         self._directive: tuple[str, ...] = ()
         self._first_round = 0
         self._are_ids_outdated = False
-        """Whether `State.seed_ids` must be rebuilt. That waits for an answer, so the ids outlast silence."""
+        """Whether `Management.seed_ids` must be rebuilt. That waits for an answer, so the ids outlast
+        silence.
+        """
         self.hash = 0
         """Identifies the seed list, whatever its order."""
         self.round = 0
@@ -118,15 +120,12 @@ class Seeds:
         """Returns whether the node that last answered at an address needs no Hello, because the failure
         detector watches it.
         """
-        if answer is None or not (self._slot_map.is_ok and self._members.primary_ids):
+        members = self._members
+        if answer is None or not (self._slot_map.is_ok and members.primary_ids):
             return False
         if answer.sender == self._members.me.node_id:
             return True
-        return (
-            answer.is_member
-            and answer.sender in self._members.peers
-            and answer.sender not in self._members.failing
-        )
+        return answer.is_member and answer.sender in members.peers and answer.sender not in members.failing
 
     def resolved(self, name: str, found: Iterable[str]) -> None:
         """Records the addresses of a seed name, and contacts them at once if it had none."""

@@ -1,3 +1,3 @@
-"""Failover: elections, CLUSTER FAILOVER, config epochs, and the rules that restrict promotion to replicas
+"""Failover: elections, CLUSTER FAILOVER, epoch grants, and the rules that restrict promotion to replicas
 with every acknowledged write (cluster-write-acks).
 """

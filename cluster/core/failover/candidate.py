@@ -47,7 +47,6 @@ from starling.protocol.gossip.messages import (
     ElectionEnded,
     InSync,
     SyncRecord,
-    Update,
     Vote,
     VoteRefused,
     VoteRequest,
@@ -311,8 +310,7 @@ class Candidate:
             if not (first and voter.failed) and (voter is not primary or self._asks_primary()):
                 if not first and voter is not self._me:
                     # The primary may have died before its latest claim reached this voter.
-                    claim = primary.claim_fact()
-                    self._outbox.send(voter, Update(*self._outbox.header(), claim))
+                    self._outbox.send_claim(voter, primary)
                     self._forward_record(voter, primary)
                 self._outbox.send(voter, request)
 
@@ -427,20 +425,19 @@ class Candidate:
                 self._back_off()
 
     def _win(self, primary: Peer) -> None:
+        me = self._me
         epoch = self._election.epoch
         # Store the voters' in-sync records only after winning. Their vote fences may come from abandoned
         # elections.
         for vote in self._request.answers.values():
             self._records.learn(vote)
         text = "Failover election won: I'm the new master."
-        self._outbox.emit(
-            ClusterEvent("warning", text, "election-won", self._me.node_id, primary.node_id, epoch)
-        )
+        self._outbox.emit(ClusterEvent("warning", text, "election-won", me.node_id, primary.node_id, epoch))
         self._machine.apply(WIN)
         self._disputed_since_ms = None
-        newest = self._newest_record(primary), self._newest_record(self._me)
+        newest = self._newest_record(primary), self._newest_record(me)
         by_replicas = all(record is not None and record.has_replica_lease for record in newest)
-        self.take_over(primary, max(self._me.config_epoch, epoch), succeeds_replica_lease=by_replicas)
+        self.take_over(primary, max(me.config_epoch, epoch), succeeds_replica_lease=by_replicas)
 
     def _back_off(self) -> None:
         self._give_up()
@@ -458,12 +455,13 @@ class Candidate:
         return is_live and any(node_id < primary.node_id for node_id in blocked)
 
     def receive_refusal(self, source: Peer, message: VoteRefused) -> None:
+        now_ms = self._env.now_ms
         if message.rival_id == self._me.node_id:
             self.note_voted_out(source, (self._me.primary_id or "",))
         if not self._counts(source, message.election_epoch):
             return
         if not (self._election.refusals or self._election.rivals):
-            self._election.first_refusal_ms = self._env.now_ms
+            self._election.first_refusal_ms = now_ms
         if message.rival_id:
             self._election.rivals[source.node_id] = message.rival_id
         else:
@@ -474,9 +472,7 @@ class Candidate:
             self._election.rivals, self._absent_voters(primary) - self._request.answers.keys()
         )
         is_in_reach = len(lost) <= len(self._voters.ids) - self._voters.quorum
-        is_in_reach &= (
-            self._env.now_ms - self._election.first_refusal_ms < ANSWER_MS + self._outbox.disk_allowance_ms
-        )
+        is_in_reach &= now_ms - self._election.first_refusal_ms < ANSWER_MS + self._outbox.disk_allowance_ms
         if primary is None or is_in_reach or self.timer.has_expired():
             return
         if any(rival_id < self._me.node_id for rival_id in self._election.rivals.values()):

@@ -138,23 +138,18 @@ class Crashes:
         A FAIL that no election follows would stop the other shards, although the primary may be back soon.
         A snapshot from before our restart may be of any age, whatever cluster-replica-validity-factor allows.
         """
-        if (
-            not self._settings.fast_failover
-            or self._replication.link_up
-            or self._settings.replica_no_failover
-        ):
+        replication = self._replication
+        if not self._settings.fast_failover or replication.link_up or self._settings.replica_no_failover:
             return None
         primary = self._members.my_primary()
         if primary is None or primary.is_replica or not (primary.owned or self._slot_map.primary_imports()):
             return None
         is_ready = (
-            self._replication.synced
-            if self._replication.restored_ms is None
-            else self._env.now_ms >= grace_ends_ms(self._env, self._replication)
+            replication.synced
+            if replication.restored_ms is None
+            else self._env.now_ms >= grace_ends_ms(self._env, replication)
         )
-        return (
-            primary if is_ready and not data_obstacle(self._env, self._members, self._replication) else None
-        )
+        return primary if is_ready and not data_obstacle(self._env, self._members, replication) else None
 
     def _has_missed_writes(self, primary: Peer) -> bool:
         """Returns whether the primary has reported a higher offset than ours since we lost the link.

@@ -84,25 +84,24 @@ class EpochGrants:
 
         The caller repeats the call after every message, command and timer until it returns True.
         """
+        now_ms = self._env.now_ms
         if self._epoch and self._is_granted():
             self._take()
             return True
         # A voter may have refused because of our claim, so a new claim is sent at once.
         if self._epoch and not self._request.is_due and self._sent_version == self._me.claim_version:
             return False
-        if self._epoch and self._env.now_ms >= self._expires_ms and self._slot_map.is_ok:
+        if self._epoch and now_ms >= self._expires_ms and self._slot_map.is_ok:
             # A reachable voter refuses only if it has voted about our slots in a later epoch. A re-election
             # gives us an epoch above that vote.
             self._reelection.start_soon()
         # Start over if the epoch is no longer the greatest, or if the grants are too old to count.
-        if not self._epoch or self._epoch < self._epochs.current or self._env.now_ms >= self._expires_ms:
+        if not self._epoch or self._epoch < self._epochs.current or now_ms >= self._expires_ms:
             # Asking twice for one epoch after a crash is harmless, because it is saved when it is taken.
             self._epoch = self._epochs.start(durable=False)
             self._request.restart()
             self._request.record(self._me.node_id, ())
-            self._expires_ms = (
-                self._env.now_ms + self._env.settings.election_ms + self._outbox.disk_allowance_ms
-            )
+            self._expires_ms = now_ms + self._env.settings.election_ms + self._outbox.disk_allowance_ms
         self._sent_version = self._me.claim_version
         message = EpochRequest(*self._outbox.header(), self._epoch, self._me.claim_fact())
         self._request.send(message, skip={self._me.node_id}, needs=Capability.SLOT_FAILOVER)
@@ -133,8 +132,9 @@ class EpochGrants:
         It is also refused while the primary claims slots that another node has won, such as the target of a
         migration. The new epoch would win them back.
         """
+        voters, epochs, outbox = self._voters, self._epochs, self._outbox
         epoch = message.config_epoch
-        if not self._voters.include_me or source.is_replica or epoch > self._epochs.current:
+        if not voters.include_me or source.is_replica or epoch > epochs.current:
             return
         if self._records.has_voted_against(source) or self._members.successor(source) is not None:
             return
@@ -142,15 +142,9 @@ class EpochGrants:
             return
         if epoch > source.granted_epoch:
             source.granted_epoch = epoch
-            self._epochs.record_vote(epoch)
-        self._outbox.answer(
-            source,
-            EpochGrant(
-                *self._outbox.header(),
-                epoch,
-                self._records.voted_out(),
-                self._voters.stated_version,
-            ),
+            epochs.record_vote(epoch)
+        outbox.answer(
+            source, EpochGrant(*outbox.header(), epoch, self._records.voted_out(), voters.stated_version)
         )
 
     def _send_rivals(self, source: Peer) -> bool:

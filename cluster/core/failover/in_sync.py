@@ -166,21 +166,20 @@ class InSyncSets:
             self._reelection.note_fence(message.vote_fence)
 
     def _count(self) -> None:
+        outbox, voters = self._outbox, self._voters
         since_ms = self._env.now_ms - self._env.settings.election_ms
         stored_by = {
             node_id: voted_out
             for node_id, (at_ms, voted_out) in self._request.answers.items()
             if at_ms > since_ms
         }
-        replaced = self._voters.replaced({*self._records.voted_out()}.union(*stored_by.values()))
-        is_on_disk = self._outbox.is_durable or bool(stored_by)  # The request has waited for our fsync.
+        replaced = voters.replaced({*self._records.voted_out()}.union(*stored_by.values()))
+        is_on_disk = outbox.is_durable or bool(stored_by)  # The request has waited for our fsync.
         if is_on_disk and self._records.counts_own_vote(
             may_skip_lease=self._old_leases_ended or self._is_sole
         ):
             stored_by[self._me.node_id] = ()
-        if self._record is None or not self._voters.is_majority(
-            dict.fromkeys(stored_by.keys() - replaced, ())
-        ):
+        if self._record is None or not voters.is_majority(dict.fromkeys(stored_by.keys() - replaced, ())):
             return
         self._agreed_replica_lease, self._old_leases_ended = self._record.has_replica_lease, True
         self._lease.follow(self._record, is_agreed=True)
@@ -188,8 +187,8 @@ class InSyncSets:
             self.agreed = self.proposed
             if self.agreed != (self._me.node_id,):
                 self._replication.keep_in_sync(self.agreed or ())
-            self._outbox.trace("notice", f"Agreed in-sync set: {', '.join(self.agreed or ()) or 'none'}")
-            self._outbox.emit(InSyncChanged())
+            outbox.trace("notice", f"Agreed in-sync set: {', '.join(self.agreed or ()) or 'none'}")
+            outbox.emit(InSyncChanged())
 
     def config_saved(self) -> None:
         if self.is_proposing():

@@ -115,9 +115,8 @@ class ManualFailover:
 
     def hand_over(self, command: HandOver) -> None:
         """Asks a replica to take over from this primary, which is shutting down. Raises CommandRefused."""
-        replicas = [
-            self._members.peers[node_id] for node_id in command.replica_ids if node_id in self._members.peers
-        ]
+        members = self._members
+        replicas = [members.peers[node_id] for node_id in command.replica_ids if node_id in members.peers]
         if self._me.is_replica or self.ask_best(replicas) is None:
             raise CommandRefused("ERR No replica can take over")
 
@@ -140,17 +139,16 @@ class ManualFailover:
         """Starts a failover to the best replica, on any node of an unsharded cluster. Raises
         CommandRefused.
         """
-        primary = self._slot_map.owners[0]
-        if primary is None or primary.seems_down() or not self._slot_map.is_ok:
+        slot_map, members = self._slot_map, self._members
+        primary = slot_map.owners[0]
+        if primary is None or primary.seems_down() or not slot_map.is_ok:
             raise CommandRefused("NOGOODSLAVE A planned failover needs the primary and a majority of voters")
         epoch, ends_ms = self._planned
         if self._status.is_pending or (epoch == primary.config_epoch and self._env.now_ms < ends_ms):
             raise CommandRefused("INPROG Failover already in progress")
         replicas = [
             each
-            for each in map(
-                self._members.peers.__getitem__, sorted(self._members.replica_index.of(primary.node_id))
-            )
+            for each in map(members.peers.__getitem__, sorted(members.replica_index.of(primary.node_id)))
             if not (each.failing or each.no_failover or each.is_loading or each.health.is_sick)
             and not each.link_down
             and (primary is not self._me or self.is_eligible(each))
@@ -229,19 +227,17 @@ class ManualFailover:
             self.abandon()
 
     def _catch_up(self) -> None:
+        now_ms, outbox = self._env.now_ms, self._outbox
         primary = self._members.my_primary()
         if self._primary_offset is not None and self._replication.offset >= self._primary_offset:
-            self._outbox.trace(
-                "warning",
-                "All master replication stream processed, manual failover can start.",
-            )
+            outbox.trace("warning", "All master replication stream processed, manual failover can start.")
             self._status.apply(ManualEvent.REACH_OFFSET)
-        elif self._env.now_ms >= self._next_ms:
+        elif now_ms >= self._next_ms:
             # Once the offset is known the primary has paused writes, so check more often to keep the pause
             # short.
-            self._next_ms = self._env.now_ms + (REPEAT_MS if self._primary_offset is None else CATCH_UP_MS)
+            self._next_ms = now_ms + (REPEAT_MS if self._primary_offset is None else CATCH_UP_MS)
             if primary is not None and self._primary_offset is None:
-                self._outbox.send(primary, PauseRequest(*self._outbox.header()))
+                outbox.send(primary, PauseRequest(*outbox.header()))
 
     def _send_offset(self) -> None:
         """Sends this primary's replication offset to the replica that asked for the manual failover.
@@ -286,6 +282,5 @@ class ManualFailover:
             self._primary_offset = message.offset
             self._next_ms = self._env.now_ms
             self._outbox.trace(
-                "warning",
-                f"Received replication offset for paused master manual failover: {message.offset}",
+                "warning", f"Received replication offset for paused master manual failover: {message.offset}"
             )

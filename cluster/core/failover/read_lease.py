@@ -14,8 +14,8 @@ Our in-sync record says which lease we have, so the votes tell our successor. It
 their wait. While a new record is not agreed, the successor may go by either, so we need the leases of both.
 If an in-sync replica falls silent, we change to a voter lease before the replica lease ends.
 
-Nodes can differ in cluster-node-timeout, so each ack states the duration of its promise (promises.py). A
-promise ends early when the successor sees us step down. We rely on 7/8 of it, to allow for clock drift.
+Nodes can differ in cluster-node-timeout, so each ack states the duration of its promise (state/promises.py).
+A promise ends early when the successor sees us step down. We rely on 7/8 of it, to allow for clock drift.
 """
 
 from __future__ import annotations
@@ -108,24 +108,21 @@ class ReadLease:
         return max(self._env.now_ms, due_ms if self._settings.fast_failover else self._next_voters_ms)
 
     def tick(self) -> None:
+        now_ms, voters, me = self._env.now_ms, self._voters, self._me
         settings = self._settings
-        if self.deadline_ms() != self._env.now_ms:
+        if self.deadline_ms() != now_ms:
             return
-        if self._env.now_ms >= self._next_voters_ms:
+        if now_ms >= self._next_voters_ms:
             period_ms = max(1, settings.node_timeout_ms // 4)
-            if self.ends_ms() < self._env.now_ms and self._voters.can_reach_majority():
+            if self.ends_ms() < now_ms and voters.can_reach_majority():
                 period_ms = min(period_ms, RETRY_MS)  # Reads wait, and this round may bring no promise.
-            self._next_voters_ms = self._env.now_ms + period_ms
-            for voter in self._voters.peers:
-                if not (voter.failed or voter is self._me):
+            self._next_voters_ms = now_ms + period_ms
+            for voter in voters.peers:
+                if not (voter.failed or voter is me):
                     self._prober.probe(voter, keeps_retry=True)
-        if settings.fast_failover and self._env.now_ms >= self._next_replicas_ms:
-            self._next_replicas_ms = self._env.now_ms + max(
-                1, replica_lease_ms(settings.node_timeout_ms) // 4
-            )
-            for replica in (
-                self._members.peers[each] for each in self._members.replica_index.of(self._me.node_id)
-            ):
+        if settings.fast_failover and now_ms >= self._next_replicas_ms:
+            self._next_replicas_ms = now_ms + max(1, replica_lease_ms(settings.node_timeout_ms) // 4)
+            for replica in (self._members.peers[each] for each in self._members.replica_index.of(me.node_id)):
                 # The prober repeats an unanswered probe within a few round trips.
                 if not (replica.ping_sent_ms or replica.failed):
                     self._prober.probe(replica, indirect=True)

@@ -63,10 +63,9 @@ class SpareReplicas:
         """Returns whether this replica might migrate to another primary: migration is allowed, the cluster is
         up, and its own primary has more replicas than it must keep.
         """
-        allowed = self._management.allows_replica_migration and self._slot_map.is_ok and self._me.is_replica
-        return allowed and len(self._members.replica_index.of(self._me.primary_id or "")) > max(
-            1, self._barrier()
-        )
+        me = self._me
+        allowed = self._management.allows_replica_migration and self._slot_map.is_ok and me.is_replica
+        return allowed and len(self._members.replica_index.of(me.primary_id or "")) > max(1, self._barrier())
 
     def _barrier(self) -> int:
         return self._env.settings.migration_barrier

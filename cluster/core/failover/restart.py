@@ -7,9 +7,9 @@ asks it to start a forced failover. Otherwise the primary serves.
 
 With cluster-write-acks, the primary has saved a list of in-sync replicas, which hold every acknowledged
 write. A report from one of them is decisive if it has not restarted, or has proven its files complete
-(saved_data.py). So is such a proof of the primary's own files. Otherwise the primary waits for all of them,
-however long that takes, unless it learns that a disk is lost. Without cluster-write-acks it waits for one
-node timeout.
+(data/saved_data.py). So is such a proof of the primary's own files. Otherwise the primary waits for all of
+them, however long that takes, unless it learns that a disk is lost. Without cluster-write-acks it waits for
+one node timeout.
 
 A replica that reports only after the primary began to serve still takes over, as long as no client has
 written since the restart.
@@ -130,15 +130,14 @@ class Restart:
         return is_up and had_time and not self._members.same_shard(peer, self._me)
 
     def replica_reported(self, report: ReplicaReported) -> None:
+        replication = self._replication
         if self.loaded is None or self._me.is_replica or self._members.get(report.node_id) is None:
             return
-        if not self._replication.is_comparing_data and report.node_id in self._reports:
+        if not replication.is_comparing_data and report.node_id in self._reports:
             return  # Its data has been compared already, and it has synced from us since.
         self._reports[report.node_id] = self._env.now_ms, report
-        self._replication.set_comparing(
-            self._replication.is_comparing_data or bool(self._newer_replicas(self.loaded))
-        )
-        if self._replication.is_comparing_data:
+        replication.set_comparing(replication.is_comparing_data or bool(self._newer_replicas(self.loaded)))
+        if replication.is_comparing_data:
             self._decide(self.loaded)
 
     def keep_loaded_data(self) -> None:

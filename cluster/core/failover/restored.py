@@ -1,7 +1,8 @@
 """Lets a replica stand for election with the data that it has loaded from disk, as after a power cut.
 
 Such a replica is *restored* until it syncs again. With cluster-write-acks, its files must be proven to hold
-every write that it has acknowledged (saved_data.py). It is then as good as a replica that was only paused.
+every write that it has acknowledged (data/saved_data.py). It is then as good as a replica that was only
+paused.
 
 The nodes of a shard rarely start at the same moment, so the first one gives the others time to return with
 better data. No guarantee of cluster-write-acks depends on these waits.

@@ -196,12 +196,10 @@ class SyncRecords:
         A primary is no longer listed once its config epoch reaches the epoch of our vote. The result is empty
         in a cluster that uses neither cluster-write-acks nor the autopilot.
         """
-        if not self._votes.uses_records:
+        votes, members = self._votes, self._members
+        if not votes.uses_records:
             return ()
-        suspects = (
-            self._members.peers.get(node_id)
-            for node_id in sorted({*self._members.primary_ids, *self._votes.records})
-        )
+        suspects = (members.peers.get(node_id) for node_id in sorted({*members.primary_ids, *votes.records}))
         return tuple(peer.node_id for peer in suspects if peer is not None and self._is_voted_out(peer))
 
     def voted_out_primary_of(self, replica: Peer) -> tuple[str, ...]:

@@ -27,7 +27,7 @@ from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.gossip.messages import InSync, Update, Vote, VoteRefused, VoteRequest, VoterListUpdate
+from starling.protocol.gossip.messages import InSync, Vote, VoteRefused, VoteRequest, VoterListUpdate
 
 VOTES_KEPT = 4096
 
@@ -47,8 +47,7 @@ class RequestedSlots:
         for owner_id in sorted(owner_ids):
             owner = self._members.peers[owner_id]
             if owner.config_epoch > message.config_epoch:
-                update = Update(*self._outbox.header(), owner.claim_fact())
-                self._outbox.send(source, update)
+                self._outbox.send_claim(source, owner)
                 return "a slot that it claims has a newer owner"
         # The candidate will ask again, by which time gossip has updated whichever node is behind.
         return "" if owner_ids == {primary.node_id} else "the slots that it claims are not its master's"
@@ -62,7 +61,7 @@ class RequestedSlots:
         """
         newer = primary if primary.owned or primary.is_replica else self._members.successor(primary)
         if newer is not None:
-            self._outbox.send(source, Update(*self._outbox.header(), newer.claim_fact()))
+            self._outbox.send_claim(source, newer)
         is_current = newer is None and message.config_epoch == primary.config_epoch
         return "" if is_current else "its view of its master differs from ours"
 
@@ -138,8 +137,9 @@ class Voter:
 
         A silent replica may return and win, so it yields only to a candidate, whose epoch will be higher.
         """
+        outbox = self._outbox
         votes = self._votes.granted
-        hold_ms = 2 * self._env.settings.node_timeout_ms + self._outbox.disk_allowance_ms
+        hold_ms = 2 * self._env.settings.node_timeout_ms + outbox.disk_allowance_ms
         holder_id = votes.rival(primary, candidate_id, self._env.now_ms - hold_ms)
         if holder_id in ("", self._members.me.node_id):
             return holder_id
@@ -151,15 +151,13 @@ class Voter:
             or self._crashes.is_down(holder)
             or (may_time_out and 0 < holder.ping_sent_ms <= since_ms)
         ):
-            self._outbox.trace(
-                "notice", f"No longer waiting for the election of {holder_id}: it does not answer"
-            )
+            outbox.trace("notice", f"No longer waiting for the election of {holder_id}: it does not answer")
             votes.end_hold(primary.node_id, holder_id)
             return ""
         self._crashes.check_candidate(holder)
         if holder.supports(Capability.FAST_FAILOVER):
             # A candidate that has restarted knows nothing of our vote, and answers with ElectionEnded.
-            self._outbox.send(holder, VoteRefused(*self._outbox.header(), 0, holder_id))
+            outbox.send(holder, VoteRefused(*outbox.header(), 0, holder_id))
         return holder_id
 
     @staticmethod

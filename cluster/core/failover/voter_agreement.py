@@ -83,10 +83,9 @@ class VoterAgreement:
         return self._voters.counts(version)
 
     def _compare(self, peer: Peer) -> None:
+        outbox = self._outbox
         if peer.supports(Capability.AGREED_VOTERS):
-            self._outbox.answer(
-                peer, VoterProposal(*self._outbox.header(), self._voters.sharded_list.agreed.version)
-            )
+            outbox.answer(peer, VoterProposal(*outbox.header(), self._voters.sharded_list.agreed.version))
 
     def note_override(self) -> None:
         """Records that the operator has given this node slots or a config epoch without a vote."""
@@ -235,6 +234,7 @@ class VoterAgreement:
         return self._due_ms or self._env.now_ms
 
     def tick(self) -> None:
+        now_ms = self._env.now_ms
         if self._voters.stated_version:
             self._check_overrides()
         self._voters.await_list(is_due=False)
@@ -243,17 +243,15 @@ class VoterAgreement:
             return
         if not self._voters.stated_version:
             if any(peer.lacks(Capability.AGREED_VOTERS) and not peer.failed for peer in self._members.others):
-                self._round, self._due_ms = None, self._env.now_ms + REPEAT_MS + self._delay_ms()
+                self._round, self._due_ms = None, now_ms + REPEAT_MS + self._delay_ms()
                 return
             self._voters.await_list(is_due=True)
-        self._due_ms = self._due_ms or self._env.now_ms + self._delay_ms()
-        if self._env.now_ms < self._due_ms:
+        self._due_ms = self._due_ms or now_ms + self._delay_ms()
+        if now_ms < self._due_ms:
             return
-        if self._round is None or self._env.now_ms >= self._round.ends_ms:
+        if self._round is None or now_ms >= self._round.ends_ms:
             ballot = max(self._voters.sharded_list.ballot, self._highest_ballot) + 1
-            self._round = _Round(
-                ballot, self._env.now_ms + self._settings.election_ms + self._outbox.disk_allowance_ms
-            )
+            self._round = _Round(ballot, now_ms + self._settings.election_ms + self._outbox.disk_allowance_ms)
             self._promise(self._me, ballot)
         self._send(self._round)
 
@@ -281,6 +279,7 @@ class VoterAgreement:
                 self._outbox.send(peer, VoterProposal(*header, round_.ballot, round_.proposed))
 
     def receive_promise(self, source: Peer, message: VoterPromise) -> None:
+        now_ms = self._env.now_ms
         round_ = self._round
         if (
             round_ is None
@@ -293,16 +292,14 @@ class VoterAgreement:
             self._back_off()
         elif not message.is_granted and round_.proposed is None:
             # Another proposer has picked the same ballot, and neither may get a majority.
-            round_.ends_ms = self._due_ms = self._env.now_ms + self._env.rng.randint(
+            round_.ends_ms = self._due_ms = now_ms + self._env.rng.randint(
                 DELAY_MS, REPEAT_MS + 2 * self._outbox.disk_allowance_ms
             )
         elif round_.proposed is None:
             round_.promised[source.node_id] = message.accepted
             if self._is_quorum(round_.promised) and (chosen := self._choose(round_)) is not None:
                 round_.proposed, round_.repeat_ms = replace(chosen, ballot=round_.ballot), REPEAT_MS
-                round_.ends_ms = (
-                    self._env.now_ms + self._settings.election_ms + self._outbox.disk_allowance_ms
-                )
+                round_.ends_ms = now_ms + self._settings.election_ms + self._outbox.disk_allowance_ms
                 self._send(round_)
 
     def _choose(self, round_: _Round) -> VoterList | None:

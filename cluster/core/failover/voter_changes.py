@@ -92,11 +92,9 @@ class VoterChanges:
         self.adopt(VoterList(max(self._me.config_epoch, known.ballot), known.version + 1, tuple(sorted(ids))))
 
     def receive(self, source: Peer, message: VoterListUpdate) -> None:
+        voters = self._voters
         self.adopt(message.voters)
-        if (
-            self._voters.unsharded_list is not None
-            and self._voters.unsharded_list.recency == message.voters.recency
-        ):
+        if voters.unsharded_list is not None and voters.unsharded_list.recency == message.voters.recency:
             is_fenced = self._is_fenced(source)
             self._outbox.answer(source, VoterListAck(*self._outbox.header(), message.voters, is_fenced))
 
@@ -179,25 +177,18 @@ class VoterChanges:
 
     def _wanted(self, ids: Set[str]) -> Set[str]:
         """Returns the voters after the next change, which is none if they match the shard's members."""
+        members, management = self._members, self._management
         me = self._me.node_id
-        shard = {me, *self._members.replica_index.of(me)} - {self._leaving_id()}
-        size = (
-            self._management.config.shape
-            if self._management.config.shape.shards
-            else self._env.settings.shape
-        ).size
+        shard = {me, *members.replica_index.of(me)} - {self._leaving_id()}
+        size = (management.config.shape if management.config.shape.shards else self._env.settings.shape).size
         # A primary that we have replaced claims its slots until it returns as a replica.
         gone = [
-            each
-            for each in sorted(ids - shard)
-            if not (peer := self._members.get(each)) or self._is_spare(peer)
+            each for each in sorted(ids - shard) if not (peer := members.get(each)) or self._is_spare(peer)
         ]
         ready = [
-            each
-            for each in sorted(shard - ids)
-            if self._is_up(each) and not self._members.peers[each].is_loading
+            each for each in sorted(shard - ids) if self._is_up(each) and not members.peers[each].is_loading
         ]
-        dead = [each for each in sorted(ids) if (peer := self._members.get(each)) and peer.fail_holds()]
+        dead = [each for each in sorted(ids) if (peer := members.get(each)) and peer.fail_holds()]
         if gone:
             return ids - {gone[0]}
         if dead and len(ids) + bool(ready) > size:

@@ -127,7 +127,7 @@ class Membership:
             host = ""
         if not host or not (0 < command.port < 65536 and 0 < command.bus_port < 65536):
             raise CommandRefused(f"ERR Invalid node address specified: {command.host}:{command.port}")
-        if self._management.is_founding or self._management.retired_id:
+        if self._management.refuses_members:
             raise CommandRefused("ERR This node is founding a cluster or has just been removed from one")
         self._offered_id = ""
         self._start_handshake(host, command)
@@ -244,11 +244,7 @@ class Membership:
     def _may_join(self, message: Meet | Welcome) -> bool:
         """Returns whether a handshake with the sender keeps clusters with different ids apart."""
         theirs = message.cluster_id
-        if (
-            self._management.is_founding
-            or self._management.retired_id
-            or message.is_unsharded != self._settings.unsharded
-        ):
+        if self._management.refuses_members or message.is_unsharded != self._settings.unsharded:
             return False
         if theirs == self._management.cluster_id:
             return True
@@ -272,9 +268,7 @@ class Membership:
         if message.is_unsharded != self._settings.unsharded and self._env.now_ms >= self._next_warning_ms:
             self._next_warning_ms = self._env.now_ms + WARNING_PERIOD_MS
             self._warn(host, port, f"it {other_kind(is_unsharded=message.is_unsharded)}.")
-        if not (
-            self._management.is_founding or self._management.retired_id
-        ):  # Those states pass, and the Meet is repeated.
+        if not self._management.refuses_members:  # Those states pass, and the Meet is repeated.
             refusal = MeetRefused(
                 *self._outbox.header(), message.handshake,
                 self._management.cluster_id,
@@ -284,18 +278,17 @@ class Membership:
 
     def receive_refusal(self, message: MeetRefused) -> None:
         """Repeats the Meet with the other node's cluster id if this node is blank, and otherwise gives up."""
-        placeholder = self._members.peers.get(message.handshake)
+        members, management = self._members, self._management
+        placeholder = members.peers.get(message.handshake)
         if placeholder is None or not placeholder.handshake:
             return
         if message.is_unsharded != self._settings.unsharded:
             self._give_up(placeholder, message)
-        elif not message.cluster_id and not self._members.primary_ids:
-            self._members.remove(placeholder)  # The member that we meant to join has been wiped.
-        elif self._management.is_blank and not self._offered_id:
+        elif not message.cluster_id and not members.primary_ids:
+            members.remove(placeholder)  # The member that we meant to join has been wiped.
+        elif management.is_blank and not self._offered_id:
             self._offered_id, self._next_meet_ms = message.cluster_id, self._env.now_ms
-        elif message.cluster_id != (
-            self._offered_id if self._management.is_blank else self._management.cluster_id
-        ):
+        elif message.cluster_id != (self._offered_id if management.is_blank else management.cluster_id):
             self._give_up(placeholder, message)
 
     def _give_up(self, placeholder: Peer, answer: MeetRefused | Welcome) -> None:
@@ -407,24 +400,23 @@ class Membership:
 
         `source_host` is the source address of the message, if the member sent the record itself.
         """
-        if fact.node_id == self._me.node_id:
-            if fact.incarnation > self._me.incarnation:
+        me, members, outbox = self._me, self._members, self._outbox
+        if fact.node_id == me.node_id:
+            if fact.incarnation > me.incarnation:
                 self._announcer.member(above=fact.incarnation)
             return False
         if self._is_banned(fact.node_id):
             return False
-        peer = self._members.peers.get(fact.node_id)
+        peer = members.peers.get(fact.node_id)
         host = fact.host or source_host
         if peer is None:
             peer = Peer(
                 fact.node_id, host, fact.port, fact.bus_port, fact.hostname, fact.tls_port, reachable=True
             )
-            self._members.add(peer)
+            members.add(peer)
             text = f"Node {peer.node_id} has joined at {peer.client_address}"
-            self._outbox.emit(
-                ClusterEvent("verbose", text, "joined", peer.node_id, address=peer.client_address)
-            )
-            self._outbox.emit(ServingChanged())
+            outbox.emit(ClusterEvent("verbose", text, "joined", peer.node_id, address=peer.client_address))
+            outbox.emit(ServingChanged())
         elif fact.incarnation <= peer.incarnation:
             return False
         self._update(peer, fact, host)
@@ -498,16 +490,15 @@ class Membership:
                 self._outbox.save(now=True)
 
     def _remove(self, peer: Peer) -> None:
+        outbox = self._outbox
         self._redirect_open_slots(peer)
         self._members.remove(peer)
         self._gossip.forget(peer.node_id)
         self._listener.forgotten(peer.node_id)
         self._slots.drop_peer(peer)
         text = f"Node {peer.node_id} was forgotten"
-        self._outbox.emit(
-            ClusterEvent("verbose", text, "forgotten", peer.node_id, address=peer.client_address)
-        )
-        self._outbox.emit(ServingChanged())
+        outbox.emit(ClusterEvent("verbose", text, "forgotten", peer.node_id, address=peer.client_address))
+        outbox.emit(ServingChanged())
 
     def _redirect_open_slots(self, peer: Peer) -> None:
         """Points the slots that are migrating to or from a forgotten node at another member of its shard.
@@ -515,14 +506,11 @@ class Membership:
         That member may have the keys, since `--cluster del-node` can forget a replica just as it is promoted.
         The migration is cancelled if the shard has no other member.
         """
-        if peer.node_id in self._slot_map.marks.node_ids():
-            rest = [
-                each
-                for each in self._members.others
-                if each is not peer and self._members.same_shard(each, peer)
-            ]
+        slot_map, members = self._slot_map, self._members
+        if peer.node_id in slot_map.marks.node_ids():
+            rest = [each for each in members.others if each is not peer and members.same_shard(each, peer)]
             other = min(rest, key=lambda each: (each.failed, each.is_replica), default=None)
-            self._slot_map.marks.redirect(peer.node_id, None if other is None else other.node_id)
+            slot_map.marks.redirect(peer.node_id, None if other is None else other.node_id)
 
     def reset(self, command: Reset) -> None:
         """Runs CLUSTER RESET. Raises CommandRefused."""

@@ -129,6 +129,7 @@ class PasswordCheck:
         return f"is refused, and needs {_REMEDY}" if is_refused else ""
 
     def receive_request(self, source: Address, request: PasswordRequest) -> None:
+        now_ms, outbox = self._env.now_ms, self._outbox
         passwords = self._env.settings.passwords
         if passwords is None or not self._may_answer(request):
             return
@@ -136,21 +137,18 @@ class PasswordCheck:
         proofs = tuple(_proof(each, my_id, request.sender) for each in passwords.known()[:PROOFS_MAX])
         # The request may have come through a proxy, whose address leads nowhere.
         for address in dict.fromkeys((source[:2], (request.host or source.host, request.bus_port))):
-            self._outbox.send(
-                Address(*address), PasswordProof(my_id, self._epochs.current, proofs), reliable=True
-            )
+            outbox.send(Address(*address), PasswordProof(my_id, self._epochs.current, proofs), reliable=True)
         if request.is_refused:
-            self._refused_until_ms = self._env.now_ms + REFUSAL_MS
-            if self._env.now_ms >= self._next_log_ms:
-                self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
+            self._refused_until_ms = now_ms + REFUSAL_MS
+            if now_ms >= self._next_log_ms:
+                self._next_log_ms = now_ms + LOG_PERIOD_MS
                 who = f"The node at {request.host or source.host}:{request.bus_port} (cluster bus)"
-                self._outbox.trace("warning", f"{who} refuses this node. Give this node {_REMEDY}.")
+                outbox.trace("warning", f"{who} refuses this node. Give this node {_REMEDY}.")
 
     def _may_answer(self, request: PasswordRequest) -> bool:
         """A proof allows guessing the password offline, so a member sends none out of its cluster."""
-        if self._management.is_blank:
-            return bool(request.cluster_id) or request.sender in self._management.seed_ids
-        is_same_cluster = (
-            bool(self._management.cluster_id) and request.cluster_id == self._management.cluster_id
-        )
+        management = self._management
+        if management.is_blank:
+            return bool(request.cluster_id) or request.sender in management.seed_ids
+        is_same_cluster = bool(management.cluster_id) and request.cluster_id == management.cluster_id
         return is_same_cluster or request.sender in self._members.peers

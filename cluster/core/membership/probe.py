@@ -296,18 +296,17 @@ class Prober:
 
     def announce_health(self, coordinator_id: str) -> None:
         """Probes the members that choose this shard's primary, if our health or priority is news to them."""
+        members = self._members
         me = self._me
         is_default = not (me.health or me.link_down) and me.priority == DEFAULT_PRIORITY
         news = None if is_default else (*self._own_health(), me.primary_id, coordinator_id)
         if news != self._announced:
             self._announced = news
             primary_id = me.primary_id or me.node_id
-            ids = sorted({primary_id, coordinator_id, *self._members.replica_index.of(primary_id)})
+            ids = sorted({primary_id, coordinator_id, *members.replica_index.of(primary_id)})
             # In an unsharded cluster, spares too describe this node to Sentinel clients.
             self.probe_all(
-                self._members.others
-                if self._settings.unsharded
-                else filter(None, map(self._members.get, ids))
+                members.others if self._settings.unsharded else filter(None, map(members.get, ids))
             )
 
     def probe_all(self, peers: Iterable[Peer]) -> None:

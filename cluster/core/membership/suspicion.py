@@ -313,12 +313,11 @@ class Suspicion:
         self._gossip.spread(fact)
 
     def _fail(self, peer: Peer, fact: FailFact, reason: str, evidence: Evidence = "") -> None:
+        outbox = self._outbox
         # Do not renumber for a changed member list here, which costs O(members). The event then names no
         # voters, but the events of other nodes do.
         voters = tuple(islice(self._names(fact.voters, fact.member_list_hash), VOTERS_NAMED))
-        self._outbox.emit(
-            ClusterEvent("notice", reason, "fail", peer.node_id, voters=voters, evidence=evidence)
-        )
+        outbox.emit(ClusterEvent("notice", reason, "fail", peer.node_id, voters=voters, evidence=evidence))
         peer.failed = True
         peer.reachable = False
         peer.failed_since_ms = self._env.now_ms
@@ -329,8 +328,8 @@ class Suspicion:
         self._members.failure_flags_changed(peer)
         self._reports.close(peer.node_id)
         self._members.rehash(peer)
-        self._outbox.save()
-        self._outbox.emit(ServingChanged())
+        outbox.save()
+        outbox.emit(ServingChanged())
 
     def merge_fail(self, fact: FailFact, source: Peer) -> bool:
         """Applies a gossiped FAIL of a member if a majority of primaries reported the failure, and returns

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from starling.cluster.core.data.slot_transitions import TemporaryStates
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.messages import Update
 from starling.protocol.gossip.slotset import without
 
 INCARNATIONS_AHEAD = 1000
@@ -86,8 +85,7 @@ class Announcer:
         self._outbox.save(now=True)
         self.claim_unsaved(above)
         for replica_id in self._members.replica_index.of(self._me.node_id):
-            claim = self._me.claim_fact()
-            self._outbox.send(self._members.peers[replica_id], Update(*self._outbox.header(), claim))
+            self._outbox.send_claim(self._members.peers[replica_id], self._me)
 
     def claim_unsaved(self, above: int = 0) -> None:
         """Gossips our role, config epoch and slots before saving them. This is safe if no slot was added."""

@@ -145,19 +145,18 @@ class Roles:
         """Notifies the server (with RoleChanged) if this node's primary, or that primary's address, has
         changed.
         """
+        outbox = self._outbox
         primary = self._members.my_primary()
         if primary is None:
             role = RoleChanged(None, None, None)
         else:
             role = RoleChanged(
-                primary.node_id,
-                primary.host,
-                primary.port_for(by_tls=self._env.settings.replicates_by_tls),
+                primary.node_id, primary.host, primary.port_for(by_tls=self._env.settings.replicates_by_tls)
             )
         if role != self._reported:
             self._reported = role
-            self._outbox.emit(role)
-            self._outbox.emit(ServingChanged())
+            outbox.emit(role)
+            outbox.emit(ServingChanged())
 
     def begin(self) -> None:
         """Notifies the server at startup if this node is a replica, because the server starts as a

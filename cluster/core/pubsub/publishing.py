@@ -259,14 +259,13 @@ class Publishing:
         self._fill_window(source, outbox)
 
     def _time_out(self, peer: Peer, outbox: PublishOutbox) -> None:
+        now_ms = self._env.now_ms
         oldest = next(iter(outbox.in_flight.values()))
-        is_lost = (
-            outbox.timeouts and self._env.now_ms - outbox.progress_ms > 2 * self._settings.node_timeout_ms
-        )
+        is_lost = outbox.timeouts and now_ms - outbox.progress_ms > 2 * self._settings.node_timeout_ms
         if is_lost or peer.fail_holds() or not _can_receive(peer, oldest.message):
             self._give_up(peer.node_id, outbox)
             return
-        frames = outbox.time_out(self._env.now_ms)
+        frames = outbox.time_out(now_ms)
         if outbox.timeouts == TIMEOUTS_BEFORE_BYPASS:
             self._bypass(peer.node_id, outbox.frames())
         self._transmit(peer, frames)

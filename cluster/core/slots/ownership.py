@@ -5,8 +5,8 @@ slot. On a tie the smaller node id wins, because that node is about to take a gr
 (myself/config_epoch.py). Ownership is a function of the claims alone, so nodes that know the same claims
 agree, in whatever order the claims arrived.
 
-While a slot changes hands, this node may know more than the claims show. transitions.py lists those temporary
-states and their transitions.
+While a slot changes hands, this node may know more than the claims show. data/slot_transitions.py lists those
+temporary states and their transitions.
 
 Only a primary owns slots. A member that such a temporary state makes the owner of a slot therefore counts as
 a primary even if its last claim says otherwise, because a newer claim is on its way.
@@ -179,9 +179,8 @@ class Slots:
         Without cluster-write-acks it always may. With it, the answer is no if a replica could have replaced
         this node unnoticed, because the greater epoch would take all the slots back from that replica.
         """
-        return not self._settings.write_acks or (
-            self._slot_map.is_ok and not self._slot_map.claims_need_consent()
-        )
+        slot_map = self._slot_map
+        return not self._settings.write_acks or (slot_map.is_ok and not slot_map.claims_need_consent())
 
     def _expect(self, successor: Peer | None, slots: int) -> None:
         """Lets `successor` briefly count as the owner of slots that a member has released and no node claims
@@ -374,14 +373,13 @@ class Slots:
         since. Otherwise the new owner of the lost slots is returned, provided that it took exactly our slots
         or that replica migration is allowed.
         """
-        shard_id = self._members.shard_id(self._me)
-        owners = [
-            peer for peer in self._members.others if peer.owned and self._members.shard_id(peer) == shard_id
-        ]
+        members = self._members
+        shard_id = members.shard_id(self._me)
+        owners = [peer for peer in members.others if peer.owned and members.shard_id(peer) == shard_id]
         if owners:
             newest = max(owners, key=lambda peer: peer.config_epoch)
             # An earlier primary's old claim wins slots back until their new owner's claim arrives.
-            primary = self._members.my_primary() or self._me
+            primary = members.my_primary() or self._me
             return newest if primary.is_replica or newest.config_epoch >= primary.config_epoch else None
         if self._may_hold_keys(lost):
             return None
@@ -398,17 +396,16 @@ class Slots:
 
         A full sync from another shard would destroy those keys.
         """
+        slot_map = self._slot_map
         if self._me.is_replica:
             # A replica stays for the present, and switches later if its primary does.
-            return self._slot_map.primary_imports() or bool(self._settings.write_acks)
-        if self._slot_map.own_migrations:
+            return slot_map.primary_imports() or bool(self._settings.write_acks)
+        if slot_map.own_migrations:
             return True
         unexpected = without(
-            lost, slotset.from_slots(self._slot_map.migrating) | self._states.slots_in(HANDED_OVER)
+            lost, slotset.from_slots(slot_map.migrating) | self._states.slots_in(HANDED_OVER)
         )
-        return bool(
-            self._slot_map.importing or self.taken_back(lost) or (unexpected and self._settings.write_acks)
-        )
+        return bool(slot_map.importing or self.taken_back(lost) or (unexpected and self._settings.write_acks))
 
     def _mine_changed(self, gained: int, lost: int, *, becomes_replica: bool = False) -> None:
         """Ends the migrating or importing state of slots that this node has lost or gained, and notifies the
@@ -417,14 +414,13 @@ class Slots:
         With `becomes_replica`, this node is about to replicate the new owner, so it keeps those keys. The new
         owner has them too, and deleting them would push our replication offset past the new primary's.
         """
+        slot_map = self._slot_map
         if gained or lost:
             # An atomic migration decides by itself when the keys of its slots can go.
-            kept = lost if becomes_replica else slots_of(self._slot_map.own_migrations.values(), RECORDED)
-            dropped = tuple(slotset.to_slots(without(lost, kept | self._slot_map.uncovered)))
-            if self._slot_map.migrating or self._slot_map.importing:
-                self._slot_map.marks.close(
-                    migrating=slotset.to_slots(lost), importing=slotset.to_slots(gained)
-                )
+            kept = lost if becomes_replica else slots_of(slot_map.own_migrations.values(), RECORDED)
+            dropped = tuple(slotset.to_slots(without(lost, kept | slot_map.uncovered)))
+            if slot_map.migrating or slot_map.importing:
+                slot_map.marks.close(migrating=slotset.to_slots(lost), importing=slotset.to_slots(gained))
             self._outbox.emit(SlotsChanged(tuple(slotset.to_slots(gained)), dropped))
             if self._settings.write_acks:
                 # After a power loss this node must neither lack a slot that it gained nor claim one that it

@@ -46,22 +46,19 @@ class Router:
         marks the MIGRATE command, which is always served for an open slot. `origin` selects the address in a
         redirect.
         """
-        owner = self._slot_map.owners[slot]
+        me, slot_map = self._members.me, self._slot_map
+        owner = slot_map.owners[slot]
         if owner is None:
             return UNBOUND
-        if not self._slot_map.is_ok:
+        if not slot_map.is_ok:
             down = self._when_down(writes, pubsub)
             if down is not None:
                 return down
-        mine = owner is self._members.me
-        reads_replica = readonly and not writes and self._members.me.primary_id == owner.node_id
-        target_id = (
-            self._slot_map.replicated_target(slot)
-            if reads_replica
-            else self._slot_map.migrating.get(slot, "")
-        )
+        mine = owner is me
+        reads_replica = readonly and not writes and me.primary_id == owner.node_id
+        target_id = slot_map.replicated_target(slot) if reads_replica else slot_map.migrating.get(slot, "")
         target = self._members.peers.get(target_id) if mine or reads_replica else None
-        importing = not mine and slot in self._slot_map.importing
+        importing = not mine and slot in slot_map.importing
         if migrate and (target is not None or importing):
             return None
         if target is not None and missing:

@@ -65,6 +65,11 @@ class Management:
             self._members.others or self._me.claims or self.has_keys or self.cluster_id or self.retired_id
         )
 
+    @property
+    def refuses_members(self) -> bool:
+        """Whether this node is founding a cluster, or still has the data of one that has removed it."""
+        return self.is_founding or bool(self.retired_id)
+
     # Joining and leaving
 
     def join(self, cluster_id: str, *, durable: bool = True) -> None:

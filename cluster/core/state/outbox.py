@@ -8,7 +8,7 @@ from collections.abc import Callable
 from starling.cluster.core.effects import Address, Effect, Persist, Send, Trace
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.environment import Environment
-from starling.protocol.gossip.messages import Message
+from starling.protocol.gossip.messages import Message, Update
 
 SLOT_SAVE_DELAY_MS = 500
 """The delay for saving only which other node owns a slot. A restarted node learns that again by gossip."""
@@ -69,6 +69,10 @@ class Outbox:
             return
         self.messages_sent[message.kind] = self.messages_sent.get(message.kind, 0) + 1
         self.effects.append(Send(address, message, reliable, receiver))
+
+    def send_claim(self, to: Peer, claimant: Peer) -> None:
+        """Sends a member's role, config epoch and slots directly, instead of waiting for gossip."""
+        self.send(to, Update(*self.header(), claimant.claim_fact()))
 
     def answer(self, to: Peer, message: Message) -> None:
         """Replies to the message being handled, over TCP if it came that way, since UDP may be blocked."""

@@ -119,26 +119,11 @@ class AtomicMigrations:
             raise CommandRefused("ERR The migration id is invalid or in use")
         if isinstance(command, StartExport):
             peer_id, phase = command.target_id, Phase.COPYING
-            admission.check_migration(
-                self._members,
-                self._voters,
-                self._slot_map,
-                self._replication,
-                command.slots,
-                self._me.node_id,
-                peer_id,
-            )
+            move = command.slots, self._me.node_id, peer_id
         else:
             peer_id, phase = command.source_id, Phase.IMPORTING
-            admission.check_migration(
-                self._members,
-                self._voters,
-                self._slot_map,
-                self._replication,
-                command.slots,
-                peer_id,
-                self._me.node_id,
-            )
+            move = command.slots, peer_id, self._me.node_id
+        admission.check_migration(self._members, self._voters, self._slot_map, self._replication, *move)
         if self._manual.is_pending:
             raise CommandRefused("TRYAGAIN A manual failover is in progress")
         self._table.open(command.migration_id, command.slots, phase, self._members.peers[peer_id])
@@ -170,12 +155,11 @@ class AtomicMigrations:
 
     def trim_outdated(self, filled: tuple[int, ...]) -> None:
         """Trims those of the slots with keys that were moved away after our data was written."""
+        slot_map = self._slot_map
         me = self._me
         if me.is_replica:
             return
-        recorded = slots_of(
-            (*self._slot_map.own_migrations.values(), *self._slot_map.replicated_migrations.values())
-        )
+        recorded = slots_of((*slot_map.own_migrations.values(), *slot_map.replicated_migrations.values()))
         if slots := self.outdated.among(slotset.without(slotset.from_slots(filled), recorded)):
             self._outbox.trace(
                 "notice", f"Deleting outdated keys in {slots.bit_count()} slots of other shards"

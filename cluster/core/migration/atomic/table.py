@@ -198,13 +198,11 @@ class MigrationTable:
         """Returns whether a condition has held for an election timeout, with a majority of the primaries in
         reach. By then gossip would have corrected a mere gap in our view.
         """
+        now_ms = self._env.now_ms
         if not holds or (self._members.primary_ids and not self._voters.can_reach_majority()):
             task.stop_waiting(name)
             return False
-        return (
-            self._env.now_ms - task.waits_since_ms.setdefault(name, self._env.now_ms)
-            >= self._env.settings.election_ms
-        )
+        return now_ms - task.waits_since_ms.setdefault(name, now_ms) >= self._env.settings.election_ms
 
     def send_status(self, task: Task) -> None:
         """Sends our phase to the other shard once durable, and again after REPEAT_MS or a change of claim."""
@@ -218,10 +216,9 @@ class MigrationTable:
             )
 
     def send(self, to: Peer, migration_id: str, slots: int, report: MigrationReport, floor: int = 0) -> None:
+        outbox = self._outbox
         claim = self._me.claim_fact()
-        self._outbox.send(
-            to, MigrationStatus(*self._outbox.header(), migration_id, slots, report, floor, claim)
-        )
+        outbox.send(to, MigrationStatus(*outbox.header(), migration_id, slots, report, floor, claim))
 
     # Config epochs
 

@@ -167,20 +167,17 @@ class Target:
         """Confirms that `source` owns the slots, unless we have allowed another node an epoch that would win
         them. We refuse any such epoch from now on, because it would be for slots that have a newer owner.
         """
-        if not self._voters.include_me or without(message.slots, source.owned & source.claims):
+        outbox, voters = self._outbox, self._voters
+        if not voters.include_me or without(message.slots, source.owned & source.claims):
             return
         if self._may_lose(source, message.slots):
             return
-        self._outbox.save(durable=True)
+        outbox.save(durable=True)
         voted_out = self._records.voted_out()
-        self._outbox.answer(
+        outbox.answer(
             source,
             OwnerConfirmed(
-                *self._outbox.header(),
-                message.migration_id,
-                source.claim_version,
-                voted_out,
-                self._voters.stated_version,
+                *outbox.header(), message.migration_id, source.claim_version, voted_out, voters.stated_version
             ),
         )
 

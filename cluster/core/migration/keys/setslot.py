@@ -67,10 +67,8 @@ class SetslotCommands:
 
     def _can_continue(self, target: Peer) -> bool:
         """Returns whether a migration's target is up, or has a replica to take over the moved keys."""
-        shard = (
-            target,
-            *(self._members.peers[node_id] for node_id in self._members.replica_index.of(target.node_id)),
-        )
+        members = self._members
+        shard = (target, *(members.peers[node_id] for node_id in members.replica_index.of(target.node_id)))
         return not target.is_replica and not all(peer.failed for peer in shard)
 
     def importing(self, command: SetSlotImporting) -> None:
@@ -90,9 +88,9 @@ class SetslotCommands:
         """Runs CLUSTER SETSLOT NODE, which completes a slot migration on this node.
 
         The migration's target takes a new config epoch without an election, because it must beat the
-        source's. Two targets that do so at once get the same epoch, which epochs.py resolves. They claim
-        different slots, so ownership stays clear meanwhile. With cluster-write-acks the target asks a
-        majority first (claims.py).
+        source's. Two targets that do so at once get the same epoch, which myself/config_epoch.py resolves.
+        They claim different slots, so ownership stays clear meanwhile. With cluster-write-acks the target
+        asks a majority first (claims.py).
         """
         self._require_primary()
         slot = command.slot
@@ -140,21 +138,20 @@ class SetslotCommands:
         fix` moves the keys. A replica does nothing, because it mirrors its primary. The keys of an atomic
         migration stay hidden, because they may be incomplete or outdated.
         """
+        slot_map = self._slot_map
         if self._me.is_replica:
             return
         unassigned = []
-        hidden = slots_of(
-            (*self._slot_map.own_migrations.values(), *self._slot_map.replicated_migrations.values())
-        )
+        hidden = slots_of((*slot_map.own_migrations.values(), *slot_map.replicated_migrations.values()))
         for slot in slotset.to_slots(slotset.without(slotset.from_slots(command.slots), hidden)):
-            owner = self._slot_map.owners[slot]
+            owner = slot_map.owners[slot]
             if owner is None:
                 unassigned.append(slot)
                 self._outbox.trace(
                     "warning", f"I have keys for unassigned slot {slot}. Taking responsibility for it."
                 )
-            elif owner is not self._me and slot not in self._slot_map.importing:
-                self._slot_map.marks.set_importing((slot,), owner.node_id)
+            elif owner is not self._me and slot not in slot_map.importing:
+                slot_map.marks.set_importing((slot,), owner.node_id)
                 self._outbox.trace(
                     "warning",
                     f"I have keys for slot {slot}, but the slot is assigned to another node. "
