@@ -27,7 +27,7 @@ class FakeCore:
         self.replicated_marks = {}
         self.own_migrations = {}
         self.replicated_migrations = {}
-        self.is_comparing_data = False
+        self.is_ok, self.is_comparing_data = True, False
         self.routed: list[dict[str, object]] = []
         self.answer: str | None = "MOVED 5 127.0.0.1:7001"
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.cluster.node.simulated import info_fields
 from tests.support.local import Local
 
 
@@ -10,8 +11,8 @@ def script(*keys):
 
 
 def counts(local):
-    fields = dict(line.partition(b":")[::2] for line in local.raw("INFO", "stats").splitlines())
-    return int(fields[b"cross_slot_requests"]), int(fields[b"other_database_requests"])
+    fields = info_fields(local.raw("INFO", "stats"))
+    return int(fields["cross_slot_requests"]), int(fields["other_database_requests"])
 
 
 @pytest.mark.parametrize("unsharded", [False, True])

@@ -7,7 +7,7 @@ import pytest
 from tests.support.engine_harness import EngineHarness
 
 
-def _call_taking(harness: EngineHarness, usec: int, *argv: str) -> None:
+def call_taking(harness: EngineHarness, usec: int, *argv: str) -> None:
     harness.stopwatch.step_usec = usec
     harness.call(*argv)
     harness.stopwatch.step_usec = 0
@@ -16,7 +16,7 @@ def _call_taking(harness: EngineHarness, usec: int, *argv: str) -> None:
 def test_slowlog_and_the_latency_monitor_have_separate_thresholds(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "slowlog-log-slower-than", "3000", "latency-monitor-threshold", "2")
     for usec in (1999, 2000, 3000):
-        _call_taking(harness, usec, "GET", "k")
+        call_taking(harness, usec, "GET", "k")
     statistics = harness.server.statistics
     assert [entry.usec for entry in statistics.slow] == [3000]
     assert [ms for _, ms in statistics.latency["fast-command"]] == [3], "one sample per second"
@@ -29,20 +29,20 @@ def test_slowlog_threshold_0_logs_everything_and_minus_1_nothing(
 ) -> None:
     harness.call("CONFIG", "SET", "slowlog-log-slower-than", threshold)
     harness.call("SLOWLOG", "RESET")
-    _call_taking(harness, 50_000_000, "GET", "k")
+    call_taking(harness, 50_000_000, "GET", "k")
     slow = harness.server.statistics.slow
     assert sum(entry.argv[0] == b"GET" for entry in slow) == kept
 
 
 def test_slowlog_max_len_0_keeps_no_entries(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "slowlog-log-slower-than", "0", "slowlog-max-len", "0")
-    _call_taking(harness, 5, "GET", "k")
+    call_taking(harness, 5, "GET", "k")
     assert not harness.server.statistics.slow
 
 
 def test_latency_tracking_off_counts_calls_but_no_durations(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "latency-tracking", "no")
-    _call_taking(harness, 5, "GET", "k")
+    call_taking(harness, 5, "GET", "k")
     assert (harness.server.statistics.of("get").durations, harness.server.statistics.of("get").calls) == (
         {},
         1,
@@ -51,5 +51,5 @@ def test_latency_tracking_off_counts_calls_but_no_durations(harness: EngineHarne
 
 def test_passwords_are_redacted_in_the_slowlog(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "slowlog-log-slower-than", "0")
-    _call_taking(harness, 5, "AUTH", "secret")
+    call_taking(harness, 5, "AUTH", "secret")
     assert harness.server.statistics.slow[0].argv == [b"AUTH", b"(redacted)"]

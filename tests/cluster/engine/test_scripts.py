@@ -11,14 +11,10 @@ import pytest
 from starling.cluster.scripting.time_slices import SLICE_NS
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.keyslot import key_slot
-from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import LATER, ErrorReply, Push
+from tests.cluster.node.endpoints import encoded
 from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
-
-
-def stream(*commands: str) -> bytes:
-    return b"".join(encode_command(command.encode().split()) for command in commands)
 
 
 def test_a_scripts_effects_are_replicated_instead_of_the_script() -> None:
@@ -27,10 +23,10 @@ def test_a_scripts_effects_are_replicated_instead_of_the_script() -> None:
     harness.call(
         "EVAL", "redis.call('set', 'a', 1) redis.call('spop', 'none') return redis.call('incr', 'a')", 0
     )
-    assert harness.feeds() == stream("SELECT 0", "MULTI", "set a 1", "incr a", "EXEC")
+    assert harness.feeds() == encoded("SELECT 0", "MULTI", "set a 1", "incr a", "EXEC")
     harness.call("EVAL", "return redis.call('incr', 'a')", 0)
     harness.call("EVAL", "return redis.call('get', 'a')", 0)
-    assert harness.feeds() == stream("incr a")
+    assert harness.feeds() == encoded("incr a")
 
 
 @pytest.mark.no_shadow("reads the AOF buffer")
@@ -44,10 +40,10 @@ def test_set_repl_excludes_writes_from_replicas_or_the_aof() -> None:
     redis.set_repl(redis.REPL_NONE) redis.call('set', 'none', 1)
     """
     harness.call("EVAL", script, 0)
-    assert harness.feeds() == stream("SELECT 0", "MULTI", "set replica 1", "EXEC")
-    assert bytes(harness.server.aof_buffer.pending) == stream("SELECT 0", "MULTI", "set aof 1", "EXEC")
+    assert harness.feeds() == encoded("SELECT 0", "MULTI", "set replica 1", "EXEC")
+    assert bytes(harness.server.aof_buffer.pending) == encoded("SELECT 0", "MULTI", "set aof 1", "EXEC")
     harness.call("SET", "b", 1)
-    assert harness.feeds() == stream("SET b 1")
+    assert harness.feeds() == encoded("SET b 1")
 
 
 def test_a_scripts_writes_trigger_watch_and_client_tracking(harness: EngineHarness) -> None:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import random
-from typing import cast
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.settings import Settings
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, NO_REPLY, NULL_ARRAY
+from tests.cluster.engine.test_checks import clustered
 from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 
 NOT_SERVED = b"CLUSTERDOWN Hash slot not served"
@@ -112,43 +112,17 @@ def test_a_woken_command_that_fails_consumes_nothing(harness: EngineHarness) -> 
     assert harness.server.statistics.of("blmove").failed_calls == 1
 
 
-class FakeCore:
-    """A stand-in for the node's cluster state (the Core class). Its route() returns the attribute `refusal`
-    for every slot: a redirect error, or None to serve the request.
-    """
-
-    is_comparing_data = False
-
-    def __init__(self) -> None:
-        self.slot_map = self.replication = self
-        self.is_ok = True
-        self.migrating: dict[int, str] = {}
-        self.importing: dict[int, str] = {}
-        self.replicated_marks = {}
-        self.own_migrations = {}
-        self.replicated_migrations = {}
-        self.refusal: str | None = None
-        self.routed: list[int] = []
-        self.serving = bytearray(b"\1" * 16384)
-        self.reading = bytearray(16384)
-
-    def route(self, slot: int, **_route_args: object) -> str | None:
-        self.routed.append(slot)
-        return self.refusal
-
-
 def test_blocked_clients_are_redirected_when_their_slot_is_no_longer_served() -> None:
-    core = FakeCore()
-    harness = EngineHarness(core=cast(Core, core))
+    harness, core = clustered()
     waiting = Client(harness)
     assert waiting.call("BLPOP", "foo", 0) is LATER
     harness.engine.tick()
     assert waiting.got == []
-    assert core.routed[-1] == key_slot(b"foo")
-    core.refusal = "MOVED 12182 127.0.0.1:7001"
+    assert core.routed[-1]["slot"] == key_slot(b"foo")
+    core.serving[key_slot(b"foo")], core.answer = 0, "MOVED 12182 127.0.0.1:7001"
     harness.engine.tick()
     assert waiting.got == [b"MOVED 12182 127.0.0.1:7001"]
-    core.refusal = None
+    core.serving[key_slot(b"foo")] = 1
     waiting.call("BLPOP", "foo", 0)
     core.is_ok = False
     harness.engine.tick()

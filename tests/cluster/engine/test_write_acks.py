@@ -6,56 +6,25 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.node.world import Link
-from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
+from tests.cluster.node.endpoints import Raw
+from tests.cluster.node.simulated import Cluster, formed_cluster, restart
+from tests.support.managed import id_of
 
 TIMEOUT_MS = 1000
 KEY_ON_FIRST_PRIMARY = "b"
 """A key in slot 3300, which the first of three primaries owns."""
 
 
-class Raw:
-    """A simulated client connection that buffers the bytes it receives."""
-
-    def __init__(self, cluster: SimCluster, host: SimHost) -> None:
-        self.link: Link | None = None
-        self.data = b""
-        self._cluster = cluster
-        cluster.connect(host.host, self)
-        cluster.simulation.run_for(20)
-
-    def connected(self, link: Link) -> None:
-        self.link = link
-
-    def received(self, data: bytes) -> None:
-        self.data += data
-
-    def closed(self, _reason: str) -> None:
-        self.link = None
-
-    def send(self, *requests: str, wait_ms: int = 20) -> bytes:
-        """Sends the requests in one write, and returns the bytes received within `wait_ms`."""
-        assert self.link is not None
-        self.link.write(b"".join(encode_command(each.encode().split()) for each in requests))
-        return self.take(wait_ms)
-
-    def take(self, wait_ms: int) -> bytes:
-        self._cluster.simulation.run_for(wait_ms)
-        data, self.data = self.data, b""
-        return data
-
-
-def formed(replicas: int = 1, **settings: str) -> SimCluster:
-    """Returns a simulated cluster of three primaries with replicas, with `cluster-write-acks` on. Waits until
-    all replicas are in sync and every primary can answer reads.
+def formed(replicas: int = 1, **settings: str) -> tuple[Cluster, list[SimHost]]:
+    """Returns three shards with `cluster-write-acks` on, and the nodes of the first. Waits until all replicas
+    are in sync and every primary can answer reads.
     """
     settings = {"cluster_write_acks": "1", "cluster_node_timeout": "1000"} | settings
-    cluster = SimCluster(5, 3 + 3 * replicas, **settings)
-    cluster.form(primaries=3)
+    cluster = formed_cluster(3 + 3 * replicas, primaries=3, seed=5, **settings)
     cluster.until(lambda: all(len(in_sync(host)) == replicas for host in cluster.hosts[:3]), 10_000)
     cluster.until(lambda: all(host.node.write_acks.read_lease_ends_ms() for host in cluster.hosts[:3]), 1000)
-    return cluster
+    return cluster, cluster.hosts[::3]
 
 
 def in_sync(host: SimHost) -> tuple[str, ...]:
@@ -65,8 +34,7 @@ def in_sync(host: SimHost) -> tuple[str, ...]:
 
 
 def test_a_reply_waits_for_the_replica_without_blocking_other_clients() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     writer, other = Raw(cluster, first), Raw(cluster, first)
     assert writer.send("SET b 1") == b"+OK\r\n"
     replica.world.pause()
@@ -78,8 +46,7 @@ def test_a_reply_waits_for_the_replica_without_blocking_other_clients() -> None:
 
 
 def test_an_unacknowledged_write_times_out_with_noreplicas() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     writer, reader = Raw(cluster, first), Raw(cluster, first)
     replica.world.pause()
     assert writer.send("SET b 2", "PING", wait_ms=TIMEOUT_MS - 50) == b""
@@ -95,14 +62,8 @@ def test_an_unacknowledged_write_times_out_with_noreplicas() -> None:
     assert writer.send("SET b 4") == b"+OK\r\n"
 
 
-def _id(host: SimHost) -> str:
-    assert host.node.core is not None
-    return host.node.core.me.node_id
-
-
 def test_reads_wait_for_unacknowledged_writes() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     writer, reader = Raw(cluster, first), Raw(cluster, first)
     replica.world.pause()
     writer.send("SET b 2")
@@ -112,8 +73,7 @@ def test_reads_wait_for_unacknowledged_writes() -> None:
 
 
 def test_exec_and_woken_clients_wait_for_acks_too() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     waiter, writer = Raw(cluster, first), Raw(cluster, first)
     assert waiter.send("BLPOP b 0") == b""
     replica.world.pause()
@@ -125,27 +85,25 @@ def test_exec_and_woken_clients_wait_for_acks_too() -> None:
 
 
 def test_quit_closes_the_connection_after_the_held_replies() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     writer = Raw(cluster, first)
     replica.world.pause()
     assert writer.send("SET b 2", "QUIT") == b""
-    assert writer.link is not None
+    assert not writer.is_closed
     replica.world.resume()
     assert writer.take(50) == b"+OK\r\n+OK\r\n"
-    assert writer.link is None
+    assert writer.is_closed
 
 
 def test_a_lagging_replica_leaves_the_in_sync_set_and_rejoins() -> None:
-    cluster = formed(replicas=2)
-    first, slow = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, slow, _) = formed(replicas=2)
     both = in_sync(first)
     writer = Raw(cluster, first)
     slow.world.pause()
     assert writer.send("SET b 2") == b""
     # The replica is removed before the write times out.
     assert writer.take(TIMEOUT_MS - 100) == b"+OK\r\n"
-    assert in_sync(first) == tuple(each for each in both if each != _id(slow))
+    assert in_sync(first) == tuple(each for each in both if each != id_of(slow))
     assert writer.send("SET b 3") == b"+OK\r\n"
     slow.world.resume()
     cluster.until(lambda: in_sync(first) == both, 10_000)
@@ -153,12 +111,11 @@ def test_a_lagging_replica_leaves_the_in_sync_set_and_rejoins() -> None:
 
 @pytest.mark.slow
 def test_an_out_of_sync_replica_is_not_promoted_even_as_the_last_one() -> None:
-    cluster = formed(replicas=2)
-    first, one, other = cluster.hosts[0], cluster.hosts[3], cluster.hosts[6]
-    cluster.network.cut([one.host], [host.host for host in cluster.hosts if host is not one])
+    cluster, (first, one, other) = formed(replicas=2)
+    cluster.isolate(one)
     writer = Raw(cluster, first)
     writer.send("SET b 2")
-    cluster.until(lambda: in_sync(first) == (_id(other),), 10_000)
+    cluster.until(lambda: in_sync(first) == (id_of(other),), 10_000)
     other.crash()
     first.crash()
     cluster.network.heal()
@@ -171,40 +128,35 @@ def test_an_out_of_sync_replica_is_not_promoted_even_as_the_last_one() -> None:
 
 
 def test_a_primary_that_restarts_without_data_hands_over_to_its_replica() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     cluster.set("b", "kept")
-    first.crash()
-    first.start()
+    restart(first)
     cluster.until(lambda: first.node.core is not None and first.node.core.me.is_replica, 20_000)
     cluster.until(lambda: bool(in_sync(replica)) and cluster.is_ok(first), 20_000)
     assert cluster.get("b") == b"kept"
 
 
 def test_a_manual_failover_keeps_the_data_and_forms_a_new_in_sync_set() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     cluster.set("b", "kept")
     assert replica.call("CLUSTER", "FAILOVER") == b"OK"
-    cluster.until(lambda: in_sync(replica) == (_id(first),), 20_000)
+    cluster.until(lambda: in_sync(replica) == (id_of(first),), 20_000)
     assert cluster.get("b") == b"kept"
 
 
 def test_write_acks_can_be_disabled_and_enabled_again() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     assert first.call("CONFIG", "SET", "cluster-write-acks", "0") == b"OK"
     cluster.until(lambda: in_sync(first) == (), 10_000)
     replica.world.pause()
     assert Raw(cluster, first).send("SET b 1") == b"+OK\r\n"
     replica.world.resume()
     assert first.call("CONFIG", "SET", "cluster-write-acks", "1") == b"OK"
-    cluster.until(lambda: in_sync(first) == (_id(replica),), 10_000)
+    cluster.until(lambda: in_sync(first) == (id_of(replica),), 10_000)
 
 
 def test_enabling_write_acks_applies_to_the_next_request() -> None:
-    cluster = SimCluster(5, 6)
-    cluster.form(primaries=3)
+    cluster = formed_cluster(6, primaries=3, seed=5)
     raw = Raw(cluster, cluster.hosts[0])
     replies = raw.send("CONFIG SET cluster-write-acks 1", f"SET {KEY_ON_FIRST_PRIMARY} 1", wait_ms=2)
     assert replies == b"+OK\r\n"
@@ -212,16 +164,14 @@ def test_enabling_write_acks_applies_to_the_next_request() -> None:
 
 
 def test_a_restarted_replica_resumes_from_its_rdb_and_can_be_promoted_once_caught_up() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     writer = Raw(cluster, first)
     writer.send("SET b 1")
     replica.node.rdb.save_in_background()
     cluster.simulation.run_for(200)
     assert writer.send("SET b 2") == b"+OK\r\n"
     full_syncs = first.node.replication.full_syncs
-    replica.crash()
-    replica.start()
+    restart(replica)
     core = replica.node.core
     assert core is not None
     assert not core.replication.synced
@@ -235,12 +185,11 @@ def test_a_restarted_replica_resumes_from_its_rdb_and_can_be_promoted_once_caugh
 
 
 def test_the_old_primary_takes_over_again_if_its_successor_restarts_without_data() -> None:
-    cluster = formed()
-    first, successor = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, successor) = formed()
     first_core, successor_core = first.node.core, successor.node.core
     assert first_core is not None and successor_core is not None
     cluster.set("b", "1")
-    cluster.network.cut([first.host], [host.host for host in cluster.hosts if host is not first])
+    cluster.isolate(first)
     cluster.until(lambda: not successor_core.me.is_replica, 10_000)
     cluster.network.heal()
     cluster.until(lambda: first_core.me.is_replica, 10_000)
@@ -255,7 +204,7 @@ def test_the_old_primary_takes_over_again_if_its_successor_restarts_without_data
 
 @pytest.mark.slow
 def test_writes_wait_for_a_new_primarys_first_replica() -> None:
-    cluster = formed(replicas=2)
+    cluster, _ = formed(replicas=2)
     cluster.simulation.run_for(2000)  # until the primaries' config epochs differ
     cluster.hosts[0].crash()
 
@@ -272,17 +221,16 @@ def test_writes_wait_for_a_new_primarys_first_replica() -> None:
 
 @pytest.mark.slow
 def test_keys_migrated_to_a_new_shard_survive_its_failover() -> None:
-    cluster = SimCluster(5, 8, cluster_write_acks="1", cluster_node_timeout="1000")
-    cluster.form(primaries=3)
+    cluster = formed_cluster(8, primaries=3, seed=5, cluster_write_acks="1", cluster_node_timeout="1000")
     source, new, replica = cluster.hosts[0], cluster.hosts[6], cluster.hosts[7]
     assert new.call("CLUSTER", "RESET") == b"OK"
     assert source.call("CLUSTER", "MEET", new.host, str(PORT)) == b"OK"
     cluster.until(lambda: cluster.agree() and cluster.is_ok(new), 10_000)
-    assert replica.call("CLUSTER", "REPLICATE", _id(new)) == b"OK"
+    assert replica.call("CLUSTER", "REPLICATE", id_of(new)) == b"OK"
     cluster.set("b", "1")
     cluster.simulation.run_for(2000)
-    assert new.call("CLUSTER", "SETSLOT", "3300", "IMPORTING", _id(source)) == b"OK"
-    assert source.call("CLUSTER", "SETSLOT", "3300", "MIGRATING", _id(new)) == b"OK"
+    assert new.call("CLUSTER", "SETSLOT", "3300", "IMPORTING", id_of(source)) == b"OK"
+    assert source.call("CLUSTER", "SETSLOT", "3300", "MIGRATING", id_of(new)) == b"OK"
     replica.world.pause()
     migrate = "MIGRATE", new.host, str(PORT), "b", "0", "5000"
     mover = Raw(cluster, source)
@@ -293,12 +241,12 @@ def test_keys_migrated_to_a_new_shard_survive_its_failover() -> None:
     assert client.send("ASKING", "GET b", "ASKING", "SET b 2") == b"+OK\r\n$1\r\n1\r\n+OK\r\n+OK\r\n"
     for voter in cluster.hosts[1:3]:
         voter.world.pause()
-    assert mover.send(f"CLUSTER SETSLOT 3300 NODE {_id(new)}") == b"+OK\r\n"
-    assert client.send(f"CLUSTER SETSLOT 3300 NODE {_id(new)}", wait_ms=300) == b"", "no epoch granted yet"
+    assert mover.send(f"CLUSTER SETSLOT 3300 NODE {id_of(new)}") == b"+OK\r\n"
+    assert client.send(f"CLUSTER SETSLOT 3300 NODE {id_of(new)}", wait_ms=300) == b"", "no epoch granted yet"
     for voter in cluster.hosts[1:3]:
         voter.world.resume()
     assert client.take(500) == b"+OK\r\n"
-    assert in_sync(new) == (_id(replica),)
+    assert in_sync(new) == (id_of(replica),)
     assert client.send("SET b 4") == b"+OK\r\n"
     new.crash()
     core = replica.node.core

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
+from starling.tools.sim.nodes.cluster import PORT, NoReplyError
+from tests.cluster.node.simulated import Cluster
+from tests.support.managed import id_of
 
 KEY, OTHER, THIRD = "{06S}k", "{06S}other", "{06S}third"
 """These keys hash to slot 0, which the first primary owns."""
-
-
-def node_id(host):
-    return host.node.core.me.node_id
 
 
 def is_primary(host):
@@ -24,7 +22,7 @@ class Migrating:
 
     def __init__(self, acks, *, replicas=1, new_shard=False, seed=7, **settings):
         count = 3 + 3 * replicas
-        self.cluster = cluster = SimCluster(
+        self.cluster = cluster = Cluster(
             seed,
             count + new_shard * (1 + replicas),
             cluster_node_timeout="1000",
@@ -42,7 +40,7 @@ class Migrating:
                 assert host.call("CLUSTER", "MEET", self.source.host, str(PORT)) == b"OK"
             self.until(lambda: all(len(host.node.core.members.ids) == len(everyone) for host in everyone))
             for host in everyone[count + 1 :]:
-                assert host.call("CLUSTER", "REPLICATE", node_id(self.target)) == b"OK"
+                assert host.call("CLUSTER", "REPLICATE", id_of(self.target)) == b"OK"
         self.settle()
 
     def until(self, condition, timeout_ms=30_000):
@@ -58,7 +56,7 @@ class Migrating:
             core, node = host.node.core, host.node
             if core.me.is_replica:
                 return core.is_ok and node.replication.link_up
-            running = {node_id(each) for each in self.cluster.alive()}
+            running = {id_of(each) for each in self.cluster.alive()}
             replicas = {peer.node_id for peer in core.members.replicas_of(core.me.node_id)} & running
             needs_agreement = node.write_acks.is_on and core.slot_map.can_be_failed_over()
             is_agreed = core.agreed_in_sync is not None and replicas <= {*core.agreed_in_sync}
@@ -68,8 +66,8 @@ class Migrating:
 
     def open(self, source=None, target=None):
         source, target = source or self.source, target or self.target
-        assert target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", node_id(source)) == b"OK"
-        assert source.call("CLUSTER", "SETSLOT", "0", "MIGRATING", node_id(target)) == b"OK"
+        assert target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", id_of(source)) == b"OK"
+        assert source.call("CLUSTER", "SETSLOT", "0", "MIGRATING", id_of(target)) == b"OK"
 
     def migrate(self, *keys, source=None, target=None, timeout_ms=5000):
         source, target = source or self.source, target or self.target
@@ -83,8 +81,8 @@ class Migrating:
         while keys := source.call("CLUSTER", "GETKEYSINSLOT", "0", "10"):
             assert self.migrate(*keys, source=source, target=target) == b"OK"
         for host in (target, source):
-            assert host.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(target)) == b"OK"
-        self.until(lambda: self.owners() == {node_id(target)})
+            assert host.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(target)) == b"OK"
+        self.until(lambda: self.owners() == {id_of(target)})
 
     def owners(self):
         return {host.node.core.owners.id_of(0) for host in self.cluster.alive()}
@@ -101,8 +99,7 @@ class Migrating:
         self.settle()
 
     def isolate(self, *hosts):
-        rest = [host.host for host in self.cluster.hosts if host not in hosts]
-        self.cluster.network.cut([host.host for host in hosts], rest)
+        self.cluster.isolate(*hosts)
 
     def call(self, *args):
         """Sends a command and follows MOVED and ASK like a cluster client.

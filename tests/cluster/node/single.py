@@ -6,46 +6,15 @@ from collections.abc import Callable
 from itertools import count
 
 from starling.cluster.node.server import ServerNode
-from starling.cluster.node.world import Link
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.network import Network
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
+from tests.cluster.node.endpoints import RawClient
 
 HOST = "10.0.0.1"
 PORT = 7000
-
-
-class RawClient:
-    """A client connection that sends raw bytes and records the bytes it receives."""
-
-    def __init__(self, single: SingleNode) -> None:
-        self.link: Link | None = None
-        self.data = b""
-        self.is_closed = False
-        self._single = single
-
-    def connected(self, link: Link) -> None:
-        self.link = link
-
-    def received(self, data: bytes) -> None:
-        self.data += data
-
-    def closed(self, _reason: str) -> None:
-        self.is_closed = True
-
-    def send(self, data: bytes, wait_ms: int = 50) -> bytes:
-        """Sends data, advances simulated time, and returns the bytes received since the last call."""
-        assert self.link is not None
-        self.link.write(data)
-        return self.take(wait_ms)
-
-    def take(self, wait_ms: int = 50) -> bytes:
-        """Advances simulated time and returns the bytes received since the last call."""
-        self._single.simulation.run_for(wait_ms)
-        data, self.data = self.data, b""
-        return data
 
 
 class SingleNode:
@@ -81,14 +50,17 @@ class SingleNode:
         self.node = ServerNode(self.world, options)
         self.node.start()
 
+    def restart(self, **settings: str) -> None:
+        self.world.kill()
+        self.start(**settings)
+
     def restart_slow(self, step_ns: int) -> None:
         """Restarts the node with a duration clock that advances by `step_ns` each time it is read, so that
         code appears to take time in the simulator.
         """
         readings = count()
         self.stopwatch_ns = lambda: next(readings) * step_ns
-        self.world.kill()
-        self.start()
+        self.restart()
 
     def connect(self, port: int = PORT) -> RawClient:
         """Opens a client connection and waits until it is established."""
@@ -98,7 +70,7 @@ class SingleNode:
 
     def connect_soon(self, port: int = PORT) -> RawClient:
         """Starts opening a client connection, without advancing simulated time."""
-        raw = RawClient(self)
+        raw = RawClient(self.simulation)
         self._client_world.connect(HOST, port, raw)
         return raw
 

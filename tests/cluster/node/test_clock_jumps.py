@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from starling.protocol.resp.types import OK
-from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.world import SimWorld
+from tests.cluster.node.simulated import formed_cluster
 
 HOUR_MS = 3_600_000
 SOURCES = Path(__file__).parents[3] / "cluster"
@@ -38,8 +38,9 @@ def test_no_other_module_reads_the_wall_clock():
 def cluster(monkeypatch):
     monkeypatch.setattr(SimWorld, "ahead_ms", 0, raising=False)
     monkeypatch.setattr(SimWorld, "unix_ms", lambda world: world.now_ms() + world.ahead_ms)
-    made = SimCluster(1, 3, min_replicas_to_write="1", min_replicas_max_lag="2", repl_ping_replica_period="1")
-    made.form(1)
+    made = formed_cluster(
+        3, primaries=1, min_replicas_to_write="1", min_replicas_max_lag="2", repl_ping_replica_period="1"
+    )
     made.simulation.run_for(2000)
     return made
 

@@ -13,6 +13,7 @@ from starling.tools.sim.nodes.disk import SimDisk
 from tests.cluster.node.replication.shard import AOF, KEY
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.cluster.node.shared.cluster import Sharing, user
+from tests.cluster.node.simulated import crash_all
 
 pytestmark = pytest.mark.slow
 
@@ -48,8 +49,7 @@ class Images:
     def restarts(self, cluster):
         """Starts the node alone on each of those disks, and yields the promise."""
         cuts, host = list(self.cuts()), self._host
-        for each in cluster.hosts:
-            each.crash()
+        crash_all(cluster.hosts)
         for host.disk, promise in cuts:
             host.start()
             cluster.until(lambda: not host.node.server.loading, 10_000)

@@ -4,20 +4,27 @@ import pytest
 
 from starling.protocol.resp.types import OK, ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from tests.cluster.node.simulated import start_all
+from tests.support.managed import id_of
 
 REFUSED = ErrorReply(b"ERR Please use SETSLOT only with masters.")
 
 
-def test_a_drained_primary_ignores_setslot_node_and_other_replicas_refuse_it():
-    cluster = SimCluster(1, 3)
+def with_last_slot(**settings):
+    cluster = SimCluster(1, 3, **settings)
     target, source, replica = cluster.hosts
-    target_id = target.node.core.me.node_id
     target.call("CLUSTER", "ADDSLOTSRANGE", "1", "16383")
     source.call("CLUSTER", "ADDSLOTS", "0")
     for host in (source, replica):
         host.call("CLUSTER", "MEET", target.host, str(PORT))
     cluster.until(lambda: all(map(cluster.is_ok, cluster.hosts)) and cluster.agree(), 60_000)
-    assert replica.call("CLUSTER", "REPLICATE", target_id) == OK
+    assert replica.call("CLUSTER", "REPLICATE", id_of(target)) == OK
+    return cluster, cluster.hosts
+
+
+def test_a_drained_primary_ignores_setslot_node_and_other_replicas_refuse_it():
+    cluster, (target, source, replica) = with_last_slot()
+    target_id = target.node.core.me.node_id
     assert target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", source.node.core.me.node_id) == OK
     assert target.call("CLUSTER", "SETSLOT", "0", "NODE", target_id) == OK
     cluster.until(lambda: source.node.core.me.is_replica, 60_000)
@@ -33,14 +40,9 @@ def test_a_drained_primary_ignores_setslot_node_and_other_replicas_refuse_it():
 @pytest.mark.parametrize("knows_source", [False, True])
 def test_a_drained_source_does_not_replace_a_restarted_target(monkeypatch, knows_source):
     """The source still has the moved keys, and a greater replication offset."""
-    cluster = SimCluster(1, 3, cluster_node_timeout="1000", appendonly="yes", appendfsync="always")
-    target, source, replica = cluster.hosts
-    target.call("CLUSTER", "ADDSLOTSRANGE", "1", "16383")
-    source.call("CLUSTER", "ADDSLOTS", "0")
-    for host in (source, replica):
-        host.call("CLUSTER", "MEET", target.host, str(PORT))
-    cluster.until(lambda: all(map(cluster.is_ok, cluster.hosts)) and cluster.agree(), 60_000)
-    assert replica.call("CLUSTER", "REPLICATE", target.node.core.me.node_id) == OK
+    cluster, (target, source, replica) = with_last_slot(
+        cluster_node_timeout="1000", appendonly="yes", appendfsync="always"
+    )
     cluster.until(lambda: replica.node.replication.link_up, 10_000)
     assert target.call("SET", "own", "kept") == source.call("SET", "{06S}moved", "kept") == OK
     source.node.replication.offset += 1_000_000
@@ -56,9 +58,7 @@ def test_a_drained_source_does_not_replace_a_restarted_target(monkeypatch, knows
         source.crash()
     target.crash()
     replica.crash()
-    for host in cluster.hosts:
-        if not host.world.alive:
-            host.start()
+    start_all(host for host in cluster.hosts if not host.world.alive)
     cluster.simulation.run_for(1500)
     cluster.until(lambda: all(map(cluster.is_ok, cluster.hosts)) and source.node.replication.link_up, 30_000)
     assert [cluster.get("own"), cluster.get("{06S}moved")] == [b"kept", b"kept"]

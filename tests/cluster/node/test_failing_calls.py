@@ -14,6 +14,7 @@ from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
 from starling.tools.sim.nodes.injection import ALL_CALLS, CALLS_BY_ERROR, ERRORS
+from tests.cluster.node.simulated import formed_cluster, logged
 
 pytestmark = pytest.mark.slow
 
@@ -155,7 +156,7 @@ class Clustered(Workload):
         for host in self.hosts:
             if not host.world.alive:
                 assert {error for _, error in host.disk.errors.failed} <= {"EIO", "ENOSPC"}
-                assert any("can't update cluster config file" in line for line in host.world.lines)
+                assert logged(host, "can't update cluster config file")
                 host.start()
         self.wait(6000)
         primary, replica = sorted(self.hosts, key=lambda host: host.node.core.me.is_replica)
@@ -216,8 +217,7 @@ def test_a_node_recovers_from_persistently_failing_calls(make, victim, error, pr
 @pytest.mark.parametrize("error", ["EIO", "MemoryError"])
 @pytest.mark.parametrize("appendonly", ["yes", "no"])
 def test_a_start_with_a_failing_call_serves_all_data_or_none_and_destroys_nothing(appendonly, error):
-    cluster = SimCluster(1, 1, appendonly=appendonly)
-    cluster.form(1)
+    cluster = formed_cluster(1, primaries=1, appendonly=appendonly)
     (host,) = cluster.hosts
     identity = host.node.core.me.node_id
     for command in ("SET key value", "BGREWRITEAOF", "SAVE"):

@@ -6,7 +6,8 @@ from starling.cluster.node.clients.ports import StartError
 from starling.cluster.replication.replication import CONNECTED
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.sim.nodes.cluster import SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import SimHost
+from tests.cluster.node.simulated import formed_cluster
 from tests.cluster.node.single import SingleNode
 
 
@@ -82,8 +83,7 @@ def test_a_failed_startup_leaves_no_port_open() -> None:
 
 
 def test_a_changed_address_is_announced_at_once() -> None:
-    cluster = SimCluster(5, 4)
-    cluster.form(primaries=3)
+    cluster = formed_cluster(4, primaries=3, seed=5)
     first, other, third, replica = cluster.hosts
     assert first.call("CONFIG", "SET", "port", "7100") == b"OK"
     cluster.until(lambda: b" 10.0.0.1:7100@17000 " in nodes(third), 500)

@@ -4,16 +4,17 @@ import pytest
 
 from starling.protocol.resp.primitives import encode_command
 from starling.testing import Server
-from starling.tools.admin.client import Client
+from starling.tools.admin.client import Client, as_dict
 from starling.tools.admin.nodes.slot_usage import measured_bytes, slot_stats
-from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
+from tests.cluster.node.simulated import formed_cluster
 from tests.support.waiting import until
 
 
 def stats(host, slot=0):
     ((_, fields),) = host.call("CLUSTER", "SLOT-STATS", "SLOTSRANGE", str(slot), str(slot))
-    return dict(zip(fields[::2], fields[1::2], strict=True))
+    return as_dict(fields)
 
 
 def traffic(host, slot=0):
@@ -22,9 +23,7 @@ def traffic(host, slot=0):
 
 @pytest.fixture
 def cluster():
-    formed = SimCluster(1, 3, cluster_slot_stats_enabled="yes")
-    formed.form(3)
-    return formed
+    return formed_cluster(3, primaries=3, cluster_slot_stats_enabled="yes")
 
 
 def test_requests_and_replies_count_for_their_slot_only(cluster):
@@ -63,8 +62,7 @@ def test_cpu_time_is_counted_for_the_slot_of_a_script():
 
 def test_withmemory_measures_every_key_without_the_setting(monkeypatch):
     monkeypatch.setattr("starling.tools.admin.nodes.slot_usage._KEYS_PER_MEASUREMENT", 30)
-    cluster = SimCluster(1, 1)
-    cluster.form(1)
+    cluster = formed_cluster(1, primaries=1)
     for number in range(100):
         cluster.set(f"{{06S}}{number}", "x" * (100_000 if number == 50 else 1))
         cluster.set(f"{number}", "x")

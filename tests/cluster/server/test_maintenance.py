@@ -3,11 +3,10 @@
 import pytest
 
 from starling.cluster.server.maintenance import INTERVAL_MS
-from starling.protocol.resp.primitives import encode_command
-from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.nodes.cluster import SimCluster
+from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.migration.moving import BANDWIDTH, Moving
+from tests.cluster.node.simulated import formed_cluster
 from tests.support.local import Local
 
 FIRST, SECOND, THIRD = (b"10.0.0.%d:7000" % number for number in range(1, 4))
@@ -15,36 +14,21 @@ DIRECTIVE = "cluster-maintenance-notifications"
 ENABLED = {"cluster_maintenance_notifications": "yes"}
 
 
-class Subscriber:
+class Subscriber(Connection):
     """A RESP3 client that has turned the notifications on and collects them."""
 
     def __init__(self, cluster, host, *more):
+        super().__init__(cluster, host)
         self._requests = ["HELLO 3", "CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type internal-ip", *more]
-        self._reader = ReplyReader()
-        self._frames = []
-        cluster.connect(host.host, self)
-        cluster.until(lambda: len(self._frames) >= len(self._requests), 1000)
-        assert self._frames[1] == b"OK"
+        assert self.pipeline(*map(str.split, self._requests), timeout_ms=1000)[1] == b"OK"
 
     @property
     def pushes(self):
-        return [list(frame) for frame in self._frames[len(self._requests) :]]
-
-    def connected(self, link):
-        link.write(b"".join(encode_command(request.encode().split()) for request in self._requests))
-
-    def received(self, data):
-        self._reader.feed(data)
-        self._frames += self._reader.replies()
-
-    def closed(self, _reason):
-        pass
+        return [list(frame) for frame in self.replies[len(self._requests) :]]
 
 
 def formed(count=3, pushes=ENABLED, **settings):
-    cluster = SimCluster(1, count, cluster_node_timeout="1000", **pushes, **settings)
-    cluster.form(3)
-    return cluster
+    return formed_cluster(count, primaries=3, cluster_node_timeout="1000", **pushes, **settings)
 
 
 def move_empty_slot(source, target, slot):

@@ -5,17 +5,14 @@ import pytest
 from starling.cluster.store import data_summary
 from starling.cluster.store.data_summary import DataSummary
 from starling.protocol.data_check import BUCKETS
-from starling.protocol.resp.types import ErrorReply
-from tests.support.local import Local
+from tests.cluster.commands.preparing import prepared
 
 STREAM = "XADD k 1 f v; XADD k 2 f v; XGROUP CREATE k g 0; XREADGROUP GROUP g c COUNT 1 STREAMS k >"
 
 
 def data(script):
     """Returns the data that the commands leave after one second."""
-    local = Local()
-    for command in filter(None, script.split("; ")):
-        assert not isinstance(local.call(*command.split()), ErrorReply), command
+    local = prepared(*filter(None, script.split("; ")))
     return DataSummary(local.server.databases, {}, local.now_ms + 1000)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.store.digest import dataset_digest, value_digest
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 LINES = [
@@ -18,18 +19,11 @@ LINES = [
 ]
 
 
-def filled(lines: list[str]) -> Local:
-    local = Local()
-    for line in lines:
-        local.call(*line.split())
-    return local
-
-
 def test_insertion_order_does_not_affect_the_digest() -> None:
-    one, other = filled(LINES), filled(LINES[::-1])
+    one, other = prepared(*LINES), prepared(*LINES[::-1])
     assert dataset_digest(one.server.databases) == dataset_digest(other.server.databases)
     for first, second in (("SADD k 1 2 x", "SADD k x 2 1"), ("HSET k a 1 b 2", "HSET k b 2 a 1")):
-        digests = {value_digest(filled([line]).server.databases[0].peek(b"k")) for line in (first, second)}
+        digests = {value_digest(prepared(line).server.databases[0].peek(b"k")) for line in (first, second)}
         assert len(digests) == 1
 
 
@@ -49,7 +43,7 @@ def test_insertion_order_does_not_affect_the_digest() -> None:
     ],
 )
 def test_every_change_alters_the_digest(change: str) -> None:
-    local = filled(LINES)
+    local = prepared(*LINES)
     before = dataset_digest(local.server.databases)
     local.call(*change.split())
     assert dataset_digest(local.server.databases) != before

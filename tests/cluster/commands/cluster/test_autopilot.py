@@ -10,7 +10,7 @@ from redis._parsers.helpers import parse_cluster_info
 from starling.protocol.gossip.autopilot_state import KEEP, Change, ChangeKind, Shape
 from starling.protocol.resp.types import LATER, OK, ErrorReply
 from starling.tools.admin.autopilot.status import parse_status
-from starling.tools.admin.client import parse_fields
+from starling.tools.admin.client import as_dict, parse_fields
 from tests.support.local import Local
 from tests.support.managed import coordinator_of, id_of, spare_of, stable_cluster, wait_stable
 
@@ -147,7 +147,7 @@ def test_a_spare_forwards_changes_and_shows_their_effect() -> None:
     assert (resp2.shards, resp2.shape, resp2.is_stable) == (4, Shape(4, 0), True)
     assert {(each.role, each.zone) for each in resp2.members} == {("primary", "z")}
     assert resp2.member(id_of(spare)).slots > 0
-    events = [dict(zip(row[::2], row[1::2], strict=True)) for row in coordinator.call("CLUSTER", "EVENTS")]
+    events = [as_dict(row) for row in coordinator.call("CLUSTER", "EVENTS")]
     assert {b"config", b"step", b"step-done"} <= {each[b"event"] for each in events if b"text" in each}
 
 

@@ -22,6 +22,5 @@ def test_libraries_survive_a_restart(settings: dict[str, str]) -> None:
         raw.send(b"FCALL f 0\r\n")
     else:
         raw.send(b"FCALL f 0\r\nSAVE\r\n")
-    single.world.kill()
-    single.start()
+    single.restart()
     assert single.connect().send(b"FCALL f 0\r\n") == b":3\r\n"

@@ -7,6 +7,7 @@ import pytest
 from starling.cluster.commands.server.info import ON_REQUEST, SECTIONS
 from starling.cluster.store.field_expiry import COUNTED_ITEMS_MAX
 from starling.protocol.resp.types import Verbatim
+from tests.cluster.node.simulated import info_fields
 from tests.support.engine_harness import EngineHarness
 from tests.support.oracle import Oracle
 
@@ -57,8 +58,7 @@ def test_keyspace_section_omits_empty_databases(harness: EngineHarness) -> None:
 
 def fields(reply: object) -> dict[str, str]:
     assert isinstance(reply, Verbatim)
-    rows = (row for row in reply.text.decode().split("\r\n") if ":" in row)
-    return dict(row.split(":", 1) for row in rows)
+    return info_fields(reply.text)
 
 
 @pytest.mark.parity

@@ -7,13 +7,8 @@ from typing import Any
 import pytest
 
 from starling.protocol.resp.types import OK, ErrorReply, Reply, Verbatim
+from tests.cluster.engine.test_executor import call_taking
 from tests.support.engine_harness import NOW_MS, EngineHarness
-
-
-def _run_for(harness: EngineHarness, usec: int, *argv: str) -> None:
-    harness.stopwatch.step_usec = usec
-    harness.call(*argv)
-    harness.stopwatch.step_usec = 0
 
 
 def _list(reply: Reply) -> list[Any]:
@@ -24,7 +19,7 @@ def _list(reply: Reply) -> list[Any]:
 def test_slowlog_get_returns_the_newest_entries_first(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "slowlog-log-slower-than", "1000")
     for name in ("a", "b", "c"):
-        _run_for(harness, 1000, "GET", name)
+        call_taking(harness, 1000, "GET", name)
     keys = {
         count: [entry[3][1] for entry in _list(harness.call("SLOWLOG", "GET", *count))]
         for count in ((), ("2",), ("-1",), ("0",))
@@ -41,23 +36,23 @@ def test_slowlog_get_rejects_an_invalid_count(harness: EngineHarness, count: str
 
 def test_slowlog_ids_continue_after_a_reset(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "slowlog-log-slower-than", "1000")
-    _run_for(harness, 1000, "GET", "a")
+    call_taking(harness, 1000, "GET", "a")
     assert (harness.call("SLOWLOG", "RESET"), harness.call("SLOWLOG", "LEN")) == (OK, 0)
-    _run_for(harness, 1000, "GET", "b")
+    call_taking(harness, 1000, "GET", "b")
     assert [entry[0] for entry in _list(harness.call("SLOWLOG", "GET"))] == [1]
 
 
 def test_spikes_by_event(harness: EngineHarness) -> None:
     harness.call("CONFIG", "SET", "latency-monitor-threshold", "5")
     for usec, argv in ((7000, ("GET", "k")), (5000, ("GET", "k")), (9000, ("SET", "k", "v"))):
-        _run_for(harness, usec, *argv)
+        call_taking(harness, usec, *argv)
     unix_s = NOW_MS // 1000
     assert harness.call("LATENCY", "LATEST") == [
         [b"fast-command", unix_s, 7, 7],
         [b"command", unix_s, 9, 9],
     ]
     harness.clock.now_ms += 1000
-    _run_for(harness, 6000, "GET", "k")
+    call_taking(harness, 6000, "GET", "k")
     assert harness.call("LATENCY", "HISTORY", "fast-command") == [[unix_s, 7], [unix_s + 1, 6]]
     assert harness.call("LATENCY", "HISTORY", "nosuch") == []
     assert harness.call("LATENCY", "RESET", "nosuch", "command") == 1
@@ -73,14 +68,14 @@ def test_latency_doctor_reports_monitoring_state_and_spikes(harness: EngineHarne
     assert b"is off" in report()
     harness.call("CONFIG", "SET", "latency-monitor-threshold", "5")
     assert report() == b"No spikes.\n"
-    _run_for(harness, 7000, "GET", "k")
+    call_taking(harness, 7000, "GET", "k")
     assert b"fast-command: 1 spikes above 5 ms, 7 ms on average, 7 ms at worst." in report()
 
 
 def test_latency_histogram_selects_commands_and_subcommands(harness: EngineHarness) -> None:
     for usec in (0, 1, 3, 3, 200):
-        _run_for(harness, usec, "GET", "k")
-    _run_for(harness, 5, "CONFIG", "GET", "port")
+        call_taking(harness, usec, "GET", "k")
+    call_taking(harness, 5, "CONFIG", "GET", "port")
     expected = {b"calls": 5, b"histogram_usec": {1: 2, 4: 4, 264: 5}}
     assert harness.call("LATENCY", "HISTOGRAM", "get", "nosuch") == {b"get": expected}
     assert harness.call("LATENCY", "HISTOGRAM", "GET", "set") == {b"get": expected}
@@ -99,7 +94,7 @@ def test_percentiles_in_info(harness: EngineHarness) -> None:
 
     assert lines() == []
     for usec in (1, 15):
-        _run_for(harness, usec, "GET", "k")
+        call_taking(harness, usec, "GET", "k")
     assert lines() == ["latency_percentiles_usec_get:p50=1.003,p99=15.039,p99.9=15.039"]
     harness.call("CONFIG", "SET", "latency-tracking-info-percentiles", "0 100")
     assert lines() == ["latency_percentiles_usec_get:p0=1.000,p100=15.039"]

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from starling.tools.admin.client import as_dict
 from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
@@ -64,6 +65,4 @@ def test_zscan_of_a_large_sorted_set_returns_scores(local: Local) -> None:
     assert isinstance(reply, list)
     assert isinstance(reply[1], list)
     assert reply[0] == b"0"
-    assert dict(zip(reply[1][::2], reply[1][1::2], strict=True)) == {
-        b"m%d" % number: b"%d" % number for number in range(300)
-    }
+    assert as_dict(reply[1]) == {b"m%d" % number: b"%d" % number for number in range(300)}

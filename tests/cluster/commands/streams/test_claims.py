@@ -1,15 +1,12 @@
 from __future__ import annotations
 
+from tests.cluster.commands.streams.test_nack import delivered
 from tests.support.local import NOW_MS, Local
 
 
 def with_pending_entries() -> Local:
     """Returns a node where consumer "ann" has had entries 1-1 to 3-1 pending for one minute."""
-    local = Local()
-    for n in (1, 2, 3):
-        local.call("XADD", "s", f"{n}-1", "f", f"v{n}")
-    local.call("XGROUP", "CREATE", "s", "g", 0)
-    local.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
+    local = delivered()
     local.call("XGROUP", "CREATECONSUMER", "s", "g", "bob")
     local.now_ms += 60_000
     local.written.clear()

@@ -5,8 +5,8 @@ from starling.cluster.node.autopilot.mover import Mover
 from starling.cluster.node.autopilot.usage import UsageMeter
 from starling.protocol.gossip.autopilot_state import Step, StepKind
 from starling.protocol.keyslot import key_slot
-from tests.cluster.node.migrating import node_id
 from tests.cluster.node.migration.moving import Moving
+from tests.support.managed import id_of
 
 
 def meter_of(node):
@@ -46,7 +46,7 @@ class Balancing(Moving):
         assert self.client(self.source).pipeline(["MSET", *pairs]) == [b"OK"]
 
     def begin(self, move):
-        self.mover.start(Step(StepKind.MOVE, node_id(self.source), node_id(self.target), "", move, 7))
+        self.mover.start(Step(StepKind.MOVE, id_of(self.source), id_of(self.target), "", move, 7))
 
     def outcome(self):
         """Waits for the step to end, and returns its error."""
@@ -62,4 +62,4 @@ class Balancing(Moving):
         self.run(300)
 
     def source_ranges(self):
-        return list(self.source.node.core.queries.slot_ranges(node_id(self.source)))
+        return list(self.source.node.core.queries.slot_ranges(id_of(self.source)))

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from starling.protocol.gossip.autopilot_state import Change, ChangeKind, Shape
-from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import PORT, SimHost
+from tests.cluster.node.simulated import Cluster
 
 SETTINGS = {
     "cluster_node_timeout": "1000",
@@ -15,7 +16,7 @@ SETTINGS = {
 KEYS = [f"key:{number}" for number in range(60)]
 
 
-class Managed(SimCluster):
+class Managed(Cluster):
     """Three shards with one replica each and some keys, and `spares` more members."""
 
     def __init__(self, spares=0, seed=1, *, shards="3", **settings):
@@ -35,9 +36,6 @@ class Managed(SimCluster):
         for host in hosts or self.alive():
             host.settings[name] = value
             assert host.call("CONFIG", "SET", name, value) == b"OK"
-
-    def run(self, duration_ms):
-        self.simulation.run_until(lambda: False, duration_ms)
 
     def coordinator(self) -> SimHost | None:
         return next((host for host in self.alive() if host.node.core.autopilot.is_coordinator), None)

@@ -10,6 +10,7 @@ from starling.protocol.gossip.autopilot_state import Change, ChangeKind, Shape, 
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.world import SimDisk
 from tests.cluster.node.autopilot.managed import Managed
+from tests.cluster.node.simulated import crash_all, restart, start_all
 
 pytestmark = pytest.mark.slow
 
@@ -76,10 +77,8 @@ def test_a_restart_with_the_old_directives_keeps_the_new_shape():
     cluster = Managed(2)
     cluster.scale(4)
     cluster.until_stable()
-    for host in cluster.hosts:
-        host.crash()
-    for host in cluster.hosts:
-        host.start()
+    crash_all(cluster.hosts)
+    start_all(cluster.hosts)
     cluster.until_stable()
     cluster.run(3000)
     assert cluster.layout() == [1] * 4
@@ -137,9 +136,7 @@ def test_an_impossible_shape_is_refused_and_changes_nothing():
 def test_a_change_times_out_without_a_majority():
     cluster = Managed()
     survivor = cluster.coordinator()
-    for host in cluster.hosts:
-        if host is not survivor:
-            host.crash()
+    crash_all(host for host in cluster.hosts if host is not survivor)
     assert cluster.change(ChangeKind.PAUSE).startswith("TRYAGAIN ")
     autopilot = survivor.node.core.autopilot
     assert (autopilot.state, autopilot.reason) == (
@@ -156,8 +153,7 @@ def test_a_released_replica_that_crashes_before_its_files_are_emptied_comes_back
     monkeypatch.setattr(replica.node.autopilot, "delete_obsolete_data", lambda: None)
     assert cluster.change(ChangeKind.DRAIN, node_id=replica.node.core.me.node_id) == ""
     cluster.until(lambda: not replica.node.core.me.is_replica, 30_000)
-    replica.crash()
-    replica.start()
+    restart(replica)
     cluster.until_stable()
     assert replica.call("DBSIZE") == 0
     assert not replica.node.core.importing

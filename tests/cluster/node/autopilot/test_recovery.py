@@ -10,6 +10,7 @@ from starling.cluster.core.data.migration_records import Phase
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import ChangeKind, Shape
 from tests.cluster.node.autopilot.managed import Managed
+from tests.cluster.node.simulated import crash_all, start_all
 
 pytestmark = pytest.mark.slow
 
@@ -25,8 +26,7 @@ def test_the_settings_survive_a_takeover_of_all_primaries():
     cluster.until_stable()
     primaries = cluster.hosts[:3]
     successors = [replica_of(cluster, host) for host in primaries]
-    for host in primaries:
-        host.crash()
+    crash_all(primaries)
     for host in successors:
         assert host.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     cluster.until(lambda: cluster.coordinator() is not None, 20_000)
@@ -63,8 +63,7 @@ def test_other_shards_are_repaired_while_a_committed_move_waits_for_its_dead_tar
     step = cluster.open_step()
     target = cluster.host_of(step.peer_id)
     bystander = next(host for host in cluster.hosts[:3] if host.node.core.me.node_id != step.node_id)
-    for host in (replica_of(cluster, target), target, replica_of(cluster, bystander)):
-        host.crash()
+    crash_all((replica_of(cluster, target), target, replica_of(cluster, bystander)))
     cluster.until(lambda: replica_of(cluster, bystander) is not None, 20_000)
     assert committed()
 
@@ -84,11 +83,8 @@ def test_a_hostname_that_all_nodes_share_does_not_mark_a_replica_as_replaced():
 @pytest.mark.parametrize("lost", [0, 3], ids=["primary", "replica"])
 def test_a_node_that_does_not_return_from_a_power_cut_is_replaced(lost):
     cluster = Managed(1, appendfsync="always")
-    for host in cluster.hosts:
-        host.crash()
-    for host in cluster.hosts:
-        if host is not cluster.hosts[lost]:
-            host.start()
+    crash_all(cluster.hosts)
+    start_all(host for host in cluster.hosts if host is not cluster.hosts[lost])
     cluster.until(lambda: cluster.layout() == [1, 1, 1], 30_000)
     cluster.until(lambda: "complete again" in cluster.hosts[6].node.core.autopilot.reason, 10_000)
     cluster.assert_keys_kept()

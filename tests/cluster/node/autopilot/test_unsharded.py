@@ -10,12 +10,9 @@ from starling.tools.admin.autopilot.status import parse_status
 from starling.tools.sim.nodes.world import SimDisk
 from tests.cluster.node.replication.shard import KEY
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
-
-
-def node_id(host):
-    return host.node.core.me.node_id
 
 
 def is_stable(cluster):
@@ -60,7 +57,7 @@ def test_three_voters_become_five_and_three_again_one_at_a_time():
 def test_a_drained_primary_loses_its_vote_before_it_may_be_stopped():
     cluster = stable(4)
     old = cluster.primary.node.core
-    assert cluster.replica.call("CLUSTER", "DRAIN", node_id(cluster.primary)) == b"OK"
+    assert cluster.replica.call("CLUSTER", "DRAIN", id_of(cluster.primary)) == b"OK"
     cluster.until(lambda: old.management.saved.is_released, 20_000)
     assert {*cluster.voters()} == {*cluster.hosts} - {cluster.primary}
     cluster.primary.crash()
@@ -72,7 +69,7 @@ def test_a_drained_primary_loses_its_vote_before_it_may_be_stopped():
 
 def test_a_drain_waits_for_a_spare():
     cluster = stable()
-    assert cluster.primary.call("CLUSTER", "DRAIN", node_id(cluster.replica)) == b"OK"
+    assert cluster.primary.call("CLUSTER", "DRAIN", id_of(cluster.replica)) == b"OK"
     cluster.run(2000)
     assert cluster.primary.node.core.autopilot.reason == "needs 1 more node"
     assert {*cluster.voters()} == {*cluster.hosts}
@@ -89,7 +86,7 @@ def test_the_voters_do_not_change_until_a_majority_has_the_autopilots_record(mon
                 reporter, "_condition", lambda get=reporter._condition: replace(get(), stored_term=0)
             )
         cluster.run(1100)
-        assert spare.call("CLUSTER", "REPLICATE", node_id(cluster.primary)) == b"OK"
+        assert spare.call("CLUSTER", "REPLICATE", id_of(cluster.primary)) == b"OK"
         cluster.until(lambda: spare.node.replication.link_up, 3000)
         cluster.run(500)
         assert spare not in cluster.voters()
@@ -113,7 +110,7 @@ def test_the_voters_do_not_change_until_a_majority_has_the_autopilots_record(mon
 )
 def test_commands_that_would_break_the_shard_are_refused(unchanged, line, reason):
     (spare,) = {*unchanged.hosts} - {*unchanged.voters()}
-    line = line.format(replica=node_id(unchanged.replicas[1]), spare=node_id(spare))
+    line = line.format(replica=id_of(unchanged.replicas[1]), spare=id_of(spare))
     assert reason in unchanged.replica.call("CLUSTER", *line.split()).decode()
 
 
@@ -123,7 +120,7 @@ def unchanged():
 
 
 def test_cluster_info_and_the_status_name_the_voters(unchanged):
-    ids = sorted(map(node_id, unchanged.voters()))
+    ids = sorted(map(id_of, unchanged.voters()))
     assert unchanged.replica.call("CLUSTER", "SHAPE", "SET", "SHARDS", "1") == b"OK"
     lines = unchanged.replica.call("CLUSTER", "INFO").decode().splitlines()
     wanted = ["cluster_unsharded:1", "cluster_voters:3", "cluster_voters_reachable:3"]

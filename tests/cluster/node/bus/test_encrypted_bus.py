@@ -7,8 +7,8 @@ import pytest
 from starling.cluster.node.bus.bus import HANDSHAKE_TIMEOUT_MS, HANDSHAKING_LINKS_MAX, NOTICES_MAX
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.envelope import ENCRYPTED_DATAGRAM, KEY_ID_END, REFUSAL, UNKNOWN_KEY
-from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.bus.bus_pair import FIRST, SECOND, BusPair, count_links, large_view, probe
+from tests.cluster.node.simulated import formed_cluster
 
 ONE, OTHER = "one" * 6, "other" * 4
 
@@ -209,8 +209,7 @@ def test_a_peer_without_the_secret_receives_a_refusal() -> None:
 
 @pytest.mark.slow
 def test_a_cluster_can_enable_and_rotate_a_secret_and_still_fail_over() -> None:
-    cluster = SimCluster(1, 6, cluster_node_timeout="2000")
-    cluster.form(3)
+    cluster = formed_cluster(6, primaries=3, cluster_node_timeout="2000")
     before = cluster.hosts[0].call("CLUSTER", "SLOTS")
     for secrets in (ONE, f"{ONE} {OTHER}", f"{OTHER} {ONE}", OTHER):
         for host in cluster.hosts:

@@ -8,8 +8,8 @@ from starling.cluster.core.effects import Address
 from starling.cluster.node.bus.bus import REDIAL_MS
 from starling.protocol.gossip.envelope import ENCRYPTED_DATAGRAM, KEY_ID_END, UNKNOWN_KEY
 from starling.protocol.gossip.messages import Ack, EpochGrant, InSyncAck, OwnerConfirmed, Probe, Rumors, Vote
-from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.bus.bus_pair import BUS_PORT, FIRST, IDS, SECOND, BusPair, count_links, probe
+from tests.cluster.node.simulated import formed_cluster
 
 SECRET = ("a-secret-of-16-characters",)
 VOTER, MEANT, OTHER = *IDS, "c" * 40
@@ -137,8 +137,9 @@ def test_a_node_that_sends_to_itself_rejects_nothing():
 
 @pytest.mark.slow
 def test_a_running_cluster_names_the_receiver_of_every_answer():
-    cluster = SimCluster(1, 6, cluster_node_timeout="1000", cluster_secret=SECRET[0], cluster_write_acks="1")
-    cluster.form(3)
+    cluster = formed_cluster(
+        6, primaries=3, cluster_node_timeout="1000", cluster_secret=SECRET[0], cluster_write_acks="1"
+    )
     cluster.until(lambda: all(host.node.replication.link_up for host in cluster.hosts[3:]), 20_000)
     named, unnamed = set(), set()
     for host in cluster.hosts:
@@ -158,8 +159,7 @@ def test_a_running_cluster_names_the_receiver_of_every_answer():
 
 
 def test_a_node_that_was_reset_can_join_again():
-    cluster = SimCluster(1, 4, cluster_node_timeout="1000", cluster_secret=SECRET[0])
-    cluster.form(3)
+    cluster = formed_cluster(4, primaries=3, cluster_node_timeout="1000", cluster_secret=SECRET[0])
     first, last = cluster.hosts[0], cluster.hosts[3]
     assert last.call("CLUSTER", "RESET", "HARD") == b"OK"
     assert last.call("CLUSTER", "MEET", first.host, "7000") == b"OK"

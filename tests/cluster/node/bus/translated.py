@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from starling.tools.sim.nodes.cluster import SimHost
 from tests.cluster.core.discovery.seeded import LIMIT_MS, Seeded, core
+from tests.cluster.node.simulated import crash_all, start_all
 
 SECRET = "a-secret-of-16-characters"
 SIDECAR = "127.0.0.6"
@@ -63,13 +64,11 @@ class Translated(Seeded):
 
     def move_all(self, **settings):
         """Restarts all nodes at new addresses, to which their names then lead."""
-        for host in self.hosts:
-            host.crash()
+        crash_all(self.hosts)
         for number, host in enumerate(self.hosts, 1):
             host.host = self.network.names[f"n{number}"] = f"10.0.1.{number}"
             host.settings |= settings | ({"cluster_announce_ip": host.host} if self._announce else {})
-        for host in self.hosts:
-            host.start()
+        start_all(self.hosts)
 
     def is_healthy(self):
         addresses = {core(host).me.node_id: host.host for host in self.hosts}

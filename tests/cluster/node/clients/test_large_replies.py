@@ -48,6 +48,5 @@ def test_subscribers_and_blocked_clients_get_large_strings(single):
 def test_a_large_write_survives_in_the_aof():
     single = SingleNode(appendonly="yes", aof_timestamp_enabled="yes")
     single.connect().send(b"SELECT 1\r\nMULTI\r\n" + SET + b"INCR n\r\nEXEC\r\n", 500)
-    single.world.kill()
-    single.start()
+    single.restart()
     assert single.connect().send(b"SELECT 1\r\nGET k\r\nINCR n\r\n", 500) == b"+OK\r\n" + BULK + b":2\r\n"

@@ -16,8 +16,7 @@ def test_a_node_keeps_its_id_and_refuses_a_truncated_nodes_conf() -> None:
     single = SingleNode(cluster_enabled="yes")
     assert single.node.core is not None
     node_id = single.node.core.me.node_id
-    single.world.kill()
-    single.start()
+    single.restart()
     assert single.node.core is not None
     assert single.node.core.me.node_id == node_id
     single.world.kill()

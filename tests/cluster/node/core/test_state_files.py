@@ -5,17 +5,13 @@ import pytest
 from starling.protocol.resp.types import ErrorReply
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import config_set, set_fault
 
 pytestmark = pytest.mark.slow
 
 
 def sharded(**settings):
     return Shard(replicas=2, **{"cluster_write_acks": "1"} | settings)
-
-
-def set_fault(hosts, fault, slow_ms=0):
-    for host in hosts:
-        host.disk.fault, host.disk.slow_ms = fault, slow_ms
 
 
 def has_successor(cluster):
@@ -49,8 +45,7 @@ def test_the_aof_can_be_turned_off_on_disks_that_take_no_write(policy, fault):
     cluster.write()
     cluster.run(11_000)  # A PING advances the replication offset.
     set_fault(cluster.hosts, fault)
-    for host in cluster.hosts:
-        assert host.call("CONFIG", "SET", "appendonly", "no") == b"OK"
+    config_set(cluster.hosts, "appendonly", "no")
     cluster.run(2 * TIMEOUT_MS)
     cluster.write()
 
@@ -178,8 +173,7 @@ def test_writes_resume_as_soon_as_the_replicas_have_withdrawn_their_proofs():
     cluster.write()
     cluster.run(1000)
     set_fault(cluster.replicas, "slow", 100)
-    for host in cluster.replicas:
-        assert host.call("CONFIG", "SET", "appendfsync", "no") == b"OK"
+    config_set(cluster.replicas, "appendfsync", "no")
     cluster.write()
 
 

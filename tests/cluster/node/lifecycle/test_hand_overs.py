@@ -13,6 +13,7 @@ from tests.cluster.node.lifecycle.test_health import (
 )
 from tests.cluster.node.replication.shard import KEY
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import config_set
 
 pytestmark = pytest.mark.slow
 
@@ -70,8 +71,7 @@ def test_only_a_primary_retries_a_failed_save_within_half_a_node_timeout(directi
     cluster = Unsharded(cluster_sick_failover=directive)
     cluster.write()
     fail_saves(cluster, *cluster.hosts)
-    for host in cluster.hosts:
-        host.call("CONFIG", "SET", "save", "1 1")
+    config_set(cluster.hosts, "save", "1 1")
     primary, replica = cluster.primary.node.rdb, cluster.replica.node.rdb
     before = primary.saves, replica.saves
     cluster.run(7000)

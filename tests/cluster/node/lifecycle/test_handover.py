@@ -7,7 +7,8 @@ import os
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimHost
+from tests.cluster.node.simulated import Cluster, config_set, formed_cluster, logged, owns_slots, start_all
 
 pytestmark = pytest.mark.slow
 
@@ -15,11 +16,11 @@ KEY = "b"
 """This key hashes to slot 3300, which the first of three primaries owns."""
 
 
-def formed(replicas: int = 1, **settings: str) -> SimCluster:
-    cluster = SimCluster(5, 3 + 3 * replicas, cluster_node_timeout="2000", **settings)
-    cluster.form(primaries=3)
+def formed(replicas: int = 1, **settings: str) -> tuple[Cluster, list[SimHost]]:
+    """Returns three shards, and the nodes of the first."""
+    cluster = formed_cluster(3 + 3 * replicas, primaries=3, seed=5, cluster_node_timeout="2000", **settings)
     cluster.until(lambda: all(count_online(host) == replicas for host in cluster.hosts[:3]), 10_000)
-    return cluster
+    return cluster, cluster.hosts[::3]
 
 
 def count_online(host: SimHost) -> int:
@@ -30,14 +31,8 @@ def sigterm(host: SimHost) -> None:
     host.node.shutdown(save=None, now=False, force=False, failover=True)
 
 
-def owns_slots(host: SimHost) -> bool:
-    assert host.node.core is not None
-    return bool(host.node.core.me.owned)
-
-
 def test_the_replica_has_all_writes_and_paused_clients_are_redirected_to_it() -> None:
-    cluster = formed()
-    first, successor = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, successor) = formed()
     writer = cluster.client(first.host)
     writer.call("SET", KEY, "before")
     sigterm(first)
@@ -60,8 +55,7 @@ def test_the_replica_has_all_writes_and_paused_clients_are_redirected_to_it() ->
 
 
 def test_an_unresponsive_replica_is_skipped() -> None:
-    cluster = formed(replicas=2)
-    first, silent, other = cluster.hosts[0], cluster.hosts[3], cluster.hosts[6]
+    cluster, (first, silent, other) = formed(replicas=2)
     # If two replicas have the same offset, the one with the newer ack is asked first.
     silent.call("PING")
     cluster.until(lambda: first.node.replication.replicas[0].ack_ms != 0, 2000)
@@ -75,8 +69,7 @@ def test_an_unresponsive_replica_is_skipped() -> None:
 
 
 def test_a_second_handover_avoids_the_node_that_is_shutting_down() -> None:
-    cluster = formed(replicas=2)
-    first, *candidates = cluster.hosts[0], cluster.hosts[3], cluster.hosts[6]
+    cluster, (first, *candidates) = formed(replicas=2)
     sigterm(first)
     cluster.until(lambda: any(map(owns_slots, candidates)), 1000)
     second, third = sorted(candidates, key=owns_slots, reverse=True)
@@ -90,27 +83,25 @@ def test_a_second_handover_avoids_the_node_that_is_shutting_down() -> None:
 
 
 def test_a_no_failover_replica_is_not_asked() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     replica.call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
     assert first.node.core is not None
     core, id_ = first.node.core, str(replica.call("CLUSTER", "MYID"), "ascii")  # type: ignore[arg-type]
     cluster.until(lambda: core.peers[id_].no_failover, 2000)
     sigterm(first)
     cluster.until(lambda: not first.world.alive, 1000)
-    assert any("Unable to find a replica" in line for line in first.world.lines)
+    assert logged(first, "Unable to find a replica")
     assert not owns_slots(replica)
 
 
 def test_a_primary_without_replicas_exits_at_once() -> None:
-    cluster = formed(replicas=0)
+    cluster, _ = formed(replicas=0)
     sigterm(cluster.hosts[0])
     cluster.until(lambda: not cluster.hosts[0].world.alive, 50)
 
 
 def test_the_handover_waits_for_a_replica_in_full_sync() -> None:
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, replica) = formed()
     replica.crash()
     for number in range(50):
         first.call("SET", f"{{{KEY}}}{number}", os.urandom(100_000))
@@ -124,21 +115,19 @@ def test_the_handover_waits_for_a_replica_in_full_sync() -> None:
 
 
 def test_stopping_all_nodes_at_once_is_quick_and_loses_nothing() -> None:
-    cluster = formed(appendonly="yes")
+    cluster, _ = formed(appendonly="yes")
     for number in range(30):
         cluster.set(f"key:{number}", str(number))
     for host in cluster.hosts:
         sigterm(host)
     cluster.until(lambda: not cluster.alive(), 2000)
-    for host in cluster.hosts:
-        host.start()
+    start_all(cluster.hosts)
     cluster.until(lambda: all(cluster.is_ok(host) for host in cluster.hosts), 20_000)
     assert [cluster.get(f"key:{number}") for number in range(30)] == [b"%d" % each for each in range(30)]
 
 
 def test_an_aborted_shutdown_may_still_hand_over_and_loses_nothing() -> None:
-    cluster = formed()
-    first, successor = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, successor) = formed()
     sigterm(first)
     cluster.until(lambda: first.node.server.paused(writes=True), 1000)
     assert first.call("SHUTDOWN", "ABORT") == b"OK"
@@ -153,7 +142,7 @@ def test_an_aborted_shutdown_may_still_hand_over_and_loses_nothing() -> None:
 
 
 def test_with_write_acks_an_in_sync_replica_takes_over() -> None:
-    cluster = formed(replicas=2, cluster_write_acks="1")
+    cluster, _ = formed(replicas=2, cluster_write_acks="1")
     first = cluster.hosts[0]
     candidates = [cluster.hosts[3], cluster.hosts[6]]
     cluster.until(lambda: bool(first.node.core and first.node.core.agreed_in_sync), 10_000)
@@ -165,7 +154,7 @@ def test_with_write_acks_an_in_sync_replica_takes_over() -> None:
 
 
 def test_a_successful_shutdown_failover_gets_no_error_reply() -> None:
-    cluster = formed()
+    cluster, _ = formed()
     with pytest.raises(NoReplyError):
         cluster.hosts[0].call("SHUTDOWN", "FAILOVER")
     cluster.until(lambda: not cluster.hosts[0].world.alive, 100)
@@ -174,10 +163,8 @@ def test_a_successful_shutdown_failover_gets_no_error_reply() -> None:
 
 @pytest.mark.parametrize("replica_returns", [False, True])
 def test_no_write_is_accepted_so_late_that_a_replica_has_no_time_for_it(replica_returns):
-    cluster = formed()
-    first, replica = cluster.hosts[0], cluster.hosts[3]
-    for host in cluster.hosts:
-        host.call("CONFIG", "SET", "cluster-node-timeout", "60000")
+    cluster, (first, replica) = formed()
+    config_set(cluster.hosts, "cluster-node-timeout", "60000")
     writer = cluster.client(first.host)
     replica.world.pause()
     sigterm(first)
@@ -191,8 +178,7 @@ def test_no_write_is_accepted_so_late_that_a_replica_has_no_time_for_it(replica_
 
 
 def test_a_node_whose_final_save_fails_after_the_hand_over_can_be_elected_again():
-    cluster = formed()
-    first, successor = cluster.hosts[0], cluster.hosts[3]
+    cluster, (first, successor) = formed()
     first.node.shutdown(save=True, now=False, force=False, failover=True)
     cluster.until(lambda: first.node.replication.link_up, 1000)
     cluster.simulation.run_for(300)

@@ -6,6 +6,7 @@ from starling.cluster.core.admin_commands import PlannedFailover
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from tests.cluster.node.replication.shard import Shard
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import set_fault
 
 pytestmark = pytest.mark.slow
 
@@ -245,8 +246,7 @@ def test_no_client_is_paused_for_an_election_that_the_voters_could_not_save(kind
     cluster.write(1)
     cluster.until(lambda: cluster.primary.node.server.sickness, 8000)
     others = [each for each in cluster.hosts if each not in (cluster.primary, cluster.replica)]
-    for host in others:
-        host.disk.fault = "hanging-fsync"
+    set_fault(others, "hanging-fsync")
     assert not cluster.simulation.run_until(lambda: cluster.primary.node.server.paused(writes=True), 2500)
     for host in others:
         repair(host)

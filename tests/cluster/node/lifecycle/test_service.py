@@ -27,6 +27,7 @@ from starling.cluster.node.os.system import usable_cores
 from starling.cluster.node.os.tuning import mark_socket
 from starling.cluster.spec.option_kinds import parse_cpu_list
 from starling.cluster.spec.options import ServerOptions
+from starling.tools.admin.client import as_dict
 from starling.tools.up.certificates import Identity
 from starling.tools.up.ports import free_port
 from tests.conftest import real_server
@@ -239,7 +240,7 @@ def test_the_title_hides_the_arguments_and_follows_config_set(run: Run, tmp_path
     assert title_of(process.pid) == "starling node blue -"
     startup = client.execute_command("CONFIG", "STARTUP")
     if isinstance(startup, list):
-        startup = dict(zip(startup[::2], startup[1::2], strict=True))
+        startup = as_dict(startup)
     assert startup == {
         "arguments": process.args,
         "directory": str(tmp_path.resolve()),

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.cluster.node.simulated import logged
 from tests.cluster.node.single import RawClient, SingleNode
 
 
@@ -99,4 +100,4 @@ def test_abort_works_after_the_requesting_client_has_disconnected() -> None:
 
 def test_a_repeated_shutdown_runs_once(single: SingleNode) -> None:
     single.connect().send(b"SHUTDOWN NOSAVE\r\nSHUTDOWN NOSAVE\r\n")
-    assert sum("bye bye" in line for line in single.world.lines) == 1
+    assert logged(single, "bye bye") == 1

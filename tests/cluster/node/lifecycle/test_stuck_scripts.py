@@ -4,6 +4,7 @@ import pytest
 
 from tests.cluster.node.replication.shard import AOF, KEY, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import config_set
 
 pytestmark = pytest.mark.slow
 
@@ -30,8 +31,7 @@ def assert_no_trace(cluster):
 def test_a_script_that_is_retried_on_each_new_primary_loses_nothing(kind, acks):
     cluster = kind(cluster_write_acks=acks, **SETTINGS)
     cluster.write()
-    for host in cluster.hosts:
-        host.call("CONFIG", "SET", "repl-diskless-sync-delay", "5")
+    config_set(cluster.hosts, "repl-diskless-sync-delay", "5")
     for _ in range(7):
         owner = cluster.owner()
         cluster.send(owner.host, *ENDLESS)

@@ -1,52 +1,16 @@
-"""A simulated cluster for tests of atomic slot migration, and a client that does not wait for replies."""
+"""A simulated cluster for tests of atomic slot migration."""
 
 from __future__ import annotations
 
-from starling.protocol.resp.primitives import encode_command
-from starling.protocol.resp.reader import ReplyReader
-from tests.cluster.node.migrating import Migrating, node_id
+from tests.cluster.node.endpoints import Connection
+from tests.cluster.node.migrating import Migrating
+from tests.support.managed import id_of
 
 TAG = "{06S}"
 """Keys with this tag are in slot 0, which the first primary owns."""
 OTHER_SLOT = "{b}stays"
 """A key of the first primary that is in no migrated slot."""
 BANDWIDTH = "cluster-slot-migration-max-bandwidth"
-
-
-class Client:
-    """A connection that collects whatever the node sends."""
-
-    def __init__(self, moving, host):
-        self.replies = []
-        self.is_closed = False
-        self._reader = ReplyReader()
-        self._moving = moving
-        self._link = None
-        moving.cluster.connect(host.host, self)
-        moving.until(lambda: self._link is not None)
-
-    def send(self, *commands):
-        encoded = (
-            [arg if isinstance(arg, bytes) else str(arg).encode() for arg in each] for each in commands
-        )
-        self._link.write(b"".join(map(encode_command, encoded)))
-
-    def pipeline(self, *commands):
-        """Sends the commands and returns their replies."""
-        before = len(self.replies)
-        self.send(*commands)
-        self._moving.until(lambda: len(self.replies) >= before + len(commands))
-        return self.replies[before:]
-
-    def connected(self, link):
-        self._link = link
-
-    def received(self, data):
-        self._reader.feed(data)
-        self.replies += self._reader.replies()
-
-    def closed(self, _reason):
-        self.is_closed = True
 
 
 def fields(reply):
@@ -62,7 +26,7 @@ class Moving(Migrating):
         )
 
     def client(self, host):
-        return Client(self, host)
+        return Connection(self.cluster, host)
 
     def fill(self, count, size=10):
         pairs = (arg for number in range(count) for arg in (f"{TAG}{number}", b"v" * size))
@@ -107,7 +71,7 @@ class Moving(Migrating):
     def complete(self):
         status = self.end()
         assert (status["state"], status["last_error"]) == (b"completed", b""), status
-        assert self.owners() == {node_id(self.target)}
+        assert self.owners() == {id_of(self.target)}
         assert self.stored(self.source) == 0
 
     def move(self):
@@ -118,7 +82,7 @@ class Moving(Migrating):
         """Waits for a failure that leaves the slots where they were. Returns the target's error."""
         status = self.end()
         assert status["state"] == state
-        assert self.owners() == {node_id(self.source)}
+        assert self.owners() == {id_of(self.source)}
         assert self.stored(self.target) == 0
         return status["last_error"].decode()
 

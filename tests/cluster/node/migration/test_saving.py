@@ -3,9 +3,10 @@
 import pytest
 
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, Capability
-from starling.tools.sim.nodes.world import SimChild
-from tests.cluster.node.migrating import is_primary, node_id
+from tests.cluster.node.migrating import is_primary
 from tests.cluster.node.migration.moving import TAG, Moving
+from tests.cluster.node.simulated import hold_children, start_all
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
 
@@ -29,9 +30,7 @@ def restart(moving, *, without=(), power_cut=False):
         host.crash()
         if power_cut:
             host.disk.cut_power(moving.cluster.simulation.random)
-    for host in moving.cluster.hosts:
-        if host not in without:
-            host.start()
+    start_all(host for host in moving.cluster.hosts if host not in without)
 
 
 def served_keys(moving):
@@ -40,25 +39,8 @@ def served_keys(moving):
     return moving.call("EXISTS", *(f"{TAG}{number}" for number in range(KEYS)))
 
 
-def suspend_saves(monkeypatch, host):
-    """Keeps the host's save processes from finishing. Returns a function that lets them go on."""
-    children, fork_save = [], host.world.fork_save
-
-    def suspended(*args):
-        children.append(fork_save(*args))
-        children[-1].pause_reading()
-        return children[-1]
-
-    def resume():
-        monkeypatch.setattr(host.world, "fork_save", fork_save)
-        list(map(SimChild.resume_reading, children))
-
-    monkeypatch.setattr(host.world, "fork_save", suspended)
-    return resume
-
-
 def until_claimed(moving):
-    moving.until(lambda: moving.target.node.core.owners.id_of(0) == node_id(moving.target))
+    moving.until(lambda: moving.target.node.core.owners.id_of(0) == id_of(moving.target))
 
 
 @pytest.mark.parametrize(("acks", "replicas"), [(0, 0), (0, 1), (1, 1)])
@@ -77,7 +59,7 @@ def test_saved_keys_survive_a_crash_of_all_nodes_after_an_atomic_move(acks, repl
 def test_the_replica_of_the_target_has_the_keys_on_disk_at_the_hand_over(settings):
     moving = saved(0, 1, **settings)
     moving.start()
-    moving.until(lambda: moving.target_replica.node.core.owners.id_of(0) == node_id(moving.target))
+    moving.until(lambda: moving.target_replica.node.core.owners.id_of(0) == id_of(moving.target))
     moving.run(200)
     restart(moving, without=[moving.target], power_cut=True)
     assert moving.target_replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
@@ -85,11 +67,11 @@ def test_the_replica_of_the_target_has_the_keys_on_disk_at_the_hand_over(setting
 
 
 @pytest.mark.parametrize("who", ["target", "target_replica"])
-def test_the_source_serves_the_slots_for_as_long_as_the_save_takes(monkeypatch, who):
+def test_the_source_serves_the_slots_for_as_long_as_the_save_takes(who):
     moving = saved(
         0, 1, repl_timeout="15", cluster_slot_migration_sync_buffer_drain_timeout="2000", **SAVE_POINTS
     )
-    resume = suspend_saves(monkeypatch, getattr(moving, who))
+    resume = hold_children(getattr(moving, who))
     moving.start()
     moving.run(20_000)
     assert moving.status(moving.source)["state"] == b"streaming"
@@ -102,9 +84,9 @@ def test_the_source_serves_the_slots_for_as_long_as_the_save_takes(monkeypatch, 
     assert moving.call("GET", f"{TAG}late") == b"1"
 
 
-def test_a_save_that_began_before_the_keys_arrived_does_not_count(monkeypatch):
+def test_a_save_that_began_before_the_keys_arrived_does_not_count():
     moving = saved(**SAVE_POINTS)
-    resume = suspend_saves(monkeypatch, moving.target)
+    resume = hold_children(moving.target)
     assert moving.target.call("BGSAVE") == b"Background saving started"
     moving.start()
     moving.run(500)
@@ -114,9 +96,9 @@ def test_a_save_that_began_before_the_keys_arrived_does_not_count(monkeypatch):
     assert served_keys(moving) == KEYS
 
 
-def test_writes_that_the_source_saves_during_the_targets_save_are_saved_again(monkeypatch):
+def test_writes_that_the_source_saves_during_the_targets_save_are_saved_again():
     moving = saved(**SAVE_POINTS)
-    resume = suspend_saves(monkeypatch, moving.target)
+    resume = hold_children(moving.target)
     moving.start()
     moving.run(500)
     assert moving.source.call("SET", f"{TAG}late", "1") == moving.source.call("SAVE") == b"OK"
@@ -167,7 +149,7 @@ def test_only_nodes_with_save_points_save():
 @pytest.mark.parametrize("who", ["source", "target", "target_replica"])
 def test_a_move_completes_with_a_node_of_an_earlier_release(who):
     moving = saved(0, 1, **SAVE_POINTS)
-    old_id = node_id(getattr(moving, who))
+    old_id = id_of(getattr(moving, who))
     for host in moving.cluster.hosts:
         host.node.core.peers[old_id].capabilities = ALL_CAPABILITIES & ~Capability.SAVED_IMPORTS
     moving.move()
@@ -240,7 +222,7 @@ def test_a_tool_can_wait_for_the_save(monkeypatch):
         return moving.target.call("CLUSTER", "MIGRATION", "SAVE", *args)
 
     assert save("ID", str(save("ALL"))) == 1
-    resume = suspend_saves(monkeypatch, moving.target_replica)
+    resume = hold_children(moving.target_replica)
     moving.open()
     assert moving.migrate(f"{TAG}0") == b"OK"
     save_id = str(save("ALL"))

@@ -13,8 +13,8 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from starling.cluster.node.monitoring.metrics import exposition
-from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import formed_cluster
 from tests.support.managed import coordinator_of, stable_cluster
 
 DOCS = Path(__file__).parents[4] / "docs"
@@ -29,8 +29,7 @@ def texts() -> list[str]:
     """Returns the metrics of a primary, its replica, a coordinator and a voter, after enough activity for
     every metric to appear.
     """
-    cluster = SimCluster(1, 2, appendonly="yes")
-    cluster.form(1)
+    cluster = formed_cluster(2, primaries=1, appendonly="yes")
     cluster.ask("SET", "key", "value")
     cluster.hosts[0].call("LPUSH", "key", "value")
     servers = [host.node.server for host in cluster.hosts]

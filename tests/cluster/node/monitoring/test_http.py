@@ -84,8 +84,7 @@ def test_protected_mode_hides_metrics_but_not_probes_from_remote_clients() -> No
     single = SingleNode(metrics_port=str(METRICS_PORT), protected_mode="yes")
     assert fetch(single, "/metrics") == (403, b"protected-mode is on, and there is no password\n")
     assert [fetch(single, path)[0] for path in ("/live", "/ready")] == [200, 200]
-    single.world.kill()
-    single.start(requirepass="secret")
+    single.restart(requirepass="secret")
     assert fetch(single, "/metrics")[0] == 200
 
 

@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-import re
-
 from starling.protocol.resp.primitives import encode_command
+from tests.cluster.node.simulated import info_fields
 from tests.cluster.node.single import RawClient, SingleNode, slow
 from tests.support.monitoring_fields import LATENCY_EVENTS, not_applicable
 
 LARGE_SET = [b"%0100d" % number for number in range(6000)]
 
 
-def fields(reply: bytes) -> dict[str, str]:
-    return dict(re.findall(r"(\w+):(.*)\r", reply.decode()))
-
-
 def info(raw: RawClient, *names: str) -> list[str]:
-    found = fields(raw.send(b"INFO everything debug\r\n"))
+    found = info_fields(raw.send(b"INFO everything debug\r\n"))
     return [found[name] for name in names]
 
 
@@ -53,10 +48,10 @@ def test_lazily_freed_objects_are_pending_and_then_freed(raw: RawClient) -> None
     names = ("lazyfree_pending_objects", "lazyfreed_objects")
     raw.send(encode_command([b"SADD", b"set", *LARGE_SET]) + b"RENAME set renamed\r\n", 500)
     assert info(raw, *names) == ["0", "0"]
-    assert fields(raw.send(b"UNLINK renamed\r\nINFO memory\r\n"))[names[0]] == "1"
+    assert info_fields(raw.send(b"UNLINK renamed\r\nINFO memory\r\n"))[names[0]] == "1"
     assert info(raw, *names) == ["0", "1"]
     raw.send(encode_command([b"MSET", *LARGE_SET]), 500)
-    assert fields(raw.send(b"FLUSHALL ASYNC\r\nINFO memory\r\n"))[names[0]] == "3000"
+    assert info_fields(raw.send(b"FLUSHALL ASYNC\r\nINFO memory\r\n"))[names[0]] == "3000"
     assert info(raw, *names) == ["0", "3001"]
     raw.send(b"SET a b\r\nFLUSHALL ASYNC\r\nSET a b\r\nFLUSHALL SYNC\r\n")
     assert info(raw, *names) == ["0", "3002"]

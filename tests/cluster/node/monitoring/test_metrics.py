@@ -3,8 +3,8 @@ from __future__ import annotations
 from starling.cluster.node.monitoring.metrics import SAMPLES_PER_CHUNK, exposition
 from starling.cluster.server.server import Server
 from starling.protocol.resp.types import Verbatim
-from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.monitoring.http_client import Key, key, values
+from tests.cluster.node.simulated import formed_cluster
 from tests.cluster.node.single import RawClient, SingleNode
 
 
@@ -64,8 +64,7 @@ def test_client_controlled_label_values_are_escaped(single: SingleNode, raw: Raw
 
 
 def test_primary_and_replica_export_their_replication_state() -> None:
-    cluster = SimCluster(1, 2)
-    cluster.form(1)
+    cluster = formed_cluster(2, primaries=1)
     primary, replica = (host.node.server for host in cluster.hosts)
     cluster.until(lambda: primary.replication.replicas != [] and replica.replication.link_up, 10_000)
     cluster.simulation.run_for(2000)
@@ -79,8 +78,7 @@ def test_primary_and_replica_export_their_replication_state() -> None:
 
 
 def test_gossip_metrics_match_cluster_info() -> None:
-    cluster = SimCluster(1, 3, cluster_node_timeout="1000")
-    cluster.form(3)
+    cluster = formed_cluster(3, primaries=3, cluster_node_timeout="1000")
     cluster.hosts[2].crash()
     host = cluster.hosts[0]
     core = host.node.core

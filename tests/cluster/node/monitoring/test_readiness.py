@@ -7,6 +7,7 @@ from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.lifecycle.test_health import fail_saves, repair
 from tests.cluster.node.replication.shard import Shard
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import formed_cluster, restart
 from tests.cluster.node.single import HOST, SingleNode
 
 NOT_JOINED = "it has not joined a cluster"
@@ -30,8 +31,7 @@ def test_a_member_is_ready_after_joining_even_if_the_cluster_is_down() -> None:
 
 
 def test_a_synced_replica_stays_ready_when_its_primary_dies() -> None:
-    cluster = SimCluster(1, 2, cluster_node_timeout="1000")
-    cluster.form(1)
+    cluster = formed_cluster(2, primaries=1, cluster_node_timeout="1000")
     primary, replica = cluster.hosts
     server = replica.node.server
     cluster.until(lambda: not why_not_ready(server), 10_000)
@@ -39,16 +39,14 @@ def test_a_synced_replica_stays_ready_when_its_primary_dies() -> None:
     primary.crash()
     cluster.until(lambda: not server.replication.link_up, 10_000)
     assert not cluster.simulation.run_until(lambda: bool(why_not_ready(server)), 20_000)
-    replica.crash()
-    replica.start()
+    restart(replica)
     server = replica.node.server
     assert why_not_ready(server) == NOT_IN_SYNC
     cluster.until(lambda: not why_not_ready(server), 10_000)
 
 
 def test_a_replica_that_cannot_sync_with_a_live_primary_is_not_ready() -> None:
-    cluster = SimCluster(1, 2, cluster_node_timeout="1000")
-    cluster.form(1)
+    cluster = formed_cluster(2, primaries=1, cluster_node_timeout="1000")
     primary, replica = cluster.hosts
     server = replica.node.server
     cluster.until(lambda: not why_not_ready(server), 10_000)

@@ -4,19 +4,11 @@ import asyncio
 import errno
 import os
 import threading
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from starling.cluster.node.os.world import OsWorld
-
-
-@pytest.fixture
-def world() -> Iterator[OsWorld]:
-    made = OsWorld()
-    yield made
-    made.close()
 
 
 def test_a_reopened_file_is_appended_to(tmp_path: Path, world: OsWorld) -> None:

@@ -24,8 +24,7 @@ def test_a_write_is_in_the_file_before_its_reply_is_sent() -> None:
     single.disk.contents[INCREMENT] = b""
     assert raw.send(SET, wait_ms=5) == b"+OK\r\n"
     assert single.disk.contents[INCREMENT].endswith(SET)
-    single.world.kill()
-    single.start()
+    single.restart()
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
 
 
@@ -120,8 +119,7 @@ def test_the_aof_can_be_enabled_and_disabled_at_runtime(single: SingleNode, raw:
     assert raw.send(b"CONFIG SET appendonly yes\r\n") == b"+OK\r\n"
     raw.send(b"SET b 2\r\n")
     assert single.node.aof.state == "on"
-    single.world.kill()
-    single.start(appendonly="yes")
+    single.restart(appendonly="yes")
     raw = single.connect()
     assert raw.send(b"MGET a b\r\n") == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n"
     raw.send(b"CONFIG SET appendonly no\r\n")

@@ -6,8 +6,9 @@ import pytest
 
 from starling.protocol.aof_manifest import parse_manifest
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.world import SimAppendFile, SimWorld
+from tests.cluster.node.simulated import standalone
 from tests.cluster.node.single import SingleNode
 
 MANIFEST = "appendonlydir/appendonly.aof.manifest"
@@ -20,8 +21,7 @@ def filled(**settings: str) -> SingleNode:
 
 
 def restarted(single: SingleNode) -> bytes:
-    single.world.kill()
-    single.start()
+    single.restart()
     return single.connect().send(b"MGET a b\r\nLLEN l\r\n")
 
 
@@ -99,8 +99,7 @@ def test_bgrewriteaof_works_while_the_aof_is_disabled() -> None:
     single = filled(appendonly="no")
     single.connect().send(b"BGREWRITEAOF\r\n", wait_ms=200)
     assert parse_manifest(single.disk.contents[MANIFEST]).increments == []
-    single.world.kill()
-    single.start(appendonly="yes")
+    single.restart(appendonly="yes")
     assert single.connect().send(b"LLEN l\r\n") == b":3\r\n"
 
 
@@ -122,8 +121,7 @@ def test_replacing_the_dataset_rewrites_the_aof() -> None:
 
 
 def test_a_replicas_aof_contains_the_full_sync_and_the_stream() -> None:
-    cluster = SimCluster(3, 2, cluster_enabled="no", appendonly="yes")
-    one, two = cluster.hosts
+    cluster, (one, two) = standalone(2, seed=3, appendonly="yes")
     two.call("SET", "own", "1")
     one.call("SET", "copied", "1")
     assert two.call("REPLICAOF", one.host, str(PORT)) == b"OK"
@@ -229,8 +227,7 @@ def test_no_write_is_duplicated_when_the_first_base_needs_two_attempts(
         single.simulation.run_for(200)
     children[1].end()
     raw.send(b"SET b 2\r\n")
-    single.world.kill()
-    single.start(appendonly="yes")
+    single.restart(appendonly="yes")
     assert single.connect().send(b"MGET a b\r\nLLEN l\r\n") == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n:4\r\n"
 
 

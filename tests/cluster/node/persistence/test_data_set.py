@@ -5,8 +5,7 @@ from tests.cluster.node.single import SingleNode
 
 def test_the_rdb_file_is_ignored_if_the_aof_is_enabled(single: SingleNode) -> None:
     single.connect().send(b"SET a 1\r\nSAVE\r\n")
-    single.world.kill()
-    single.start(appendonly="yes")
+    single.restart(appendonly="yes")
     assert single.connect().send(b"GET a\r\n") == b"$-1\r\n"
 
 

@@ -4,8 +4,8 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.persistence.writer import Writer
+from tests.cluster.node.simulated import restart, standalone
 from tests.cluster.node.single import PORT, SingleNode
 
 
@@ -19,8 +19,7 @@ def test_saved_data_is_loaded_after_a_restart() -> None:
     single = filled()
     assert single.node.engine_host.save() is None
     assert single.node.server.dirty == 0
-    single.world.kill()
-    single.start()
+    single.restart()
     assert single.connect().send(b"MGET a b\r\n") == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n"
     assert single.node.engine_host.info_fields("persistence")["rdb_last_load_keys_loaded"] == 2
     assert single.logged("Done loading RDB, keys loaded: 2")
@@ -32,8 +31,7 @@ def test_bgsave_saves_the_data_as_of_the_fork() -> None:
     assert raw.send(b"BGSAVE\r\nSET a later\r\n", wait_ms=1) == b""
     assert raw.take() == b"+Background saving started\r\n+OK\r\n"
     assert single.node.server.dirty == 1
-    single.world.kill()
-    single.start()
+    single.restart()
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
 
 
@@ -130,8 +128,7 @@ def test_a_replica_saves_after_the_whole_batch_that_contains_flushall() -> None:
     """A replica applies replicated commands in batches, and its offset already counts the whole batch. The
     RDB file that FLUSHALL triggers records that offset, so it must contain the batch's later commands too.
     """
-    cluster = SimCluster(3, 2, cluster_enabled="no")
-    one, two = cluster.hosts
+    cluster, (one, two) = standalone(2, seed=3)
     assert two.call("CONFIG", "SET", "save", "3600 1000") == b"OK"
     assert two.call("REPLICAOF", one.host, str(PORT)) == b"OK"
     cluster.until(lambda: two.node.replication.link_up, 20_000)
@@ -140,8 +137,7 @@ def test_a_replica_saves_after_the_whole_batch_that_contains_flushall() -> None:
         client.call(*args)
     assert one.call("WAIT", "1", "5000") == 1
     offset = two.node.replication.offset
-    two.crash()
-    two.start()
+    restart(two)
     assert two.node.rdb.aux[b"repl-offset"] == b"%d" % offset
     assert [two.call("GET", key) for key in ("old", "new")] == [None, b"1"]
 
@@ -152,8 +148,7 @@ def test_a_flushall_replayed_from_the_aof_does_not_save() -> None:
     raw.send(b"FLUSHALL\r\nSET a 1\r\nSAVE\r\n")
     saved = single.disk.contents["dump.rdb"]
     assert raw.send(b"DEBUG LOADAOF\r\n") == b"+OK\r\n"
-    single.world.kill()
-    single.start()
+    single.restart()
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
     assert single.disk.contents["dump.rdb"] == saved
 

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.nodes.cluster import SimCluster
+from tests.cluster.node.simulated import Cluster, crash_all, is_error, start_all
 
 KEY = "{06S}list"  # This key hashes to slot 0.
 TIMEOUT_MS = 3000
 AOF = {"appendonly": "yes", "appendfsync": "always"}
 
 
-class Shard(SimCluster):
+class Shard(Cluster):
     """A simulated cluster for failover tests. `primary` and `replicas` are the nodes that start in those
     roles in its first shard; the attributes do not change on failover.
     """
@@ -31,9 +30,6 @@ class Shard(SimCluster):
         for name, value in self.changed.items():
             options.set(name, value.split())
         return options
-
-    def run(self, duration_ms):
-        self.simulation.run_for(duration_ms)
 
     def settle(self, timeout_ms=30_000):
         """Waits until every running node is healthy and every running replica is in sync."""
@@ -61,13 +57,11 @@ class Shard(SimCluster):
         """Kills the given simulated nodes (kill -9) and starts them again. `files`, if given, replaces the
         RDB and AOF files of the first of them.
         """
-        for host in hosts:
-            host.crash()
+        crash_all(hosts)
         if files is not None:
             put_files(hosts[0], files)
         self.run(20)
-        for host in hosts:
-            host.start()
+        start_all(hosts)
 
     def assert_nothing_lost(self):
         self.settle()
@@ -82,10 +76,6 @@ class Shard(SimCluster):
         client.close()
         return reply
 
-    def isolate(self, *hosts):
-        names = [host.host for host in hosts]
-        self.network.cut(names, [host.host for host in self.hosts if host not in hosts])
-
 
 def data_files(host):
     return {name: data for name, data in host.disk.contents.items() if not name.startswith("nodes.conf")}
@@ -98,4 +88,4 @@ def put_files(host, files):
 
 
 def is_down(reply):
-    return isinstance(reply, ErrorReply) and reply.startswith(b"CLUSTERDOWN")
+    return is_error(reply, b"CLUSTERDOWN")

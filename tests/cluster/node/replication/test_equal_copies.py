@@ -10,12 +10,12 @@ from starling.cluster.engine import failed_calls
 from starling.cluster.node.engine_host import NodeEngineHost
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.store.keyspace import Keyspace
-from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.world import SimAppendFile, SimWorld
 from tests.cluster.engine.test_failed_calls import fail_once, needs_patching
-from tests.cluster.engine.test_write_acks import Raw
+from tests.cluster.node.endpoints import Raw
 from tests.cluster.node.replication.test_failover import pair
-from tests.cluster.node.replication.test_replicas import caught_up, keys, standalone, start_replica
+from tests.cluster.node.replication.test_replicas import caught_up, keys, start_replica
+from tests.cluster.node.simulated import formed_cluster, restart, standalone
 
 
 @pytest.mark.parametrize("saving", ["FLUSHALL", "DEBUG RELOAD"])
@@ -24,8 +24,7 @@ def test_a_file_saved_by_a_transaction_has_all_of_it_and_its_offset(saving: str)
     one.call("CONFIG", "SET", "save", "3600 1")
     Raw(cluster, one).send("MULTI", "INCR a", saving, "INCR b", "EXEC")
     saved = keys(one.node), one.node.replication.data_offset
-    one.crash()
-    one.start()
+    restart(one)
     assert (keys(one.node), int(one.node.rdb.aux[b"repl-offset"])) == saved
 
 
@@ -77,8 +76,7 @@ def slow_scripts(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("slow_scripts")
 def test_a_manual_failover_waits_for_the_writes_of_a_running_script() -> None:
-    cluster = SimCluster(7, 2)
-    cluster.form(1)
+    cluster = formed_cluster(2, primaries=1, seed=7)
     one, two = cluster.hosts
     cluster.until(lambda: two.node.replication.link_up, 20_000)
     writer = cluster.client(one.host)
@@ -139,6 +137,5 @@ def test_copies_are_rebuilt_if_a_partial_write_cannot_be_propagated(
     fail_once(monkeypatch, failed_calls, "replacement_command")
     assert one.call(*request_text.split()).startswith(b"ERR out of memory")
     cluster.until(lambda: caught_up(one, two) and one.node.aof.folder.manifest.base_sequence == 2, 20_000)
-    one.crash()
-    one.start()
+    restart(one)
     assert keys(one.node) == keys(two.node) == left

@@ -2,7 +2,8 @@ from __future__ import annotations
 
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
-from tests.cluster.node.replication.test_replicas import caught_up, keys, lines, standalone, start_replica
+from tests.cluster.node.replication.test_replicas import caught_up, keys, start_replica
+from tests.cluster.node.simulated import logged, standalone
 
 
 def state(host: SimHost) -> str:
@@ -31,7 +32,7 @@ def test_failover_swaps_roles_without_a_full_sync() -> None:
     cluster.until(lambda: caught_up(one, two), 5000)
     assert keys(one.node) == keys(two.node) == {b"before", b"last", b"after"}
     assert two.node.replication.full_syncs == 0
-    assert lines(two, "Failover request received for replid") == 1
+    assert logged(two, "Failover request received for replid") == 1
 
 
 def test_failover_without_a_target_picks_a_replica_that_has_caught_up() -> None:
@@ -52,7 +53,7 @@ def test_a_lagging_target_aborts_the_failover_unless_it_is_forced() -> None:
         two.world.resume()
         cluster.until(lambda: state(one) == "no-failover", 20_000)
         cluster.until(lambda: caught_up(one, two), 20_000)
-    assert lines(one, "Replica never caught up before timeout") == 1
+    assert logged(one, "Replica never caught up before timeout") == 1
     assert two.call("SET", "after", "1") == b"OK"
 
 

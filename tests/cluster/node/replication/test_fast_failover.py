@@ -5,7 +5,7 @@ import pytest
 from starling.cluster.core.state.promises import Promises
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, Capability
 from starling.protocol.resp.types import ErrorReply
-from tests.cluster.engine.test_write_acks import Raw
+from tests.cluster.node.endpoints import Raw
 from tests.cluster.node.replication.shard import AOF, KEY, Shard
 
 pytestmark = pytest.mark.slow

@@ -5,33 +5,15 @@ import pytest
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.aof import position_line
 from starling.protocol.position import Position
-from starling.protocol.resp.types import ErrorReply
 from tests.cluster.node.replication.shard import AOF, KEY, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import hold_children, is_error, power_off, start_all
 
 pytestmark = pytest.mark.slow
 
 
 def sharded(**settings):
     return Shard(cluster_write_acks="1", **AOF | settings)
-
-
-def hold_children(host):
-    """Keeps the node's saves and AOF rewrites from ending. Returns a function that lets them."""
-    fork_save, children = host.world.fork_save, []
-
-    def fork_paused(*args):
-        children.append(fork_save(*args))
-        children[-1].pause_reading()
-        return children[-1]
-
-    def release():
-        del host.world.fork_save
-        for child in children:
-            child.resume_reading()
-
-    host.world.fork_save = fork_paused
-    return release
 
 
 def resync_slowly(shard, replica):
@@ -43,16 +25,12 @@ def resync_slowly(shard, replica):
 
 
 def is_refused(shard):
-    reply = shard.owner().call("SET", "{06S}refused", "1")
-    return isinstance(reply, ErrorReply) and reply.startswith(b"NOREPLICAS")
+    return is_error(shard.owner().call("SET", "{06S}refused", "1"), b"NOREPLICAS")
 
 
 def cut_power(shard):
-    for host in shard.alive():
-        host.crash()
-        host.disk.cut_power(shard.simulation.random)
-    for host in shard.hosts:
-        host.start()
+    power_off(shard.alive(), shard.simulation.random)
+    start_all(shard.hosts)
 
 
 def assert_serves_and_keeps_writes(shard):

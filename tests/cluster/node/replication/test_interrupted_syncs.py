@@ -4,10 +4,11 @@ import pytest
 
 from starling.cluster.core.admin_commands import Reset
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.lifecycle.test_stuck_scripts import ENDLESS, SETTINGS, await_replacement
 from tests.cluster.node.replication.shard import AOF, KEY, Shard, data_files
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import standalone
 
 pytestmark = pytest.mark.slow
 
@@ -114,8 +115,7 @@ def test_a_promotion_after_a_failed_load_falls_back_on_the_files(readable):
 
 
 def test_a_waiting_sub_replica_is_not_sent_a_partly_loaded_snapshot():
-    nodes = SimCluster(1, 3, cluster_enabled="no", repl_diskless_sync_delay="1")
-    primary, middle, last = nodes.hosts
+    nodes, (primary, middle, last) = standalone(3, seed=1, repl_diskless_sync_delay="1")
     for host in (primary, last):
         host.call("SET", "key", "1")
     middle.call("REPLICAOF", primary.host, str(PORT))

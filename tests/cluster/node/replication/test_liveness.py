@@ -7,8 +7,8 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.gossip.messages import Vote
-from starling.protocol.resp.types import ErrorReply
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard, is_down
+from tests.cluster.node.simulated import crash_all, info_fields, is_error, owns_slots
 
 pytestmark = pytest.mark.slow
 
@@ -16,12 +16,7 @@ IN_DOUBT = "{06S}in-doubt"
 
 
 def obstacle(host):
-    fields = dict(line.split(":", 1) for line in host.call("CLUSTER", "INFO").decode().splitlines())
-    return fields.get("cluster_failover_blocked")
-
-
-def is_promoted(host):
-    return bool(host.node.core.me.owned)
+    return info_fields(host.call("CLUSTER", "INFO")).get("cluster_failover_blocked")
 
 
 def lose_primary_while_another_shard_is_stopped(shard):
@@ -38,7 +33,7 @@ def lose_primary_while_another_shard_is_stopped(shard):
 def test_an_in_sync_replica_is_elected_however_old_its_data_is():
     shard = Shard(cluster_write_acks="1")
     lose_primary_while_another_shard_is_stopped(shard)
-    shard.until(lambda: is_promoted(shard.replica) and shard.is_ok(shard.replica), 6 * TIMEOUT_MS)
+    shard.until(lambda: owns_slots(shard.replica) and shard.is_ok(shard.replica), 6 * TIMEOUT_MS)
     shard.run(TIMEOUT_MS)
     assert shard.replica.call("LRANGE", KEY, "0", "-1") == shard.written
 
@@ -49,7 +44,7 @@ def test_old_data_needs_an_operator_if_the_primary_had_no_write_acks(replica_ack
     assert shard.replica.call("CONFIG", "SET", "cluster-write-acks", replica_acks) == b"OK"
     lose_primary_while_another_shard_is_stopped(shard)
     shard.run(10 * TIMEOUT_MS)
-    assert not is_promoted(shard.replica)
+    assert not owns_slots(shard.replica)
     assert obstacle(shard.replica) == "data-too-old"
 
 
@@ -59,7 +54,7 @@ def test_no_obstacle_is_reported_during_an_ordinary_failover():
     shard.primary.crash()
     shard.until(
         lambda: (
-            any(map(is_promoted, shard.replicas))
+            any(map(owns_slots, shard.replicas))
             or any(host.node.core.failover_obstacle for host in shard.alive())
         ),
         3 * TIMEOUT_MS,
@@ -111,7 +106,7 @@ def test_a_restarted_primary_says_that_it_waits_for_a_dead_replica():
 
 
 def is_refused(reply):
-    return isinstance(reply, ErrorReply) and reply.startswith(b"NOREPLICAS")
+    return is_error(reply, b"NOREPLICAS")
 
 
 def stall_replicas(shard, *write, fault="pause"):
@@ -136,7 +131,7 @@ def test_the_last_replicas_stay_electable_while_they_are_stalled(replicas, acks,
     shard.run(TIMEOUT_MS)
     shard.network.heal()
     shard.replica.world.resume()
-    shard.until(lambda: is_promoted(shard.replica), 4 * TIMEOUT_MS)
+    shard.until(lambda: owns_slots(shard.replica), 4 * TIMEOUT_MS)
     shard.run(3 * TIMEOUT_MS)
     shard.replicas[-1].world.resume()
     shard.primary.start()
@@ -190,7 +185,7 @@ def test_a_replaced_primary_takes_over_again_if_its_successor_dies_while_it_is_a
     shard = Shard(cluster_write_acks="1")
     shard.write()
     shard.primary.world.pause()
-    shard.until(lambda: is_promoted(shard.replica), 3 * TIMEOUT_MS)
+    shard.until(lambda: owns_slots(shard.replica), 3 * TIMEOUT_MS)
     assert shard.replica.call("LLEN", KEY) == 3  # This read waits for the first in-sync set.
     shard.run(3 * TIMEOUT_MS)
     assert shard.replica.call("LRANGE", KEY, "0", "-1") == shard.written
@@ -199,7 +194,7 @@ def test_a_replaced_primary_takes_over_again_if_its_successor_dies_while_it_is_a
     shard.run(TIMEOUT_MS)
     shard.primary.world.resume()
     shard.until(lambda: shard.primary.node.core.me.is_replica, TIMEOUT_MS)
-    shard.until(lambda: is_promoted(shard.primary), 4 * TIMEOUT_MS)
+    shard.until(lambda: owns_slots(shard.primary), 4 * TIMEOUT_MS)
     shard.replica.start()
     shard.assert_nothing_lost()
 
@@ -215,7 +210,7 @@ def test_a_wiped_primary_does_not_redirect_clients_to_itself(endpoint):
     shard.until(lambda: shard.is_ok(wiped), TIMEOUT_MS)
     assert is_down(wiped.call("GET", KEY))
     assert wiped.call("GET", "a").startswith(b"MOVED 15495 ")
-    shard.until(lambda: is_promoted(shard.replica), 4 * TIMEOUT_MS)
+    shard.until(lambda: owns_slots(shard.replica), 4 * TIMEOUT_MS)
     shard.run(TIMEOUT_MS)
     assert wiped.call("GET", KEY).startswith(b"MOVED 0 ")
 
@@ -229,7 +224,7 @@ def test_writes_resume_within_a_node_timeout_after_all_primaries_restart_empty(s
     shard.network.conditions.loss, shard.network.conditions.jitter_us = loss, 100_000
     shard.restart(*shard.hosts[:shards])
     shard.settle(5000)
-    assert all(map(is_promoted, shard.hosts[shards:]))
+    assert all(map(owns_slots, shard.hosts[shards:]))
 
 
 def test_a_restarted_primary_does_not_compete_with_the_replica_that_it_has_chosen(monkeypatch):
@@ -251,7 +246,7 @@ def test_a_new_voter_still_waits_for_the_lease_of_a_primary_that_has_not_stepped
     shard.run(TIMEOUT_MS)
     shard.isolate(shard.primary)
     assert shard.replica.call("CLUSTER", "FAILOVER", "FORCE") == b"OK"
-    shard.until(lambda: is_promoted(shard.replica), 500)
+    shard.until(lambda: owns_slots(shard.replica), 500)
     shard.run(100)
     shard.restart(*shard.hosts[1:3])
     shard.until(lambda: shard.replica.node.core.agreed_in_sync is not None, 4 * TIMEOUT_MS)
@@ -275,13 +270,12 @@ def test_a_vote_in_a_lost_election_is_withdrawn_after_its_voter_has_changed(monk
     else:
         changed = shard.hosts[7]
         assert changed.call("CLUSTER", "FAILOVER") == b"OK"
-        shard.until(lambda: is_promoted(changed), 1000)
+        shard.until(lambda: owns_slots(changed), 1000)
     assert voted_against in changed.node.core._components.records.voted_out()
-    for host in (shard.primary, shard.hosts[4]):
-        host.crash()
+    crash_all((shard.primary, shard.hosts[4]))
     shard.restart(candidate)
     shard.hosts[1].world.resume()
-    shard.until(lambda: is_promoted(shard.replica) and is_promoted(shard.hosts[9]), 8 * TIMEOUT_MS)
+    shard.until(lambda: owns_slots(shard.replica) and owns_slots(shard.hosts[9]), 8 * TIMEOUT_MS)
 
 
 def test_a_replica_whose_acks_always_cross_a_ping_becomes_in_sync(monkeypatch):

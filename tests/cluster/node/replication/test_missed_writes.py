@@ -7,6 +7,7 @@ from tests.cluster.node.replication.test_liveness import obstacle
 from tests.cluster.node.replication.test_planned_stops import terminate
 from tests.cluster.node.replication.test_power_cuts import ASYNC
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import break_link, config_set
 
 pytestmark = pytest.mark.slow
 
@@ -22,8 +23,7 @@ def lock_out(shard, *replicas, restarts=False):
             host.start()
             shard.changed = {}
         else:
-            host.call("CONFIG", "SET", "masterauth", "wrong")
-            host.call("CLIENT", "KILL", "TYPE", "master")
+            break_link(host)
     shard.run(2500)
     assert not shard.replica.node.replication.link_up
     return shard
@@ -36,8 +36,7 @@ def write_and_crash(shard):
 
 
 def let_in(shard):
-    for host in shard.replicas:
-        assert host.call("CONFIG", "SET", "masterauth", "") == b"OK"
+    config_set(shard.replicas, "masterauth", "")
 
 
 def assert_waits(shard, reason="missed-writes"):

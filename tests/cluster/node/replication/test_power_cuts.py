@@ -13,6 +13,7 @@ from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.test_liveness import obstacle
 from tests.cluster.node.replication.test_restart import shut_down
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import config_set, crash_all, start_all
 
 pytestmark = pytest.mark.slow
 
@@ -31,11 +32,6 @@ def cut_power(shard, *hosts):
 def write_to_disk(shard):
     shard.write()
     shard.run(1200)
-
-
-def start(*hosts):
-    for host in hosts:
-        host.start()
 
 
 def assert_serves(shard, within_ms=TIMEOUT_MS + 500):
@@ -63,9 +59,9 @@ def test_any_majority_serves_and_the_others_rejoin(settings, count, with_primary
     write_to_disk(shard)
     cut_power(shard)
     hosts = sorted(shard.hosts, key=lambda host: (host is shard.primary) != with_primary)
-    start(*hosts[: count // 2 + 1])
+    start_all(hosts[: count // 2 + 1])
     assert_serves(shard)
-    start(*hosts[count // 2 + 1 :])
+    start_all(hosts[count // 2 + 1 :])
     shard.run(1000)
     shard.assert_nothing_lost()
 
@@ -87,10 +83,10 @@ def test_repeated_power_cuts_at_any_moment_of_the_recovery(seed):
     shard.write()
     for _ in range(4):
         cut_power(shard)
-        start(*rng.sample(shard.hosts, 2))
+        start_all(rng.sample(shard.hosts, 2))
         shard.run(rng.randrange(2500))
         cut_power(shard)
-        start(*rng.sample(shard.hosts, 2))
+        start_all(rng.sample(shard.hosts, 2))
         assert_serves(shard, 10_000)
 
 
@@ -126,7 +122,7 @@ def test_a_second_power_cut_before_the_successor_has_a_replica():
     shard.run(500)
     others = [host for host in hosts if host is not shard.owner()]
     cut_power(shard, *hosts)
-    start(*others)
+    start_all(others)
     assert_serves(shard, 3 * TIMEOUT_MS)
 
 
@@ -150,7 +146,7 @@ def test_a_shard_loses_power_during_a_slot_migration(victim, after_ms):
     shard.run(after_ms)
     primary, *replicas = shard.hosts[victim::3]
     cut_power(shard, primary, *replicas)
-    start(*replicas)
+    start_all(replicas)
     shard.settle()
     shard.until(lambda: not any(host.node.core.slot_map.migrations for host in shard.alive()), 10_000)
     shard.write()
@@ -166,7 +162,7 @@ def test_an_old_aof_proves_nothing_beside_a_primary_that_counts_unsaved_acks():
         host.call("CLIENT", "KILL", "TYPE", "master")
     shard.run(300)
     cut_power(shard)
-    start(*shard.replicas)
+    start_all(shard.replicas)
     assert_waits_for_the_primary(shard)
 
 
@@ -195,8 +191,7 @@ def kill_and_damage(shard, kind, *hosts):
     shard.write()
     backups = list(map(aof_of, hosts))
     shard.write()
-    for host in shard.hosts:
-        host.crash()
+    crash_all(shard.hosts)
     for host, old in zip(hosts, backups, strict=True):
         damage(host, kind, old)
 
@@ -207,7 +202,7 @@ def kill_and_damage(shard, kind, *hosts):
 def test_damaged_files_prove_nothing_even_after_another_restart(kind):
     shard = Unsharded(**DURABLE)
     kill_and_damage(shard, kind, *shard.replicas)
-    start(*shard.replicas)
+    start_all(shard.replicas)
     shard.run(500)
     shut_down(shard, shard.replica)
     shard.restart(*shard.replicas)
@@ -220,14 +215,14 @@ def test_one_intact_copy_is_enough(settings, damaged, intact):
     shard = Unsharded(**settings)
     hosts = [shard.primary, *shard.replicas]
     kill_and_damage(shard, "repaired", hosts[damaged])
-    start(hosts[damaged], hosts[intact])
+    start_all([hosts[damaged], hosts[intact]])
     assert_serves(shard, TIMEOUT_MS + 1000)
 
 
 def test_empty_replicas_wait_for_the_primary_even_without_acks():
     shard = Unsharded(**ASYNC)
     kill_and_damage(shard, "deleted", *shard.replicas)
-    start(*shard.replicas)
+    start_all(shard.replicas)
     assert_waits_for_the_primary(shard)
 
 
@@ -236,12 +231,11 @@ def test_empty_replicas_wait_for_the_primary_even_without_acks():
 def test_the_settings_before_the_restart_count(setting, acks):
     shard = Unsharded(**DURABLE)
     shard.write()
-    for host in shard.replicas:
-        assert host.call("CONFIG", "SET", *setting) == b"OK"
+    config_set(shard.replicas, *setting)
     shard.write()
     cut_power(shard)
     shard.changed = {"cluster-write-acks": acks}
-    start(*shard.replicas)
+    start_all(shard.replicas)
     assert_waits_for_the_primary(shard)
 
 
@@ -254,18 +248,17 @@ def test_the_aof_stays_on_while_the_proof_cannot_be_withdrawn():
     shard.replica.disk.fault = None
     write_to_disk(shard)
     cut_power(shard)
-    start(*shard.replicas)
+    start_all(shard.replicas)
     assert_serves(shard)
 
 
 def test_appendfsync_always_counts_from_when_it_is_set():
     shard = Unsharded(appendonly="yes")
     shard.write()
-    for host in shard.replicas:
-        assert host.call("CONFIG", "SET", "appendfsync", "always") == b"OK"
+    config_set(shard.replicas, "appendfsync", "always")
     shard.write()
     cut_power(shard)
-    start(*shard.replicas)
+    start_all(shard.replicas)
     assert_serves(shard)
 
 
@@ -276,7 +269,7 @@ def test_a_clean_shutdown_is_proof_if_it_saves(appendonly, how):
     for host in shard.replicas:
         shut_down(shard, host, how)
     shut_down(shard, shard.primary, "SAVE", "NOW")
-    start(*shard.replicas)
+    start_all(shard.replicas)
     (assert_waits_for_the_primary if (appendonly, how) == ("no", "NOSAVE") else assert_serves)(shard)
 
 
@@ -290,7 +283,7 @@ def test_the_proof_of_a_clean_shutdown_ends_with_the_next_start():
     shard.write()
     shard.primary.call("SAVE")
     cut_power(shard)
-    start(*shard.replicas)
+    start_all(shard.replicas)
     assert_waits_for_the_primary(shard)
 
 

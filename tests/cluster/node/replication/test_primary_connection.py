@@ -2,38 +2,14 @@
 
 from __future__ import annotations
 
-from starling.tools.sim.nodes.world import SimDisk, SimWorld
+from tests.cluster.node.endpoints import FakeServer
 from tests.cluster.node.single import SingleNode
-
-
-class ScriptedPrimary:
-    """A fake primary that answers each request with the next scripted reply."""
-
-    def __init__(self, single: SingleNode, host: str, port: int, answers: list[bytes]) -> None:
-        self.connections = 0
-        self._answers = answers
-        world = SimWorld(single.simulation, single.network, host, SimDisk(), 0)
-        world.listen("*", port, self._accept)
-
-    def _accept(self) -> ScriptedPrimary:
-        self.connections += 1
-        return self
-
-    def connected(self, link: object) -> None:
-        self._link = link
-
-    def received(self, data: bytes) -> None:
-        if self._answers:
-            self._link.write(self._answers.pop(0))  # type: ignore[attr-defined]
-
-    def closed(self, reason: str) -> None:
-        pass
 
 
 def test_garbage_from_a_primary_keeps_the_data_and_causes_a_reconnect(single: SingleNode) -> None:
     single.connect().send(b"SET k v\r\n")
     history = b"a" * 40
-    primary = ScriptedPrimary(
+    primary = FakeServer(
         single,
         "10.0.0.66",
         6379,

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from functools import partial
-from types import SimpleNamespace
-
 import pytest
 
 from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import SimHost
-from tests.cluster.node.migration.moving import Client
+from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.replication.test_replicas import start_replica
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import break_link, config_set
 
 pytestmark = pytest.mark.slow
 
@@ -40,11 +38,9 @@ def subscribe(host):
 
 
 def announce(cluster, *numbers, form="plain"):
-    client = Client(
-        SimpleNamespace(cluster=cluster, until=partial(cluster.until, timeout_ms=5000)), cluster.owner()
-    )
+    client = Connection(cluster, cluster.owner())
     for number in numbers:
-        client.pipeline(*FORMS[form](str(number)))
+        client.pipeline(*FORMS[form](str(number)), timeout_ms=5000)
     cluster.run(200)
 
 
@@ -54,11 +50,6 @@ def outsider(cluster, upstream, address="10.0.0.50"):
     cluster.changed = {}
     start_replica(cluster, host, upstream)
     return host
-
-
-def break_link(host):
-    host.call("CONFIG", "SET", "masterauth", "wrong")
-    host.call("CLIENT", "KILL", "TYPE", "master")
 
 
 @pytest.mark.parametrize("form", FORMS)
@@ -98,8 +89,7 @@ def test_a_message_is_delivered_although_a_failover_has_lost_its_write():
         break_link(host)
     announce(cluster, 1)
     cluster.primary.crash()
-    for host in cluster.replicas:
-        host.call("CONFIG", "SET", "masterauth", "")
+    config_set(cluster.replicas, "masterauth", "")
     cluster.until(lambda: any(host.node.core.me.owned for host in cluster.replicas), 20_000)
     cluster.settle()
     assert subscribers == [[-1], [-1]]

@@ -7,8 +7,9 @@ import pytest
 from starling.cluster.node.persistence.loading import Loading
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.world import SimChild
-from tests.cluster.node.replication.test_replicas import caught_up, lines, standalone, start_replica
+from tests.cluster.node.replication.test_replicas import caught_up, start_replica
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import logged, standalone
 
 pytestmark = pytest.mark.slow
 
@@ -86,7 +87,7 @@ def test_several_chained_replicas_share_a_snapshot(hold):
     resume()
     for each in chained:
         assert_equal(cluster, one, each)
-    assert lines(two, "Starting BGSAVE for SYNC") == 1
+    assert logged(two, "Starting BGSAVE for SYNC") == 1
 
 
 def test_the_primary_buffers_what_exceeds_the_replicas_limit(hold):
@@ -124,7 +125,7 @@ def test_one_connection_is_enough(index, setting):
     client = cluster.client(cluster.hosts[index].host)
     assert client.call("CONFIG", "SET", *setting.split()) == b"OK"
     start_replica(cluster, two, one)
-    assert lines(two, "initialize RDB channel") == setting.startswith("maxclients")
+    assert logged(two, "initialize RDB channel") == setting.startswith("maxclients")
 
 
 def test_an_rdb_channel_needs_its_waiting_replica_which_times_out():

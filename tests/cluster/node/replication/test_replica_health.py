@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.primitives import encode_command
+from starling.tools.admin.client import as_dict
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard, is_down
+from tests.cluster.node.simulated import info_fields
 
 pytestmark = pytest.mark.slow
 
@@ -16,11 +18,7 @@ def is_listed(viewer, replica):
 
 
 def health(viewer, replica):
-    nodes = [
-        dict(zip(node[::2], node[1::2], strict=True))
-        for row in viewer.call("CLUSTER", "SHARDS")
-        for node in row[3]
-    ]
+    nodes = [as_dict(node) for row in viewer.call("CLUSTER", "SHARDS") for node in row[3]]
     return next(node[b"health"] for node in nodes if node[b"id"] == replica.node.core.me.node_id.encode())
 
 
@@ -71,8 +69,7 @@ def replicate(shard, argv):
 
 
 def info(host):
-    lines = host.call("INFO", "replication").decode().splitlines()
-    return dict(line.split(":", 1) for line in lines if ":" in line)
+    return info_fields(host.call("INFO", "replication"))
 
 
 def replicas_reached(shard):

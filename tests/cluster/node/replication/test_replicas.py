@@ -10,16 +10,11 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.network import SimLink
-from tests.cluster.engine.test_write_acks import Raw
+from tests.cluster.node.endpoints import Raw
+from tests.cluster.node.simulated import logged, standalone
 from tests.cluster.node.single import RawClient, SingleNode
 
 EOF_PREFIX = b"$EOF:"
-
-
-def standalone(count: int, **settings: str) -> tuple[SimCluster, list[SimHost]]:
-    """Starts simulated nodes with cluster mode disabled."""
-    cluster = SimCluster(7, count, cluster_enabled="no", **settings)
-    return cluster, cluster.hosts
 
 
 def start_replica(cluster: SimCluster, host: SimHost, primary: SimHost) -> None:
@@ -36,17 +31,13 @@ def keys(node: ServerNode) -> set[bytes]:
     return {key for database in node.server.databases for key in Keyspace.keys(database)}
 
 
-def lines(host: SimHost, text: str) -> int:
-    return sum(text in line for line in host.world.lines)
-
-
 def test_a_replica_receives_existing_data_and_later_writes() -> None:
     cluster, (one, two) = standalone(2)
     for number in range(20):
         one.call("RPUSH", f"list{number}", "a", "b")
     start_replica(cluster, two, one)
-    assert lines(two, "MASTER <-> REPLICA sync: Finished with success") == 1
-    cluster.until(lambda: lines(one, "Synchronization with replica 10.0.0.2:") == 1, 5000)
+    assert logged(two, "MASTER <-> REPLICA sync: Finished with success") == 1
+    cluster.until(lambda: logged(one, "Synchronization with replica 10.0.0.2:") == 1, 5000)
     one.call("SET", "later", "1")
     assert one.call("WAIT", "1", "5000") == 1
     assert keys(two.node) == keys(one.node)
@@ -131,7 +122,7 @@ def test_a_short_disconnect_leads_to_a_partial_resync() -> None:
     one.call("SET", "missed", "1")
     cluster.network.heal()
     cluster.until(lambda: two.call("GET", "missed") == b"1", 200_000)
-    assert lines(two, "Successful partial resynchronization with master.") == 1
+    assert logged(two, "Successful partial resynchronization with master.") == 1
     assert one.node.replication.full_syncs == 1
 
 
@@ -142,7 +133,7 @@ def test_waiting_replicas_share_a_fork() -> None:
         host.call("REPLICAOF", one.host, str(PORT))
     cluster.until(lambda: all(host.node.replication.link_up for host in (two, three)), 20_000)
     assert keys(two.node) == keys(three.node) == {b"k"}
-    assert lines(one, "Background RDB transfer started") == 1
+    assert logged(one, "Background RDB transfer started") == 1
 
 
 def test_writes_during_a_full_sync_are_sent_after_the_snapshot() -> None:

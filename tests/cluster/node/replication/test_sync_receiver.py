@@ -12,7 +12,8 @@ from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import STEP_ELEMENTS
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.sim.nodes.world import SimDisk, SimWorld
+from tests.cluster.node.endpoints import FakeServer
+from tests.cluster.node.replication.test_replicas import keys
 from tests.cluster.node.single import SingleNode
 from tests.support.rdb_files import DatabaseRecord, encode_file
 
@@ -28,18 +29,13 @@ def rdb(**values: str) -> bytes:
 NEW = rdb(new="copy")
 
 
-class Primary:
+class Primary(FakeServer):
     """A scripted primary. It answers the handshake, and the test sends everything else with send()."""
 
     def __init__(self, single: SingleNode) -> None:
         self.psync_ids: list[bytes] = []
-        self._single = single
-        world = SimWorld(single.simulation, single.network, "10.0.0.66", SimDisk(), 0)
-        world.listen("*", 6379, lambda: self)
+        super().__init__(single, "10.0.0.66")
         single.connect().send(b"REPLICAOF 10.0.0.66 6379\r\n", 20)
-
-    def connected(self, link: object) -> None:
-        self.link = link
 
     def received(self, data: bytes) -> None:
         if data.startswith(b"*1\r\n$4\r\nPING"):
@@ -49,17 +45,14 @@ class Primary:
         elif b"PSYNC" in data:
             self.psync_ids.append(data.split(b"\r\n")[4])
 
-    def closed(self, reason: str) -> None:
-        pass
-
     def send(self, data: bytes, wait_ms: int = 30) -> None:
-        self.link.write(data)  # type: ignore[attr-defined]
+        self.link.write(data)
         if wait_ms:
-            self._single.simulation.run_for(wait_ms)
+            self._simulation.run_for(wait_ms)
 
     def hang_up(self) -> None:
-        self.link.abort()  # type: ignore[attr-defined]
-        self._single.simulation.run_for(30)
+        self.link.abort()
+        self._simulation.run_for(30)
 
 
 def syncing(load: str = "disabled", **settings: str) -> tuple[SingleNode, Primary]:
@@ -67,10 +60,6 @@ def syncing(load: str = "disabled", **settings: str) -> tuple[SingleNode, Primar
     single = SingleNode(repl_diskless_load=load, **settings)
     single.connect().send(b"SET old 1\r\n")
     return single, Primary(single)
-
-
-def keys(single: SingleNode) -> set[bytes]:
-    return set(single.node.server.databases[0].keys())
 
 
 @pytest.mark.parametrize("load", ["disabled", "on-empty-db", "swapdb"])
@@ -81,9 +70,9 @@ def test_a_complete_snapshot_replaces_the_old_data(load: str, by_length: bool) -
     primary.send(b"$%d\r\n" % len(NEW) if by_length else b"$EOF:%b\r\n" % OTHER)
     for start in range(0, len(NEW) - 1, 10):
         primary.send(NEW[start : min(start + 10, len(NEW) - 1)], 2)
-    assert keys(single) == {b"old"}
+    assert keys(single.node) == {b"old"}
     primary.send(NEW[-1:] + (b"" if by_length else OTHER) + encode_command([b"SET", b"later", b"x"]))
-    assert keys(single) == {b"new", b"later"}
+    assert keys(single.node) == {b"new", b"later"}
     assert single.node.replication.id == HISTORY.decode()
     assert single.node.replication.offset == 100 + len(encode_command([b"SET", b"later", b"x"]))
     assert single.node.replication.link_up
@@ -97,7 +86,7 @@ def test_a_link_that_breaks_during_a_full_sync_keeps_the_old_data(load: str) -> 
     own = single.node.replication.id
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW[:-5])
     primary.hang_up()
-    assert keys(single) == {b"old"}
+    assert keys(single.node) == {b"old"}
     assert single.node.replication.id == own
     assert not single.node.server.loading
     assert not single.disk.contents
@@ -148,7 +137,7 @@ def test_a_wrong_checksum_is_accepted_without_rdbchecksum(load: str) -> None:
     single, primary = syncing(load, rdbchecksum="no")
     snapshot = NEW[:-1] + bytes([NEW[-1] ^ 1])
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(snapshot)) + snapshot)
-    assert keys(single) == {b"new"}
+    assert keys(single.node) == {b"new"}
 
 
 @pytest.mark.parametrize("load", ["disabled", "on-empty-db", "swapdb"])
@@ -156,7 +145,7 @@ def test_a_wrong_checksum_is_accepted_without_rdbchecksum(load: str) -> None:
 def test_an_invalid_snapshot_keeps_the_old_data(load: str, bad: bytes) -> None:
     single, primary = syncing(load)
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(bad)) + bad)
-    assert keys(single) == {b"old"}
+    assert keys(single.node) == {b"old"}
     assert single.logged("Failed trying to load the MASTER synchronization DB")
     assert not single.disk.contents
     assert not single.node.replication.data_discarded
@@ -168,7 +157,7 @@ def test_a_snapshot_that_fails_to_load_forces_another_full_sync() -> None:
     bad[9:9] = b"\xf7"
     bad[-8:] = bytes(8)
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(bad)) + bad)
-    assert keys(single) == set()
+    assert keys(single.node) == set()
     replication = single.node.replication
     assert replication.data_discarded
     assert replication.offset == 0
@@ -177,7 +166,7 @@ def test_a_snapshot_that_fails_to_load_forces_another_full_sync() -> None:
     single.simulation.run_for(1100)
     assert primary.psync_ids[-1] == fresh_id != HISTORY
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
-    assert keys(single) == {b"new"}
+    assert keys(single.node) == {b"new"}
     assert not replication.data_discarded
 
 
@@ -189,7 +178,7 @@ def test_an_empty_node_may_load_from_the_socket() -> None:
     assert single.connect().send(b"GET new\r\n").startswith(b"-LOADING")
     assert single.logged("to parser")
     primary.send(NEW[-3:])
-    assert keys(single) == {b"new"}
+    assert keys(single.node) == {b"new"}
     assert not single.disk.contents
 
 
@@ -221,7 +210,7 @@ def test_the_last_bytes_may_arrive_between_two_loading_slices(cut: float) -> Non
     at = int(cut * len(snapshot)) if cut > 0 else len(snapshot) - 1
     primary.send(snapshot[:at], 0)
     primary.send(snapshot[at:])
-    assert len(keys(single)) == len(values)
+    assert len(keys(single.node)) == len(values)
     assert single.node.replication.link_up
     assert not single.logged("Failed trying to load")
 
@@ -229,7 +218,7 @@ def test_the_last_bytes_may_arrive_between_two_loading_slices(cut: float) -> Non
 def test_rdb_del_sync_files_removes_the_received_file() -> None:
     single, primary = syncing(rdb_del_sync_files="yes")
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
-    assert keys(single) == {b"new"}
+    assert keys(single.node) == {b"new"}
     assert not single.disk.contents
 
 
@@ -237,12 +226,11 @@ def test_a_replica_restarted_from_its_rdb_file_resyncs_partially() -> None:
     single, primary = syncing(save="1000 1")
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     single.connect().send(b"SAVE\r\n")
-    single.world.kill()
-    single.start(replicaof="10.0.0.66 6379")
+    single.restart(replicaof="10.0.0.66 6379")
     single.simulation.run_for(50)
     assert primary.psync_ids[-1] == HISTORY
     primary.send(b"+CONTINUE\r\n" + encode_command([b"SET", b"later", b"x"]))
-    assert keys(single) == {b"new", b"later"}
+    assert keys(single.node) == {b"new", b"later"}
 
 
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])
@@ -251,7 +239,7 @@ def test_a_replica_keeps_its_data_and_backs_off_if_a_key_is_unsupported(load: st
     single, primary = syncing(load)
     for attempts, delay_ms in enumerate((5000, 10_000, 20_000), 1):
         primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(array)) + array)
-        assert keys(single) == {b"old"}
+        assert keys(single.node) == {b"old"}
         assert not single.disk.contents
         assert "key 'odd' in DB 0 has type array" in single.node.replication.link.sync_error
         single.simulation.run_for(delay_ms - 200)
@@ -259,7 +247,7 @@ def test_a_replica_keeps_its_data_and_backs_off_if_a_key_is_unsupported(load: st
         single.simulation.run_for(300)
         assert len(primary.psync_ids) == attempts + 1
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
-    assert keys(single) == {b"new"}
+    assert keys(single.node) == {b"new"}
     assert not single.node.replication.link.sync_error
 
 

@@ -9,7 +9,8 @@ from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.network import SimLink
 from tests.cluster.node.replication.shard import Shard
-from tests.cluster.node.replication.test_replicas import caught_up, keys, lines, standalone, start_replica
+from tests.cluster.node.replication.test_replicas import caught_up, keys, start_replica
+from tests.cluster.node.simulated import logged, standalone
 from tests.cluster.node.single import SingleNode
 from tests.support.rdb_files import decode_file
 
@@ -27,8 +28,8 @@ def test_a_replica_receives_all_data_with_or_without_diskless_sync(diskless: str
     cluster.until(lambda: caught_up(one, two), 5000)
     assert keys(two.node) == keys(one.node)
     assert len(keys(one.node)) == 21
-    assert lines(one, "Starting BGSAVE for SYNC with target: disk") == (diskless == "no")
-    assert lines(one, "Starting BGSAVE for SYNC with target: replicas sockets") == (diskless == "yes")
+    assert logged(one, "Starting BGSAVE for SYNC with target: disk") == (diskless == "no")
+    assert logged(one, "Starting BGSAVE for SYNC with target: replicas sockets") == (diskless == "yes")
     assert one.node.replication.full_syncs == 1
 
 
@@ -36,7 +37,7 @@ def test_a_disk_based_sync_completes_if_bgsave_is_requested_meanwhile() -> None:
     cluster, (one, two) = standalone(2, repl_diskless_sync="no")
     one.call("SET", "k", "v")
     two.call("REPLICAOF", one.host, "7000")
-    cluster.until(lambda: lines(one, "asks for synchronization") == 1, 5000)
+    cluster.until(lambda: logged(one, "asks for synchronization") == 1, 5000)
     one.call("BGSAVE")
     cluster.until(lambda: two.node.replication.link_up, 20_000)
     assert keys(two.node) == {b"k"}
@@ -87,4 +88,4 @@ def test_a_member_whose_disk_has_failed_syncs_without_it() -> None:
     cluster.replica.node.replication.link.wants_full_sync = True
     cluster.until(lambda: cluster.primary.node.server.health.is_sick, 5000)
     cluster.replica.call("CLIENT", "KILL", "TYPE", "master")
-    cluster.until(lambda: lines(cluster.replica, "Finished with success") == 2, 5000)
+    cluster.until(lambda: logged(cluster.replica, "Finished with success") == 2, 5000)

@@ -10,6 +10,8 @@ from starling.protocol.gossip.messages import Vote
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import AOF, KEY, Shard
+from tests.cluster.node.simulated import config_set, crash_all, owns_slots, power_off, start_all
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
 
@@ -19,14 +21,6 @@ def cluster_of(shards=3, replicas=1, **settings):
     cluster.run(1500)
     cluster.write()
     return cluster
-
-
-def id_of(host):
-    return host.node.core.me.node_id
-
-
-def owns(host):
-    return bool(host.node.core.me.owned)
 
 
 def regroup(cluster, *hosts):
@@ -69,8 +63,7 @@ def add_nodes(cluster, count):
 def test_two_replaced_primaries_cannot_vote_each_other_back_in_at_the_cost_of_writes(monkeypatch):
     cluster = cluster_of(5, 2)
     a, b, c, d, e = cluster.hosts[:5]
-    for host in cluster.hosts[10:]:
-        host.call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
+    config_set(cluster.hosts[10:], "cluster-replica-no-failover", "yes")
     candidates, votes = cluster.hosts[5:7], set()
     for core in (host.node.core for host in candidates):
 
@@ -86,7 +79,7 @@ def test_two_replaced_primaries_cannot_vote_each_other_back_in_at_the_cost_of_wr
     cluster.until(lambda: len(votes) == 4, 10_000)
     regroup(cluster, a, b, c, d)
     monkeypatch.undo()
-    cluster.until(lambda: all(map(owns, candidates)), 2000)
+    cluster.until(lambda: all(map(owns_slots, candidates)), 2000)
     cluster.run(8000)
     assert_kept(cluster, try_writes(cluster, candidates[0]))
 
@@ -102,7 +95,7 @@ def test_primaries_that_gain_their_first_slots_at_once_do_not_elect_a_lagging_re
     values = try_writes(cluster, cluster.primary)
     assert values
     cluster.run(8000)
-    assert not owns(lagging)
+    assert not owns_slots(lagging)
     assert_kept(cluster, values)
 
 
@@ -121,7 +114,7 @@ def test_slots_that_move_to_several_new_primaries_at_once_bring_the_records_alon
     cluster.run(1000)
     regroup(cluster, lagging, *new)
     cluster.run(8000)
-    assert not owns(lagging)
+    assert not owns_slots(lagging)
     assert_kept(cluster, values)
 
 
@@ -137,7 +130,7 @@ def test_primaries_that_lose_their_last_slots_at_once_leave_the_records_behind()
     cluster.until(lambda: len(lagging.node.core.voters.ids) == 3, 20_000)
     regroup(cluster, a, in_sync)
     cluster.run(8000)
-    assert not owns(lagging)
+    assert not owns_slots(lagging)
     assert_kept(cluster, values)
 
 
@@ -146,8 +139,8 @@ def test_each_primary_can_die_as_soon_as_the_last_is_replaced(fast_failover):
     cluster = cluster_of(3, 2, cluster_fast_failover=fast_failover)
     for host in cluster.hosts[:3]:
         host.crash()
-        cluster.until(lambda: sum(map(owns, cluster.alive())) == 3, 10_000)
-    wait_for_voters(cluster, filter(owns, cluster.alive()))
+        cluster.until(lambda: sum(map(owns_slots, cluster.alive())) == 3, 10_000)
+    wait_for_voters(cluster, filter(owns_slots, cluster.alive()))
     assert_kept(cluster, [])
     cluster.write()
 
@@ -158,14 +151,11 @@ def test_a_change_is_completed_after_a_power_cut(victims):
     cluster.send(cluster.replica.host, "CLUSTER", "FAILOVER", "FORCE")
     cluster.until(lambda: cluster.hosts[1].node.core.voters.sharded_list.accepted is not None, 2000)
     hosts = {"proposer": [cluster.replica], "voters": cluster.hosts[:3], "all": cluster.hosts}[victims]
-    for host in hosts:
-        host.crash()
-        host.disk.cut_power(cluster.simulation.random)
+    power_off(hosts, cluster.simulation.random)
     cluster.run(2000)
-    for host in hosts:
-        host.start()
+    start_all(hosts)
     assert_kept(cluster, [])
-    wait_for_voters(cluster, filter(owns, cluster.hosts))
+    wait_for_voters(cluster, filter(owns_slots, cluster.hosts))
     cluster.write()
 
 
@@ -195,18 +185,17 @@ def test_the_longest_node_timeout_fits_into_a_change():
     cluster.restart(cluster.hosts[1])
     cluster.run(3000)
     cluster.replica.call("CLUSTER", "FAILOVER")
-    cluster.until(lambda: owns(cluster.replica), 5000)
+    cluster.until(lambda: owns_slots(cluster.replica), 5000)
     state = cluster.hosts[1].node.core._components.agreement._states.own()
     assert decode(encode(state)) == state
 
 
 def test_a_takeover_revives_a_cluster_that_has_lost_most_voters():
     cluster = cluster_of(3, 2)
-    for host in cluster.hosts[:2]:
-        host.crash()
+    crash_all(cluster.hosts[:2])
     assert cluster.replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
-    cluster.until(lambda: sum(map(owns, cluster.alive())) == 3, 20_000)
-    wait_for_voters(cluster, filter(owns, cluster.alive()))
+    cluster.until(lambda: sum(map(owns_slots, cluster.alive())) == 3, 20_000)
+    wait_for_voters(cluster, filter(owns_slots, cluster.alive()))
     assert_kept(cluster, [])
     cluster.write()
 
@@ -227,8 +216,7 @@ def test_forgetting_most_voters_revives_the_cluster():
 @pytest.mark.parametrize("wait_ms", [0, 3000])
 def test_taking_the_slots_of_most_voters_revives_the_cluster(wait_ms):
     cluster = cluster_of()
-    for host in (*cluster.hosts[1:3], *cluster.hosts[4:]):
-        host.crash()
+    crash_all((*cluster.hosts[1:3], *cluster.hosts[4:]))
     cluster.run(wait_ms)
     cluster.primary.call("CLUSTER", "DELSLOTSRANGE", "5461", "16383")
     cluster.primary.call("CLUSTER", "ADDSLOTSRANGE", "5461", "16383")

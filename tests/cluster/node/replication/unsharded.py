@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import Shard
+from tests.cluster.node.simulated import Cluster
 
 
 class Unsharded(Shard):
@@ -20,7 +21,7 @@ class Unsharded(Shard):
             "cluster_write_acks": "1",
             "repl_diskless_sync_delay": "0",
         }
-        SimCluster.__init__(self, seed, count, **defaults | settings)
+        Cluster.__init__(self, seed, count, **defaults | settings)
         self.until(lambda: all(host.node.core.is_ok for host in self.hosts), 10_000)
         self.primary = self.owner()
         self.replicas = [host for host in self.hosts if host.node.core.me.is_replica]

@@ -8,8 +8,9 @@ import pytest
 
 from starling.cluster.node.runtime.errors import LOG_INTERVAL_MS
 from starling.protocol.gossip.messages import Vote
-from starling.tools.sim.nodes.cluster import NoReplyError, SimCluster
+from starling.tools.sim.nodes.cluster import NoReplyError
 from starling.tools.sim.nodes.injection import injected
+from tests.cluster.node.simulated import formed_cluster, logged, standalone, synced_pair
 from tests.cluster.node.single import SingleNode
 
 
@@ -30,10 +31,6 @@ class Broken:
         return getattr(self._real, name)
 
 
-def count(single, text):
-    return sum(text in line for line in single.world.lines)
-
-
 @pytest.mark.parametrize("part", ["replicas", "write_acks", "failover", "aof_rewriter", "rdb", "clients"])
 def test_a_failing_cron_step_does_not_skip_the_other_steps(part):
     single = SingleNode(appendonly="yes")
@@ -52,18 +49,18 @@ def test_failing_expiry_does_not_stop_fsync_or_blocking_timeouts():
     single.node.engine._cron._start_cycle = broken
     assert raw.send(b"BLPOP nothing 1.2\r\n", 2500) == b"*-1\r\n"
     assert not single.disk.unsynced
-    assert count(single, "Unhandled error in cron (keyspace)") == 1
+    assert logged(single, "Unhandled error in cron (keyspace)") == 1
 
 
 def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback(single, raw):
     single.node.failover.tick = broken
     single.simulation.run_for(LOG_INTERVAL_MS)
-    assert count(single, "Unhandled error in cron (failover): RuntimeError('broken')") == 1
-    assert count(single, "in broken") == 1
+    assert logged(single, "Unhandled error in cron (failover): RuntimeError('broken')") == 1
+    assert logged(single, "in broken") == 1
     single.node.engine_host.soon(broken)
     single.simulation.run_for(100)
-    assert count(single, "Unhandled error in a callback") == 1
-    assert count(single, "(99 more since the last report)") == 1
+    assert logged(single, "Unhandled error in a callback") == 1
+    assert logged(single, "(99 more since the last report)") == 1
     del single.node.failover.tick
     assert b"background_errors:102\r\n" in raw.send(b"INFO stats\r\n")
     assert b"background_errors:0\r\n" in raw.send(b"CONFIG RESETSTAT\r\nINFO stats\r\n")
@@ -81,7 +78,7 @@ def test_a_failing_background_job_is_reported_and_the_others_finish():
     single.node.engine_host.in_background(map(steps.append, range(3)))
     single.simulation.run_for(100)
     assert steps == [0, 1, 2]
-    assert count(single, "Unhandled error in a background job") == 1
+    assert logged(single, "Unhandled error in a background job") == 1
 
 
 def test_a_client_whose_queued_request_fails_is_disconnected_not_left_hanging(single, raw):
@@ -97,10 +94,7 @@ def test_a_shutdown_that_raises_is_aborted(single, raw):
 
 
 def test_replies_are_sent_after_a_failed_flush_of_the_replication_stream():
-    cluster = SimCluster(1, 2)
-    cluster.form(1)
-    primary, replica = cluster.hosts
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster, primary, replica = synced_pair()
 
     def once():
         del primary.node.replicas.flush
@@ -113,8 +107,7 @@ def test_replies_are_sent_after_a_failed_flush_of_the_replication_stream():
 
 
 def test_the_cluster_timer_keeps_running_after_errors_without_a_busy_loop():
-    cluster = SimCluster(1, 3, cluster_node_timeout="2000")
-    cluster.form(3)
+    cluster = formed_cluster(3, primaries=3, cluster_node_timeout="2000")
     node = cluster.hosts[0].node
     node.core.tick = broken
     cluster.simulation.run_for(3000)
@@ -126,10 +119,7 @@ def test_the_cluster_timer_keeps_running_after_errors_without_a_busy_loop():
 
 
 def test_a_failed_role_change_is_retried():
-    cluster = SimCluster(1, 2)
-    cluster.form(1)
-    primary, replica = cluster.hosts
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster, primary, replica = synced_pair()
     primary.node.core_host.role_changed = broken
     assert replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     cluster.until(lambda: primary.node.errors.count > 0, 10_000)
@@ -139,10 +129,7 @@ def test_a_failed_role_change_is_retried():
 
 @pytest.mark.parametrize("error", ["EMFILE", "ENOMEM", "MemoryError"])
 def test_no_vote_is_sent_until_it_is_saved_and_the_voter_stays_alive(error):
-    cluster = SimCluster(1, 2)
-    cluster.form(1)
-    voter, replica = cluster.hosts
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster, voter, replica = synced_pair()
     voter.disk.errors.fail(error, ["files.write_atomically", "files.replace"])
     assert replica.call("CLUSTER", "FAILOVER") == b"OK"
     cluster.simulation.run_for(1000)
@@ -158,10 +145,7 @@ def test_no_vote_is_sent_until_it_is_saved_and_the_voter_stays_alive(error):
 
 
 def test_a_vote_is_saved_before_it_is_sent_even_if_the_core_fails_right_after_casting_it():
-    cluster = SimCluster(1, 2)
-    cluster.form(1)
-    voter, replica = cluster.hosts
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster, voter, replica = synced_pair()
     election, bus, saved = voter.node.core._components.voter, voter.node.bus, []
     vote, send = election.receive_request, bus.send
 
@@ -189,8 +173,7 @@ def test_a_rejected_manifest_that_reached_the_disk_is_rolled_back():
     errors.clear()
     raw.take(1200)
     assert raw.send(b"SET second 2\r\n") == b"+OK\r\n"
-    single.world.kill()
-    single.start()
+    single.restart()
     assert single.connect().send(b"EXISTS first second\r\n") == b":2\r\n"
 
 
@@ -205,20 +188,14 @@ def test_with_appendfsync_always_a_write_that_is_not_on_disk_is_never_acknowledg
 
 
 def test_a_shutdown_completes_even_if_its_handover_fails():
-    cluster = SimCluster(1, 2)
-    cluster.form(1)
-    primary, replica = cluster.hosts
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster, primary, _replica = synced_pair()
     primary.node.after_requests = broken
     primary.node.shutdown(save=False, now=False, force=False, failover=True)
     cluster.until(lambda: primary.world.exit_code == 0, 20_000)
 
 
 def test_a_replica_reconnects_even_if_handling_the_disconnect_raises():
-    cluster = SimCluster(1, 2)
-    cluster.form(1)
-    primary, replica = cluster.hosts
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    cluster, primary, replica = synced_pair()
     replica.node.primary_link_changed = broken
     primary.call("CLIENT", "KILL", "TYPE", "replica")
     cluster.until(lambda: replica.node.errors.count > 0, 1000)
@@ -227,8 +204,7 @@ def test_a_replica_reconnects_even_if_handling_the_disconnect_raises():
 
 
 def test_a_full_sync_that_fails_to_start_is_started_again():
-    cluster = SimCluster(1, 2, cluster_enabled="no")
-    primary, replica = cluster.hosts
+    cluster, (primary, replica) = standalone(2, seed=1)
     primary.node.replicas._sync_sender._compatible = broken
     replica.call("REPLICAOF", primary.host, "7000")
     cluster.until(lambda: primary.node.errors.count > 0, 10_000)
@@ -240,10 +216,7 @@ def test_a_node_exits_if_it_has_no_memory_to_propagate_an_executed_write():
     def no_memory():
         raise injected(MemoryError())
 
-    cluster = SimCluster(1, 2, appendonly="yes")
-    cluster.form(1)
-    primary, replica = cluster.hosts
-    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    _cluster, primary, _replica = synced_pair(appendonly="yes")
     primary.node.replication.on_outgoing = no_memory
     with pytest.raises(NoReplyError):
         primary.call("SET", "key", "value")

@@ -13,10 +13,6 @@ def library(result, name="lib", function="f"):
     )
 
 
-def pairs(reply):
-    return dict(zip(reply[::2], reply[1::2], strict=True))
-
-
 def user(host, name):
     return host.node.server.users.get(name.encode())
 

@@ -7,8 +7,9 @@ import pytest
 from starling.cluster.core.data.shared_content import SIZE_MAX
 from starling.cluster.server.shared.draft import Draft
 from starling.cluster.spec.options import DIRECTIVES
+from starling.tools.admin.client import as_dict
 from tests.cluster.node.replication.shard import Shard
-from tests.cluster.node.shared.cluster import Sharing, differences, pairs, user
+from tests.cluster.node.shared.cluster import Sharing, differences, user
 from tests.cluster.node.standalone.test_port import Client
 
 pytestmark = pytest.mark.slow
@@ -143,7 +144,7 @@ def test_sharing_needs_the_permission_for_the_wrapped_command(cluster):
         "LIST",
     ):
         assert client.call("CLUSTER", "SHARED", *request.split()).startswith(b"NOPERM")
-    assert pairs(client.call("CLUSTER", "SHARED", "STATUS"))[b"current"] == 1
+    assert as_dict(client.call("CLUSTER", "SHARED", "STATUS"))[b"current"] == 1
     cluster.restart_with(cluster.replica, rename_command="CONFIG HIDDEN")
     assert b"renamed" in cluster.replica.call("CLUSTER", "SHARED", "CONFIG", "SET", "hz", "1")
 

@@ -3,17 +3,13 @@
 import pytest
 
 from tests.cluster.node.shared.cluster import OWN_PORT, Sharing, differences, user
+from tests.cluster.node.simulated import restart, set_fault
 from tests.cluster.node.standalone.test_port import Client
 from tests.support.managed import stable_cluster
 
 pytestmark = pytest.mark.slow
 
 FAULTS = ["full", "read-only", "slow", "hanging-fsync"]
-
-
-def set_fault(hosts, fault):
-    for host in hosts:
-        host.disk.fault, host.disk.slow_ms = fault, 3000
 
 
 def timeouts(cluster):
@@ -29,9 +25,7 @@ def recover(cluster, timeout):
 
     set_fault(cluster.hosts, None)
     cluster.until(is_stored, 30_000)
-    for host in cluster.hosts:
-        host.crash()
-        host.start()
+    restart(*cluster.hosts)
     assert timeouts(cluster) == {timeout}
 
 
@@ -39,7 +33,7 @@ def recover(cluster, timeout):
 @pytest.mark.parametrize("is_sharded", [False, True])
 def test_the_last_change_applies_at_once_and_is_stored_later(fault, is_sharded):
     cluster = stable_cluster(6, replicas=1) if is_sharded else Sharing()
-    set_fault(cluster.hosts, fault)
+    set_fault(cluster.hosts, fault, 3000)
     for host, timeout in zip(cluster.hosts, (700, 900, 800), strict=False):
         client = Client(cluster, host, OWN_PORT).send(
             "CLUSTER", "SHARED", "CONFIG", "SET", "timeout", timeout
@@ -123,9 +117,7 @@ def test_after_an_unstored_appendonly_no_a_restart_loads_the_newer_file(saves, i
     for host in cluster.hosts:
         host.node.shutdown(save=saves, now=True, force=False)
     for _ in range(2):
-        for host in cluster.hosts:
-            host.crash()
-            host.start()
+        restart(*cluster.hosts)
         cluster.settle()
         cluster.run(2000)
         assert cluster.standalone().call("GET", "key") == (b"in the snapshot" if saves else b"in the AOF")
@@ -147,9 +139,7 @@ def test_a_snapshot_supersedes_only_the_aof_that_was_turned_off(deleted):
         if deleted == "the contents":
             host.disk.contents.update({name: b"" for name in host.disk.contents if ".incr" in name})
     for expected in (b"old", b"new"):
-        for host in cluster.hosts:
-            host.crash()
-            host.start()
+        restart(*cluster.hosts)
         cluster.settle()
         cluster.run(2000)
         assert cluster.standalone().call("GETSET", "key", "new") == expected

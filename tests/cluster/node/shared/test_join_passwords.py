@@ -7,6 +7,7 @@ import pytest
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.capabilities import Capability
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
+from tests.cluster.node.simulated import config_set, crash_all, formed_cluster, logged, restart, start_all
 from tests.support.managed import SEEDS, blank_nodes, core_of, id_of, stable_cluster, wait_stable
 
 pytestmark = pytest.mark.slow
@@ -44,16 +45,6 @@ def joined(cluster, *hosts, after_ms=2000):
     ]
 
 
-def logged(host, text):
-    return sum(text in line for line in host.world.lines)
-
-
-def restart(host, **settings):
-    host.crash()
-    host.settings |= settings
-    host.start()
-
-
 @pytest.mark.parametrize("is_shared", [False, True])
 @pytest.mark.parametrize("is_sharded", [False, True])
 def test_only_a_node_with_the_password_joins(is_sharded, is_shared):
@@ -83,14 +74,12 @@ def test_a_password_admits_nodes_until_it_is_retired_even_at_a_member_that_misse
     assert joined(cluster, add(cluster, "old"), add(cluster, "new")) == [True, True]
     (away := cluster.hosts[3]).crash()
     call(cluster, "new", "CLUSTER SHARED CONFIG SET requirepass new")
-    for host in (others := cluster.alive()):
-        host.crash()
+    crash_all(others := cluster.alive())
     away.start()
     late = add(cluster, "old", cluster_seeds=f"{away.host}:{PORT}")
     assert joined(cluster, late, after_ms=7000) == [False]
     del others[0].disk.contents["nodes.conf.shared"]
-    for host in others:
-        host.start()
+    start_all(others)
     cluster.until(lambda: not any(why_not_ready(host.node.server) for host in (away, *others)), 60_000)
     assert joined(cluster, late) == [False]
 
@@ -158,11 +147,9 @@ def test_the_cluster_secret_is_enough():
 
 
 def test_a_cluster_that_is_managed_by_hand_only_warns():
-    cluster = SimCluster(1, 3)
-    cluster.form(3)
+    cluster = formed_cluster(3, primaries=3)
     assert not logged(cluster.hosts[0], "cluster-secret")
-    for host in cluster.hosts:
-        host.call("CONFIG", "SET", "requirepass", "pw")
+    config_set(cluster.hosts, "requirepass", "pw")
     host = add(cluster, cluster_seeds=SEEDS, cluster_shards="3")
     assert joined(cluster, host, after_ms=5000) == [True]
     assert logged(cluster.hosts[0], "neither cluster-secret nor tls-cluster") == 1

@@ -4,6 +4,7 @@ import pytest
 
 from tests.cluster.node.autopilot.managed import Managed
 from tests.cluster.node.shared.cluster import codes, differences, library
+from tests.cluster.node.simulated import config_set
 from tests.support.managed import stable_cluster
 
 pytestmark = pytest.mark.slow
@@ -96,8 +97,7 @@ def test_a_library_that_is_deleted_without_the_autopilot_stays_deleted(appendonl
     cluster = stable_cluster(3, appendonly=appendonly, appendfsync="always")
     for name in ("kept", "gone"):
         assert cluster.hosts[0].call("CLUSTER", "SHARED", "FUNCTION", "LOAD", library(1, name, name))
-    for host in cluster.hosts:
-        host.call("CONFIG", "SET", "cluster-shards", "0")
+    config_set(cluster.hosts, "cluster-shards", "0")
     cluster.until(lambda: all(host.node.core.shared.why_unavailable for host in cluster.hosts), 30_000)
     for host in cluster.hosts:
         assert host.call("FUNCTION", "DELETE", "gone") == b"OK"

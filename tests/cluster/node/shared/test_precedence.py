@@ -2,7 +2,9 @@
 
 import pytest
 
-from tests.cluster.node.shared.cluster import Sharing, differences, pairs, user
+from starling.tools.admin.client import as_dict
+from tests.cluster.node.shared.cluster import Sharing, differences, user
+from tests.cluster.node.simulated import logged
 
 pytestmark = pytest.mark.slow
 
@@ -19,7 +21,7 @@ def test_a_shared_value_overrides_an_older_flag_and_says_so(cluster):
     cluster.restart_with(*cluster.hosts, wipes=True)
     cluster.run(3000)
     assert cluster.values("maxmemory") == [GB[2]] * 3
-    (difference,) = pairs(cluster.share("STATUS"))[b"differences"]
+    (difference,) = as_dict(cluster.share("STATUS"))[b"differences"]
     assert difference[1::2] == [b"directive", b"maxmemory", b"overridden", GB[1].encode()]
     assert any("'maxmemory'" in line and "overridden" in line for line in cluster.replica.world.lines)
     cluster.share("CONFIG", "UNSET", "maxmemory")
@@ -123,7 +125,7 @@ def test_removing_a_shared_user_from_the_file_is_not_ignored_silently(cluster):
     cluster.replicas[0].call("ACL", "LOAD")
     cluster.restart_with(cluster.replicas[1])
     assert user(cluster.replicas[0], "app") is None
-    assert sum("user 'app' was removed" in line for line in cluster.replicas[1].world.lines) == 1
+    assert logged(cluster.replicas[1], "user 'app' was removed") == 1
 
 
 @pytest.mark.parametrize("damage", [lambda _: b"", lambda data: data[:-9], lambda data: bytes(len(data))])

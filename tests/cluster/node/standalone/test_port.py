@@ -7,10 +7,10 @@ import pytest
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.protocol.gossip.envelope import RELAY_LINK
-from starling.protocol.resp.primitives import encode_command
-from starling.protocol.resp.reader import ReplyReader
 from starling.tools.sim.nodes.cluster import SimCluster
+from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.replication.unsharded import Unsharded
+from tests.cluster.node.simulated import info_fields
 
 pytestmark = pytest.mark.slow
 
@@ -18,51 +18,25 @@ STANDALONE = 6379
 BUS = 17000
 
 
-class Client:
-    """A client that can send without waiting for the reply."""
+class Client(Connection):
+    """A client of the standalone port by default. On the bus port, it collects raw bytes in `data`."""
 
     def __init__(self, cluster, host, port=STANDALONE, source=None):
-        self.cluster, self.link, self.is_closed = cluster, None, False
-        self.raw, self.replies, self._reader = b"", [], ReplyReader() if port != BUS else None
-        (source or cluster._client_world).connect(host.host, port, self)
-        cluster.until(lambda: self.link is not None, 1000)
-
-    def connected(self, link):
-        self.link = link
+        self._is_raw = port == BUS
+        super().__init__(cluster, host, port, source)
 
     def received(self, data):
-        if self._reader is None:
-            self.raw += data
+        if self._is_raw:
+            self.data += data
         else:
-            self._reader.feed(data)
-            self.replies += self._reader.replies()
-
-    def closed(self, _reason):
-        self.is_closed = True
-
-    def send(self, *args):
-        self.link.write(
-            encode_command([arg if isinstance(arg, bytes) else str(arg).encode() for arg in args])
-        )
-        return self
-
-    def reply(self):
-        self.cluster.until(lambda: self.replies or self.is_closed, 60_000)
-        return self.replies.pop(0) if self.replies else None
-
-    def call(self, *args):
-        return self.send(*args).reply()
+            super().received(data)
 
     def info(self):
-        return fields(self.call("INFO"))
+        return info_fields(self.call("INFO"))
 
     @property
     def address(self):
         return b"%b:%d" % (self.link.local_address[0].encode(), self.link.local_address[1])
-
-
-def fields(text):
-    return dict(line.split(":", 1) for line in text.decode().splitlines() if ":" in line)
 
 
 def unsharded(count=3, **settings):
@@ -99,18 +73,18 @@ def test_every_node_and_a_spare_look_like_one_standalone_primary():
         assert "port=6379," in info["slave0"]
         for request in ("CLUSTER SLOTS", "CLUSTER INFO", "CLUSTER KEYSLOT k", "READONLY", "ASKING"):
             assert client.call(*request.split()) == b"ERR This instance has cluster support disabled"
-    assert fields(cluster.primary.call("INFO"))["redis_mode"] == "cluster"
+    assert info_fields(cluster.primary.call("INFO"))["redis_mode"] == "cluster"
 
 
 def test_info_counts_relayed_connections(cluster):
     client = Client(cluster, cluster.replica)
     assert client.info()["relayed_clients"] == "1"
-    assert fields(cluster.replica.call("INFO"))["relay_connections"] == "1"
+    assert info_fields(cluster.replica.call("INFO"))["relay_connections"] == "1"
     client.link.close()
     cluster.run(20)
-    info = fields(cluster.replica.call("INFO"))
+    info = info_fields(cluster.replica.call("INFO"))
     assert (info["relay_connections"], info["total_relay_connections"]) == ("0", "1")
-    assert fields(cluster.primary.call("INFO"))["relayed_clients"] == "0"
+    assert info_fields(cluster.primary.call("INFO"))["relayed_clients"] == "0"
 
 
 def test_members_learn_each_others_ports_and_their_changes(cluster):
@@ -183,7 +157,7 @@ def test_a_tunnel_needs_a_fresh_proof_of_membership(cluster):
         client = Client(cluster, cluster.primary, BUS)
         client.link.write(RELAY_LINK)
         cluster.run(10)
-        proof = answer(client.raw)
+        proof = answer(client.data)
         client.link.write(proof)
         cluster.run(10)
         return proof, not client.is_closed
@@ -203,7 +177,7 @@ def test_only_the_primary_accepts_a_tunnel(cluster):
     client = Client(cluster, cluster.replica, BUS)
     client.link.write(RELAY_LINK)
     cluster.run(10)
-    assert (client.raw, client.is_closed) == (b"", True)
+    assert (client.data, client.is_closed) == (b"", True)
 
 
 FAULTS = {
@@ -296,10 +270,10 @@ def test_waiting_ends_with_an_error_and_the_request_is_dropped():
     client = Client(cluster, cluster.replica).send("SET", "k", "v")
     cluster.run(1900)
     assert client.replies == []
-    assert fields(cluster.replica.call("INFO"))["relay_waiting_connections"] == "1"
+    assert info_fields(cluster.replica.call("INFO"))["relay_waiting_connections"] == "1"
     assert client.reply().startswith(b"MASTERDOWN No primary is available: the primary is unreachable")
     assert client.reply() is None
-    assert fields(cluster.replica.call("INFO"))["relay_wait_timeouts"] == "1"
+    assert info_fields(cluster.replica.call("INFO"))["relay_wait_timeouts"] == "1"
     cluster.network.heal()
     cluster.settle()
     assert Client(cluster, cluster.replica).call("GET", "k") is None

@@ -4,9 +4,11 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.primitives import encode_command
+from starling.tools.admin.client import as_dict
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.lifecycle.test_health import fail_saves
-from tests.cluster.node.standalone.test_port import STANDALONE, Client, fields, unsharded
+from tests.cluster.node.simulated import break_link, config_set, info_fields
+from tests.cluster.node.standalone.test_port import STANDALONE, Client, unsharded
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +37,7 @@ def address_of(host, port=STANDALONE):
 
 def listed(cluster, host, *args):
     """Returns the flags of each instance, by host and port."""
-    maps = [dict(zip(each[::2], each[1::2], strict=True)) for each in ask(cluster, host, "SENTINEL", *args)]
+    maps = [as_dict(each) for each in ask(cluster, host, "SENTINEL", *args)]
     return {(each[b"ip"].decode(), int(each[b"port"])): each[b"flags"].decode() for each in maps}
 
 
@@ -104,7 +106,7 @@ def test_a_node_without_a_cluster_monitors_nothing():
     assert address(cluster, host) is None
     assert ask(cluster, host, "SENTINEL", "MASTERS") == []
     assert ask(cluster, host, "ROLE") == [b"sentinel", []]
-    assert fields(ask(cluster, host, "INFO"))["sentinel_masters"] == "0"
+    assert info_fields(ask(cluster, host, "INFO"))["sentinel_masters"] == "0"
 
 
 def write_until_closed(cluster, count):
@@ -286,14 +288,12 @@ def test_every_node_reports_broken_replication_links():
 
     assert statuses() == {b"ok"}
     for host in cluster.replicas:
-        host.call("CONFIG", "SET", "masterauth", "wrong")
-        host.call("CLIENT", "KILL", "TYPE", "master")
+        break_link(host)
     cluster.run(200)
     assert statuses() == {b"err"}
     for host in cluster.hosts:
         assert ask(cluster, host, "SENTINEL", "FAILOVER", NAME).startswith(b"NOGOODSLAVE")
-    for host in cluster.replicas:
-        host.call("CONFIG", "SET", "masterauth", "")
+    config_set(cluster.replicas, "masterauth", "")
     cluster.settle()
     assert statuses() == {b"ok"}
 

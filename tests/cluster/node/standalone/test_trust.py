@@ -5,6 +5,7 @@ import hmac
 import pytest
 
 from starling.protocol.gossip.envelope import RELAY_LINK
+from tests.cluster.node.simulated import config_set
 from tests.cluster.node.standalone.test_port import BUS, Client, connect_everywhere, unsharded
 
 pytestmark = pytest.mark.slow
@@ -35,8 +36,8 @@ def test_a_revoked_relay_brings_in_no_new_clients(how, secret):
     cluster.until(lambda: cluster.owner() is other and established.is_closed, 5000)
     tunnel = Client(cluster, other, BUS)
     tunnel.link.write(RELAY_LINK)
-    cluster.until(lambda: tunnel.raw, 100)
-    tunnel.link.write(hmac.digest(old_key, b"starling relay " + tunnel.raw, "sha256"))
+    cluster.until(lambda: tunnel.data, 100)
+    tunnel.link.write(hmac.digest(old_key, b"starling relay " + tunnel.data, "sha256"))
     cluster.until(lambda: tunnel.is_closed, 100)
 
 
@@ -60,8 +61,7 @@ def test_clients_wait_while_the_nodes_get_their_first_secret():
     cluster.primary.call("CONFIG", "SET", "cluster-secret", NEW)
     client = Client(cluster, cluster.replica).send("PING")
     cluster.run(1000)
-    for host in cluster.replicas:
-        host.call("CONFIG", "SET", "cluster-secret", NEW)
+    config_set(cluster.replicas, "cluster-secret", NEW)
     assert {client.reply(), *(each.call("PING") for each in established)} == {b"PONG"}
 
 

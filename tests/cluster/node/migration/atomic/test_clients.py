@@ -12,15 +12,14 @@ def moved(moving):
     return f"MOVED 0 {moving.target.host}:{PORT}".encode()
 
 
-def test_the_hand_over_holds_only_requests_that_may_touch_the_slots():
-    moving = Moving()
+def test_the_hand_over_holds_only_requests_that_may_touch_the_slots(moving):
     moving.fill(3)
     held = [["GET", KEY], ["MSET", KEY, 1, f"{TAG}new", 2], ["EVAL", "return 1", 0], ["FLUSHALL"]]
     clients = [moving.client(moving.source) for _ in held]
     other = moving.client(moving.source)
     moving.hold()
     for client, command in zip(clients, held, strict=True):
-        client.send(command)
+        client.send_all(command)
     undeclared = ["EVAL", f"return redis.call('SET', '{KEY}', 'lost')", 1, OTHER_SLOT]
     written, size, refused = other.pipeline(["SET", OTHER_SLOT, 1], ["DBSIZE"], undeclared)
     assert (written, size) == (b"OK", 4)
@@ -58,9 +57,9 @@ def test_blocked_clients_and_shard_subscribers_are_sent_to_the_new_owner():
     moving = Moving(replicas=1)
     popping, reading, staying = (moving.client(moving.source) for _ in range(3))
     reading.pipeline(["XGROUP", "CREATE", f"{TAG}s", "g", "$", "MKSTREAM"])
-    reading.send(["XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", f"{TAG}s", ">"])
-    popping.send(["BLPOP", f"{TAG}list", 0])
-    staying.send(["BLPOP", OTHER_SLOT, 0])
+    reading.send("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", f"{TAG}s", ">")
+    popping.send("BLPOP", f"{TAG}list", 0)
+    staying.send("BLPOP", OTHER_SLOT, 0)
     subscribers = [moving.client(host) for host in (moving.source, moving.source_replica)]
     for subscriber in subscribers:
         subscriber.pipeline(["SSUBSCRIBE", TAG])
@@ -100,13 +99,12 @@ def test_too_many_tracked_keys_are_invalidated_all_at_once(monkeypatch):
     assert client.replies[3:] == [[b"invalidate", None]]
 
 
-def test_the_hand_over_holds_a_subscribed_clients_flush_too():
-    moving = Moving()
+def test_the_hand_over_holds_a_subscribed_clients_flush_too(moving):
     moving.fill(3)
     client = moving.client(moving.source)
     client.pipeline(["HELLO", 3], ["SUBSCRIBE", "news"])
     moving.hold()
-    client.send(["FLUSHALL"])
+    client.send("FLUSHALL")
     assert moving.source.call("DBSIZE") == 3
     moving.target.world.resume()
     moving.complete()

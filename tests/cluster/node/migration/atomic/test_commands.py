@@ -1,7 +1,7 @@
 """Tests of the replies of the migration commands, which are those of Redis 8.8 and Valkey 9.1."""
 
-from tests.cluster.node.migrating import node_id
 from tests.cluster.node.migration.moving import Moving, fields
+from tests.support.managed import id_of
 
 ARITY = "wrong number of arguments for 'cluster|migration' command"
 PROGRESS = "total_keys sent_keys total_bytes sent_bytes"
@@ -14,7 +14,7 @@ def check_errors(host, prefix, expected):
 
 def test_refusals():
     moving = Moving(replicas=1)
-    source, target = node_id(moving.source), node_id(moving.target)
+    source, target = id_of(moving.source), id_of(moving.target)
     moving.start_slowly()
     assert moving.target.call("CLUSTER", "SETSLOT", "50", "IMPORTING", source) == b"OK"
     assert moving.source.call("CLUSTER", "SETSLOT", "50", "MIGRATING", target) == b"OK"
@@ -64,7 +64,7 @@ def test_refusals():
 def test_one_command_moves_slots_to_two_nodes_and_both_status_commands_show_it():
     moving = Moving(cluster_slot_migration_max_archived_tasks="1")
     moving.fill(3)
-    source, target, third = (node_id(host) for host in (moving.source, moving.target, moving.third))
+    source, target, third = (id_of(host) for host in (moving.source, moving.target, moving.third))
     groups = f"SLOTSRANGE 0 10 11 100 200 200 NODE {target} SLOTSRANGE\0 300 400 NODE {third}"
     assert moving.source.call("CLUSTER", "MIGRATESLOTS", *groups.split()) == b"OK"
     imported = moving.end()

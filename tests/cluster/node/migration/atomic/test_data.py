@@ -4,8 +4,9 @@ import pytest
 
 from starling.cluster.node.migration.atomic import large_streams, snapshot
 from starling.protocol.resp.types import ErrorReply
-from tests.cluster.node.migrating import node_id
 from tests.cluster.node.migration.moving import BANDWIDTH, OTHER_SLOT, TAG, Moving
+from tests.cluster.node.simulated import restart
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
 
@@ -74,9 +75,8 @@ def test_every_type_reaches_the_target_its_replica_and_its_aof(monkeypatch, in_p
     assert (moving.digests(moving.source), moving.digests(moving.target)) == ({}, digests)
 
 
-def test_no_frame_grows_with_the_size_of_a_value():
+def test_no_frame_grows_with_the_size_of_a_value(moving):
     """One huge key stalled a Redis target into a failover (redis/redis#3396)."""
-    moving = Moving()
     moving.client(moving.source).pipeline(["RPUSH", f"{TAG}list", *range(20_000)])
     database = moving.source.node.server.databases[0]
     frames = snapshot.snapshot_frames(
@@ -95,7 +95,7 @@ def test_writes_during_the_snapshot_and_the_hand_over_are_neither_lost_nor_repea
     script = "redis.call('INCR', KEYS[1]) return redis.call('RPUSH', KEYS[2], 'x')"
     batch = [["MULTI"], ["INCR", counter], ["RPUSH", log, "y"], ["EXEC"], ["EVAL", script, 2, counter, log]]
     for round_ in range(10_000):
-        client.send(*batch * 3, ["SET", OTHER_SLOT, round_])
+        client.send_all(*batch * 3, ["SET", OTHER_SLOT, round_])
         moving.run(1)
         if round_ == 30:
             moving.speed_up()
@@ -111,8 +111,7 @@ def test_writes_during_the_snapshot_and_the_hand_over_are_neither_lost_nor_repea
     assert moving.digests(moving.target_replica) == moving.digests(moving.target)
 
 
-def test_only_the_source_expires_the_keys_while_they_move():
-    moving = Moving()
+def test_only_the_source_expires_the_keys_while_they_move(moving):
     client = moving.client(moving.source)
     client.pipeline(["SET", f"{TAG}saved", "1", "PX", 1500], ["SET", f"{TAG}expires", "1", "PX", 1500])
     moving.start_slowly()
@@ -135,8 +134,7 @@ def test_functions_are_copied_even_if_they_are_loaded_during_the_move():
     assert len(moving.target_replica.call("FUNCTION", "LIST")) == 2
 
 
-def test_a_function_name_that_is_taken_on_the_target_fails_the_move():
-    moving = Moving()
+def test_a_function_name_that_is_taken_on_the_target_fails_the_move(moving):
     moving.fill(5)
     moving.source.call("FUNCTION", "LOAD", LIBRARY.format("f"))
     moving.target.call("FUNCTION", "LOAD", LIBRARY.format("f").replace("name=lib", "name=own"))
@@ -181,8 +179,7 @@ def test_a_replica_that_syncs_in_full_during_the_import_hides_the_keys_too():
 def test_a_restarted_target_deletes_its_partial_copy():
     moving = Moving(appendonly="yes")
     moving.start_slowly()
-    moving.target.crash()
-    moving.target.start()
+    restart(moving.target)
     assert moving.stored(moving.target)
     assert moving.target.call("DBSIZE") == 0
     moving.end()
@@ -193,14 +190,13 @@ def test_a_restarted_target_deletes_its_partial_copy():
 @pytest.mark.parametrize(
     ("directive", "option", "is_import"), [(50_000, 10**6, True), (10**6, 50_000, True), (0, 50_000, False)]
 )
-def test_the_lower_bandwidth_limit_paces_the_transfer(directive, option, is_import):
-    moving = Moving()
+def test_the_lower_bandwidth_limit_paces_the_transfer(directive, option, is_import, moving):
     moving.fill(100, 1000)
     moving.configure(moving.source, BANDWIDTH, directive)
     if is_import:
         moving.target.call("CLUSTER", "MIGRATION", "IMPORT", "0", "10", "MAXBANDWIDTH", str(option))
     else:
-        command = f"CLUSTER MIGRATESLOTS SLOTSRANGE 0 10 NODE {node_id(moving.target)} MAXBANDWIDTH {option}"
+        command = f"CLUSTER MIGRATESLOTS SLOTSRANGE 0 10 NODE {id_of(moving.target)} MAXBANDWIDTH {option}"
         assert moving.source.call(*command.split()) == b"OK"
     moving.id = moving.end()["id"]
     status = moving.status(moving.source)

@@ -6,8 +6,9 @@ from starling.cluster.node.migration.atomic import exporting
 from starling.cluster.spec.command import COMMANDS
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
-from tests.cluster.node.migrating import node_id
 from tests.cluster.node.migration.moving import TAG, Moving
+from tests.cluster.node.simulated import logged
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
 
@@ -38,9 +39,8 @@ def test_a_cancelled_move_kills_its_child_and_does_not_block_the_next(monkeypatc
 
 @pytest.mark.parametrize("side", ["source", "target"])
 @pytest.mark.parametrize("command", [("FLUSHALL",), ("DEBUG", "RELOAD")])
-def test_replacing_the_data_fails_the_move(side, command):
+def test_replacing_the_data_fails_the_move(side, command, moving):
     """Redis went on with a move after its data set was replaced (redis/redis#15377)."""
-    moving = Moving()
     moving.start_slowly()
     assert getattr(moving, side).call(*command) == b"OK"
     assert moving.fail().startswith("The data was")
@@ -72,8 +72,7 @@ def test_a_write_that_is_propagated_as_a_disabled_command_does_not_fail_the_move
     assert moving.stored(moving.target) == 99
 
 
-def test_flushing_an_imported_slot_on_the_target_cannot_lose_keys():
-    moving = Moving()
+def test_flushing_an_imported_slot_on_the_target_cannot_lose_keys(moving):
     moving.start_slowly()
     assert moving.target.call("CLUSTER", "FLUSHSLOT", "0") == b"OK"
     moving.speed_up()
@@ -81,8 +80,7 @@ def test_flushing_an_imported_slot_on_the_target_cannot_lose_keys():
     assert moving.source.call("DBSIZE") + moving.target.call("DBSIZE") == 100
 
 
-def test_a_target_that_is_reset_keeps_no_imported_key():
-    moving = Moving()
+def test_a_target_that_is_reset_keeps_no_imported_key(moving):
     moving.target = moving.cluster.add_host()
     assert moving.target.call("CLUSTER", "MEET", moving.source.host, str(PORT)) == b"OK"
     moving.until(lambda: all(len(host.node.core.members.ids) == 4 for host in moving.cluster.hosts))
@@ -94,8 +92,7 @@ def test_a_target_that_is_reset_keeps_no_imported_key():
     assert moving.source.call("DBSIZE") == 100
 
 
-def test_a_lost_connection_fails_the_move():
-    moving = Moving()
+def test_a_lost_connection_fails_the_move(moving):
     moving.start_slowly()
     assert moving.source.call("CLIENT", "KILL", "FLAGS", "E") == 1
     assert "connection" in moving.fail()
@@ -125,8 +122,7 @@ def test_what_is_aimed_at_clients_spares_the_link_of_a_move(command):
     moving.complete()
 
 
-def test_the_link_of_a_move_is_listed_but_not_as_a_normal_client():
-    moving = Moving()
+def test_the_link_of_a_move_is_listed_but_not_as_a_normal_client(moving):
     moving.start_slowly()
     assert b" flags=E " in moving.source.call("CLIENT", "LIST")
     assert b"cmd=replconf" not in moving.source.call("CLIENT", "LIST", "TYPE", "normal")
@@ -134,8 +130,7 @@ def test_the_link_of_a_move_is_listed_but_not_as_a_normal_client():
     assert "connection" in moving.fail()
 
 
-def test_killing_normal_clients_spares_a_handshake():
-    moving = Moving()
+def test_killing_normal_clients_spares_a_handshake(moving):
     moving.start()
     sessions = moving.source.node.server.sessions
     moving.until(lambda: any(each.last_command == "replconf" for each in sessions.values()))
@@ -156,8 +151,7 @@ def test_a_failed_fork_fails_the_move(monkeypatch):
     assert moving.fail() == "Can't fork: Cannot allocate memory"
 
 
-def test_buffered_writes_are_bounded():
-    moving = Moving()
+def test_buffered_writes_are_bounded(moving):
     moving.configure(moving.source, "client-output-buffer-limit", "replica 50kb 0 0")
     moving.start_slowly()
     moving.client(moving.source).pipeline(*[["SET", f"{TAG}0", "x" * 10_000]] * 10)
@@ -165,8 +159,7 @@ def test_buffered_writes_are_bounded():
     assert moving.source.node.server.waiting_bytes() == 0
 
 
-def test_the_unsent_snapshot_does_not_count_toward_maxmemory():
-    moving = Moving()
+def test_the_unsent_snapshot_does_not_count_toward_maxmemory(moving):
     moving.start_slowly()
     moving.until(lambda: moving.source.node.server.waiting_bytes() > 0)
     moving.speed_up()
@@ -179,15 +172,14 @@ def test_a_move_that_cannot_catch_up_with_the_writes_fails():
     moving.start_slowly()
     client = moving.client(moving.source)
     for _ in range(200):
-        client.send(["SET", f"{TAG}0", "x" * 2000])
+        client.send("SET", f"{TAG}0", "x" * 2000)
         moving.run(100)
         if not moving.source.node.core.slot_map.migrations:
             break
     assert moving.fail() == "The target is not catching up with the writes"
 
 
-def test_a_target_without_enough_memory_refuses_before_it_takes_a_key():
-    moving = Moving()
+def test_a_target_without_enough_memory_refuses_before_it_takes_a_key(moving):
     moving.fill(100, 10_000)
     used = moving.target.node.server.memory.limited_bytes()
     moving.configure(moving.target, "maxmemory", used + 500_000)
@@ -200,21 +192,19 @@ def test_a_target_without_enough_memory_refuses_before_it_takes_a_key():
 
 
 @pytest.mark.parametrize("starter", ["source", "target"])
-def test_a_target_without_its_required_replicas_refuses_and_both_sides_know_why(starter):
-    moving = Moving()
+def test_a_target_without_its_required_replicas_refuses_and_both_sides_know_why(starter, moving):
     moving.configure(moving.target, "min-replicas-to-write", 1)
     if starter == "target":
         moving.start()
     else:
-        moving.source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", "10", "NODE", node_id(moving.target))
+        moving.source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", "10", "NODE", id_of(moving.target))
     assert moving.fail().startswith("NOREPLICAS ")
     for host in (moving.source, moving.target):
         assert [task.error.split()[0] for task in host.node.migrations.tasks()] == ["NOREPLICAS"]
-        assert any("NOREPLICAS" in line for line in host.world.lines)
+        assert logged(host, "NOREPLICAS")
 
 
-def test_a_paused_target_imports_nothing():
-    moving = Moving()
+def test_a_paused_target_imports_nothing(moving):
     moving.start_slowly()
     assert moving.target.call("CLIENT", "PAUSE", "100000", "WRITE") == b"OK"
     stored = moving.stored(moving.target)
@@ -226,9 +216,8 @@ def test_a_paused_target_imports_nothing():
     moving.complete()
 
 
-def test_the_nodes_need_only_the_permissions_of_a_replica():
+def test_the_nodes_need_only_the_permissions_of_a_replica(moving):
     """Valkey's import failed with restricted default and replication users (valkey-io/valkey#2783)."""
-    moving = Moving()
     moving.fill(5)
     for host in (moving.source, moving.target):
         assert host.call("ACL", "SETUSER", "repl", "on", ">secret", "+replconf", "+psync", "+ping") == b"OK"
@@ -245,16 +234,15 @@ def test_the_nodes_need_only_the_permissions_of_a_replica():
     assert moving.target.call("DBSIZE") == 5
 
 
-def test_a_client_cannot_start_or_disturb_a_move_with_the_internal_requests():
-    moving = Moving()
+def test_a_client_cannot_start_or_disturb_a_move_with_the_internal_requests(moving):
     source, target = moving.source, moving.target
 
     def request(host, *args):
         return host.call("REPLCONF", "slot-migration", *args)
 
-    assert isinstance(request(source, "REQUEST", FORGED_ID, node_id(target), "1", "0"), ErrorReply)
-    assert isinstance(request(target, "OFFER", FORGED_ID, node_id(source), "1", FORGED_ID, "0"), ErrorReply)
-    for malformed in (["PULL", "x"], ["REQUEST", FORGED_ID, node_id(target), "-1", "0"], ["ACK", FORGED_ID]):
+    assert isinstance(request(source, "REQUEST", FORGED_ID, id_of(target), "1", "0"), ErrorReply)
+    assert isinstance(request(target, "OFFER", FORGED_ID, id_of(source), "1", FORGED_ID, "0"), ErrorReply)
+    for malformed in (["PULL", "x"], ["REQUEST", FORGED_ID, id_of(target), "-1", "0"], ["ACK", FORGED_ID]):
         assert request(source, *malformed) == b"ERR syntax error"
     for host in (source, target):
         assert host.call("CLUSTER", "MIGRATION", "STATUS", "ALL") == []
@@ -263,7 +251,7 @@ def test_a_client_cannot_start_or_disturb_a_move_with_the_internal_requests():
     moving.start_slowly()
     assert isinstance(request(source, "PULL", moving.id, FORGED_ID, "0"), ErrorReply)
     prefix = ["REPLCONF", "slot-migration"]
-    moving.client(source).send(
+    moving.client(source).send_all(
         [*prefix, "ABORT", moving.id, "no"], [*prefix, "ACK", moving.id, 1 << 40, 1 << 40]
     )
     moving.speed_up()

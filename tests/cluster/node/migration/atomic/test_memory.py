@@ -39,8 +39,7 @@ def limit_cgroup(host, limit_bytes, used_bytes):
 @pytest.mark.parametrize(
     ("policy", "expiry"), [("allkeys-lru", ()), ("allkeys-random", ()), ("volatile-lfu", ("EX", 1000))]
 )
-def test_a_full_cache_evicts_its_own_keys_for_the_imported_ones(policy, expiry):
-    moving = Moving()
+def test_a_full_cache_evicts_its_own_keys_for_the_imported_ones(policy, expiry, moving):
     moving.fill(100, 10_000)
     fill_cache(moving, policy, *expiry)
     moving.move()
@@ -51,8 +50,7 @@ def test_a_full_cache_evicts_its_own_keys_for_the_imported_ones(policy, expiry):
 @pytest.mark.parametrize(
     ("policy", "keys"), [("noeviction", 100), ("volatile-lru", 100), ("allkeys-lru", 600)]
 )
-def test_nothing_is_evicted_for_slots_that_cannot_fit(policy, keys):
-    moving = Moving()
+def test_nothing_is_evicted_for_slots_that_cannot_fit(policy, keys, moving):
     moving.fill(keys, 10_000)
     fill_cache(moving, policy)
     moving.configure(moving.target, "maxmemory", moving.target.node.options.maxmemory + 100_000)
@@ -72,8 +70,7 @@ def test_a_cgroup_limit_refuses_the_move_even_below_maxmemory():
     moving.move()
 
 
-def test_the_save_of_the_pure_python_build_must_fit_into_the_cgroup_too(monkeypatch):
-    moving = Moving()
+def test_the_save_of_the_pure_python_build_must_fit_into_the_cgroup_too(monkeypatch, moving):
     moving.fill(100, 10_000)
     moving.configure(moving.target, "save", "3600 1")
     limit_cgroup(moving.target, 100 * MB, 88 * MB + MB // 2)
@@ -84,8 +81,7 @@ def test_the_save_of_the_pure_python_build_must_fit_into_the_cgroup_too(monkeypa
     moving.move()
 
 
-def test_a_move_stops_when_the_cgroup_fills_up():
-    moving = Moving()
+def test_a_move_stops_when_the_cgroup_fills_up(moving):
     limit_cgroup(moving.target, 100 * MB, 50 * MB)
     moving.fill(100, 10_000)
     moving.configure(moving.source, BANDWIDTH, 100_000)
@@ -95,8 +91,7 @@ def test_a_move_stops_when_the_cgroup_fills_up():
     assert "cgroup" in moving.fail()
 
 
-def test_a_full_cache_needs_no_room_in_its_cgroup():
-    moving = Moving()
+def test_a_full_cache_needs_no_room_in_its_cgroup(moving):
     moving.fill(100, 10_000)
     fill_cache(moving, "allkeys-lru")
     limit_cgroup(moving.target, 100 * MB, 95 * MB)
@@ -168,9 +163,8 @@ def test_the_target_buffers_the_writes_during_the_snapshot_up_to_its_limit(monke
 
 
 @pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-random"])
-def test_no_key_is_evicted_from_a_slot_that_is_being_handed_over(policy):
+def test_no_key_is_evicted_from_a_slot_that_is_being_handed_over(policy, moving):
     """The target would not learn of it, so the key would come back."""
-    moving = Moving()
     moving.fill(20)
     moving.source.call("SET", OTHER_SLOT, "1")
     moving.hold()

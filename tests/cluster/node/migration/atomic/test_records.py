@@ -9,8 +9,9 @@ import random
 import pytest
 
 from starling.cluster.core.data.migration_records import Phase
-from tests.cluster.node.migrating import node_id
 from tests.cluster.node.migration.moving import Moving
+from tests.cluster.node.simulated import restart
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
 
@@ -29,10 +30,10 @@ def assert_whole_on(moving, owner):
     moving.end()
     moving.settle()
     moving.run(100)
-    assert moving.owners() == {node_id(owner)}
+    assert moving.owners() == {id_of(owner)}
     for host in moving.cluster.alive():
         core = host.node.core
-        expected = KEYS if node_id(owner) in (node_id(host), core.me.primary_id) else 0
+        expected = KEYS if id_of(owner) in (id_of(host), core.me.primary_id) else 0
         assert (moving.stored(host), host.call("DBSIZE"), core.importing) == (expected, expected, {})
 
 
@@ -93,35 +94,29 @@ def test_a_power_cut_of_the_target_loses_no_imported_key(policy):
     assert_whole_on(moving, moving.target)
 
 
-def test_the_source_takes_the_slots_back_from_a_target_that_restarts_empty():
-    moving = Moving()
+def test_the_source_takes_the_slots_back_from_a_target_that_restarts_empty(moving):
     run_to(moving, moving.source, Phase.COMMITTED)
-    moving.target.crash()
-    moving.target.start()
+    restart(moving.target)
     assert_whole_on(moving, moving.source)
 
 
-def test_a_source_that_restarts_from_an_older_snapshot_keeps_its_commit():
-    moving = Moving()
+def test_a_source_that_restarts_from_an_older_snapshot_keeps_its_commit(moving):
     moving.fill(KEYS)
     assert moving.source.call("SAVE") == b"OK"
     run_to(moving, moving.source, Phase.COMMITTED)
     moving.target.world.pause()
-    moving.source.crash()
-    moving.source.start()
+    restart(moving.source)
     moving.until(lambda: moving.source.node.is_loaded)
     assert moving.source.node.core.slot_map.held_slots
     moving.target.world.resume()
     assert_whole_on(moving, moving.target)
 
 
-def test_a_source_that_restarts_from_an_older_snapshot_deletes_the_moved_keys():
-    moving = Moving()
+def test_a_source_that_restarts_from_an_older_snapshot_deletes_the_moved_keys(moving):
     moving.fill(KEYS)
     assert moving.source.call("SAVE") == b"OK"
     moving.move()
-    moving.source.crash()
-    moving.source.start()
+    restart(moving.source)
     assert_whole_on(moving, moving.target)
 
 
@@ -137,8 +132,7 @@ def test_a_promoted_replica_that_missed_the_migration_deletes_the_moved_keys():
     assert_whole_on(moving, moving.target)
 
 
-def test_keys_of_a_moved_slot_are_kept_once_it_has_begun_to_come_back_key_by_key():
-    moving = Moving()
+def test_keys_of_a_moved_slot_are_kept_once_it_has_begun_to_come_back_key_by_key(moving):
     moving.move()
     core = moving.source.node.core
     assert core.slot_map.departed & 1

@@ -1,13 +1,15 @@
 """Tests a target without slots that restarts with the record of a migration that has since ended."""
 
-from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.simulated import formed_cluster, restart
 
 TAG = "{06S}"
 
 
 def test_a_target_with_only_an_outdated_record_does_not_wait_for_its_replica():
-    cluster = SimCluster(1, 3, cluster_node_timeout="1000", cluster_allow_replica_migration="no")
-    cluster.form(3)
+    cluster = formed_cluster(
+        3, primaries=3, cluster_node_timeout="1000", cluster_allow_replica_migration="no"
+    )
     source, target, replica = cluster.hosts[0], cluster.add_host(), cluster.add_host()
     for host in (target, replica):
         host.call("CLUSTER", "MEET", source.host, str(PORT))
@@ -22,8 +24,7 @@ def test_a_target_with_only_an_outdated_record_does_not_wait_for_its_replica():
     cluster.until(
         lambda: not (target.node.core.slot_map.migrations or replica.node.core.slot_map.migrations), 60_000
     )
-    target.crash()
-    target.start()
+    restart(target)
     cluster.until(lambda: target.node.core.replication.is_comparing_data, 60_000)
     cluster.until(lambda: cluster.is_ok(target) and replica.node.replication.link_up, 60_000)
     cluster.until(lambda: not target.node.core.slot_map.migrations, 60_000)

@@ -8,7 +8,9 @@ import pytest
 
 from starling.cluster.server.migration.restore_tokens import restore_token
 from starling.tools.sim.nodes.cluster import PORT
-from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary, node_id
+from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary
+from tests.cluster.node.simulated import restart
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
 
@@ -53,7 +55,7 @@ def test_a_deleted_key_does_not_come_back(failed, acks, removal):
     run.run(5)
     assert run.call("GET", KEY) is None
     assert run.source.call("CLUSTER", "COUNTKEYSINSLOT", "0") == 1
-    assert b"still hold keys" in run.source.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target))
+    assert b"still hold keys" in run.source.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(run.target))
     run.finish()
     assert run.call("GET", KEY) is None
     assert not run.source.node.server.slot_state.in_doubt.by_slot
@@ -99,8 +101,7 @@ def test_a_key_stays_in_doubt_after_a_restart(base):
         run.source.call("BGREWRITEAOF")
         run.until(lambda: b"aof_rewrite_in_progress:0" in run.source.call("INFO", "persistence"))
     run.source_replica.crash()
-    run.source.crash()
-    run.source.start()
+    restart(run.source)
     run.settle()
     assert run.call("GET", KEY) is None
 
@@ -190,8 +191,8 @@ def test_keys_are_not_blocked_by_a_migrate_to_a_target_that_has_failed(acks):
 
 def test_a_key_is_no_longer_in_doubt_once_another_shard_serves_its_slot():
     run = timed_out(1)
-    assert run.target.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target)) == b"OK"
-    run.until(lambda: run.owners() == {node_id(run.target)})
+    assert run.target.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(run.target)) == b"OK"
+    run.until(lambda: run.owners() == {id_of(run.target)})
     assert run.call("SET", KEY, "new") == b"OK"
     run.until(lambda: not run.source.node.server.slot_state.in_doubt.by_slot)
     assert stored_keys(run.source) == 1, "with write acks, the keys of a slot that was taken away are kept"

@@ -4,7 +4,9 @@ import pytest
 
 from starling.cluster.node.migration.atomic import handshake
 from starling.protocol.resp.types import ErrorReply
-from tests.cluster.node.migrating import KEY, OTHER, Migrating, node_id
+from tests.cluster.node.migrating import KEY, OTHER, Migrating
+from tests.cluster.node.simulated import restart
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
 
@@ -21,8 +23,7 @@ def moving_again(*, restarts=False):
     if restarts:
         run.target.call("BGREWRITEAOF")
         run.run(500)
-        run.target.crash()
-        run.target.start()
+        restart(run.target)
         run.settle()
     run.open()
     return run
@@ -83,6 +84,6 @@ def test_a_source_that_does_not_know_the_request_is_trusted():
 
 def test_a_malformed_request_is_refused():
     run = Migrating(1)
-    request = "REPLCONF", handshake.OPTION, "MISSING", node_id(run.target)
+    request = "REPLCONF", handshake.OPTION, "MISSING", id_of(run.target)
     assert run.source.call(*request) == b"ERR syntax error"
     assert run.source.call(*request, KEY, "elsewhere").startswith(b"TRYAGAIN")

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import repeat
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply, Reply
 from starling.tools.sim.clock import ScheduledEvent
-from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
-from starling.tools.sim.nodes.world import SimDisk, SimWorld
+from starling.tools.sim.nodes.cluster import PORT, SimHost
+from tests.cluster.node.endpoints import FakeServer
+from tests.cluster.node.simulated import formed_cluster, standalone
 from tests.cluster.node.single import SingleNode
-
-
-def two_nodes(**settings: str) -> tuple[SimCluster, SimHost, SimHost]:
-    """Starts two simulated nodes with cluster mode disabled."""
-    cluster = SimCluster(11, 2, cluster_enabled="no", **settings)
-    return cluster, cluster.hosts[0], cluster.hosts[1]
 
 
 def migrate(one: SimHost, other: SimHost, *args: str, timeout_ms: int = 1000, database: int = 0) -> Reply:
@@ -24,7 +20,7 @@ def migrate(one: SimHost, other: SimHost, *args: str, timeout_ms: int = 1000, da
 
 
 def test_migrate_moves_a_key_with_its_ttl() -> None:
-    _, one, other = two_nodes()
+    _, (one, other) = standalone(2, seed=11)
     one.call("RPUSH", "k", "a", "b")
     one.call("PEXPIRE", "k", "100000")
     assert migrate(one, other, "k") == b"OK"
@@ -37,7 +33,7 @@ def test_migrate_moves_a_key_with_its_ttl() -> None:
 
 
 def test_the_keys_option_moves_several_keys_into_the_given_database() -> None:
-    _, one, other = two_nodes()
+    _, (one, other) = standalone(2, seed=11)
     one.call("MSET", "a", "1", "b", "2", "c", "3")
     assert migrate(one, other, "", "KEYS", "a", "b", "nothing", database=4) == b"OK"
     assert one.call("KEYS", "*") == [b"c"]
@@ -48,14 +44,14 @@ def test_the_keys_option_moves_several_keys_into_the_given_database() -> None:
 
 
 def test_copy_keeps_the_local_key() -> None:
-    _, one, other = two_nodes()
+    _, (one, other) = standalone(2, seed=11)
     one.call("SET", "k", "v")
     assert migrate(one, other, "k", "COPY") == b"OK"
     assert (one.call("GET", "k"), other.call("GET", "k")) == (b"v", b"v")
 
 
 def test_keys_that_the_target_rejects_stay_and_the_others_move() -> None:
-    _, one, other = two_nodes()
+    _, (one, other) = standalone(2, seed=11)
     one.call("MSET", "a", "1", "b", "2")
     other.call("SET", "a", "old")
     refusal = ErrorReply(b"ERR Target instance replied with error: BUSYKEY Target key name already exists.")
@@ -67,7 +63,7 @@ def test_keys_that_the_target_rejects_stay_and_the_others_move() -> None:
 
 
 def test_auth_sends_the_password() -> None:
-    _, one, other = two_nodes()
+    _, (one, other) = standalone(2, seed=11)
     other.call("CONFIG", "SET", "requirepass", "secret")
     one.call("SET", "k", "v")
     refusal = ErrorReply(b"ERR Target instance replied with error: NOAUTH Authentication required.")
@@ -77,7 +73,7 @@ def test_auth_sends_the_password() -> None:
 
 def test_nothing_is_deleted_after_a_failed_auth_or_select() -> None:
     """The target rejects AUTH or SELECT, but still executes the pipelined RESTORE commands."""
-    _, one, other = two_nodes()
+    _, (one, other) = standalone(2, seed=11)
     one.call("SET", "k", "v")
     for refusal in (
         migrate(one, other, "k", "AUTH2", "nobody", "wrong"),
@@ -90,7 +86,7 @@ def test_nothing_is_deleted_after_a_failed_auth_or_select() -> None:
 
 
 def test_an_unreachable_target_gives_an_ioerr_and_keeps_the_key() -> None:
-    cluster, one, other = two_nodes()
+    cluster, (one, other) = standalone(2, seed=11)
     one.call("SET", "k", "v")
     refused = ErrorReply(b"IOERR error or timeout writing to target instance")
     assert one.call("MIGRATE", other.host, "1", "k", "0", "500") == refused
@@ -102,7 +98,7 @@ def test_an_unreachable_target_gives_an_ioerr_and_keeps_the_key() -> None:
 
 
 def test_the_connection_is_cached_reopened_and_closed_when_idle() -> None:
-    cluster, one, other = two_nodes()
+    cluster, (one, other) = standalone(2, seed=11)
     for number in range(3):
         one.call("SET", f"k{number}", "v")
     assert migrate(one, other, "k0") == b"OK"
@@ -121,7 +117,7 @@ def test_the_connection_is_cached_reopened_and_closed_when_idle() -> None:
 
 
 def test_all_transfers_share_a_timer() -> None:
-    _, one, other = two_nodes()
+    _, (one, other) = standalone(2, seed=11)
     set_timers: list[int] = []
     call_at = one.world.call_at
 
@@ -137,43 +133,22 @@ def test_all_transfers_share_a_timer() -> None:
     assert len(set_timers) < 5
 
 
-class FakeTarget:
-    """A fake MIGRATE target that answers every read with fixed bytes, or not at all."""
-
-    def __init__(self, single: SingleNode, host: str, answer: bytes) -> None:
-        self.answer = answer
-        self.got = b""
-        world = SimWorld(single.simulation, single.network, host, SimDisk(), 0)
-        world.listen("*", 6379, lambda: self)
-
-    def connected(self, link: object) -> None:
-        self.link = link
-
-    def received(self, data: bytes) -> None:
-        self.got += data
-        if self.answer:
-            self.link.write(self.answer)  # type: ignore[attr-defined]
-
-    def closed(self, reason: str) -> None:
-        pass
-
-
 def test_requests_for_a_migrating_key_wait_until_the_transfer_ends(single: SingleNode) -> None:
-    target = FakeTarget(single, "10.0.0.66", b"")
+    target = FakeServer(single, "10.0.0.66")
     mover, reader, other = single.connect(), single.connect(), single.connect()
     other.send(b"MSET k 1 l 2\r\n")
     assert mover.send(b"MIGRATE 10.0.0.66 6379 k 0 5000\r\n", 500) == b""
     assert reader.send(b"INCR k\r\n") == b""
     assert other.send(b"GET l\r\n") == b"$1\r\n2\r\n"
-    target.link.write(b"+OK\r\n")  # type: ignore[attr-defined]
+    target.link.write(b"+OK\r\n")
     assert mover.take() == b"+OK\r\n"
     # The INCR ran after the transfer, on a key that no longer existed here, so it was not silently lost.
     assert reader.take() == b":1\r\n"
 
 
 def test_a_silent_or_garbled_target_gives_an_ioerr_and_keeps_the_key(single: SingleNode) -> None:
-    FakeTarget(single, "10.0.0.66", b"")
-    FakeTarget(single, "10.0.0.67", b"?what\r\n")
+    FakeServer(single, "10.0.0.66")
+    FakeServer(single, "10.0.0.67", answers=repeat(b"?what\r\n"))
     raw = single.connect()
     raw.send(b"SET k v\r\n")
     silent = b"-IOERR error or timeout reading to target instance\r\n"
@@ -183,19 +158,18 @@ def test_a_silent_or_garbled_target_gives_an_ioerr_and_keeps_the_key(single: Sin
 
 
 def test_a_node_that_is_demoted_meanwhile_deletes_nothing(single: SingleNode) -> None:
-    target = FakeTarget(single, "10.0.0.66", b"")
+    target = FakeServer(single, "10.0.0.66")
     mover, admin = single.connect(), single.connect()
     admin.send(b"SET k v\r\n")
     mover.send(b"MIGRATE 10.0.0.66 6379 k 0 5000\r\n", 100)
     admin.send(b"REPLICAOF 10.0.0.77 6379\r\n")
-    target.link.write(b"+OK\r\n")  # type: ignore[attr-defined]
+    target.link.write(b"+OK\r\n")
     assert mover.take().startswith(b"-READONLY")
     assert single.node.server.databases[0].peek(b"k") is not None
 
 
 def test_the_deletion_reaches_the_replica() -> None:
-    cluster = SimCluster(12, 3, cluster_enabled="no")
-    one, other, replica = cluster.hosts
+    cluster, (one, other, replica) = standalone(3, seed=12)
     replica.call("REPLICAOF", one.host, str(PORT))
     one.call("SET", "k", "v")
     cluster.until(lambda: replica.call("EXISTS", "k") == 1, 20_000)
@@ -204,8 +178,7 @@ def test_the_deletion_reaches_the_replica() -> None:
 
 
 def test_a_slot_moves_while_its_keys_are_written() -> None:
-    cluster = SimCluster(13, 2)
-    cluster.form(2)
+    cluster = formed_cluster(2, primaries=2, seed=13)
     source, target = cluster.hosts
     assert source.node.core is not None
     assert target.node.core is not None

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT
-from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary, node_id
+from tests.cluster.node.endpoints import Connection
+from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary
+from tests.cluster.node.simulated import restart
+from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
 
@@ -48,8 +50,8 @@ def test_moved_keys_are_served_after_a_failover(acks, how, sides):
         if how == "crash":
             primary.start()
             run.settle()
-    assert f"[0->-{node_id(run.target)}]".encode() in run.source.call("CLUSTER", "NODES")
-    assert f"[0-<-{node_id(run.source)}]".encode() in run.target.call("CLUSTER", "NODES")
+    assert f"[0->-{id_of(run.target)}]".encode() in run.source.call("CLUSTER", "NODES")
+    assert f"[0-<-{id_of(run.source)}]".encode() in run.target.call("CLUSTER", "NODES")
     assert sorted(run.open_slots()) == sorted([run.source.host, run.target.host])
     run.finish()
     assert_no_data_lost(run)
@@ -68,8 +70,7 @@ def test_a_slot_stays_open_when_the_old_primary_takes_over_again(acks):
 @pytest.mark.parametrize("diskless", ["disabled", "swapdb"])
 def test_a_full_sync_carries_the_open_slots(diskless):
     run = half_moved(0, repl_diskless_load=diskless, enable_debug_command="yes")
-    run.source_replica.crash()
-    run.source_replica.start()
+    restart(run.source_replica)
     run.source.call("DEBUG", "CHANGE-REPL-ID")
     run.settle()
     assert run.source.node.replication.full_syncs == 2
@@ -83,7 +84,7 @@ def test_a_closed_slot_is_not_opened_again_by_a_failover(acks):
     run.finish()
     run.fail_over(run.source, run.source_replica)
     run.fail_over(run.target, run.target_replica)
-    assert run.owners() == {node_id(run.target_replica)}
+    assert run.owners() == {id_of(run.target_replica)}
     assert not run.open_slots()
     assert_no_data_lost(run)
 
@@ -96,7 +97,7 @@ def test_a_primary_that_imports_its_first_slot_is_failed_over(acks, how):
     assert_no_data_lost(run)
     if how == "crash":
         run.target.start()
-    run.until(lambda: run.target.node.core.me.primary_id == node_id(run.target_replica))
+    run.until(lambda: run.target.node.core.me.primary_id == id_of(run.target_replica))
     run.settle()
     run.finish(target=run.target_replica)
     assert_no_data_lost(run)
@@ -110,15 +111,14 @@ def test_other_replicas_replicate_the_successor_of_a_primary_without_slots(acks)
     run.until(lambda: any(map(is_primary, replicas)))
     run.settle()
     winner, other = sorted(replicas, key=is_primary, reverse=True)
-    assert other.node.core.me.primary_id == node_id(winner)
+    assert other.node.core.me.primary_id == id_of(winner)
     assert run.call("RPUSH", KEY, "four") == 4
 
 
 @with_and_without_acks
 def test_a_primary_that_imports_its_first_slot_does_not_empty_its_replica_by_a_quick_restart(acks):
     run = half_moved(acks, new_shard=True)
-    run.target.crash()
-    run.target.start()
+    restart(run.target)
     run.until(lambda: is_primary(run.target_replica))
     run.settle()
     assert_no_data_lost(run)
@@ -128,7 +128,7 @@ def test_a_replaced_primary_without_slots_serves_no_stale_read():
     run = half_moved(1, new_shard=True, replicas=2)
     run.isolate(run.target)
     run.until(lambda: any(map(is_primary, run.cluster.hosts[-2:])))
-    run.until(lambda: run.source.node.core.migrating[0] != node_id(run.target))
+    run.until(lambda: run.source.node.core.migrating[0] != id_of(run.target))
     run.run(1500)
     assert run.call("RPUSH", KEY, "four") == 4
     client = run.cluster.client(run.target.host)
@@ -156,7 +156,7 @@ def test_setslot_replies_once_the_replica_has_the_new_slot_state(acks):
     run = Migrating(acks)
     run.cluster.network.conditions.latency_us = 20_000
     before = run.target.node.replication.offset
-    assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", node_id(run.source)) == b"OK"
+    assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", id_of(run.source)) == b"OK"
     (replica,) = run.target.node.replication.replicas
     assert replica.ack_offset >= before + len(b"slot-state:")
     assert 0 in run.target_replica.node.core.slot_map.replicated_marks
@@ -167,7 +167,7 @@ def test_setslot_replies_once_the_replica_has_the_new_slot_state(acks):
 def test_setslot_times_out_if_the_replica_is_unreachable(acks, reply):
     run = Migrating(acks)
     run.isolate(run.target)
-    assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", node_id(run.source)).startswith(reply)
+    assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", id_of(run.source)).startswith(reply)
 
 
 def test_setslot_works_in_a_transaction():
@@ -209,7 +209,7 @@ def test_a_replaced_target_does_not_win_its_old_slots_back():
     # The target's replicas receive the new slot state, but no voter receives its request for an epoch.
     replicas = [run.cluster.hosts[4], run.cluster.hosts[7]]
     run.isolate(old, *replicas)
-    assert old.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(old)).startswith(b"NOREPLICAS")
+    assert old.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(old)).startswith(b"NOREPLICAS")
     assert old.node.core.me.config_epoch == epoch
     run.cluster.network.heal()
     run.isolate(old)
@@ -219,7 +219,7 @@ def test_a_replaced_target_does_not_win_its_old_slots_back():
     run.settle()
     # The new primary completes the slot assignment that the old one had accepted.
     winner = next(filter(is_primary, replicas))
-    run.until(lambda: run.owners() == {node_id(winner)})
+    run.until(lambda: run.owners() == {id_of(winner)})
     assert_no_data_lost(run)
 
 
@@ -230,7 +230,7 @@ def test_a_replaced_target_does_not_win_its_old_slots_back():
 def test_a_crash_during_setslot_node_loses_nothing(acks, new_shard, side, delay_ms):
     run = half_moved(acks, new_shard=new_shard)
     assert run.migrate(OTHER) == b"OK"
-    run.cluster.send(run.target.host, "CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target))
+    run.cluster.send(run.target.host, "CLUSTER", "SETSLOT", "0", "NODE", id_of(run.target))
     run.run(delay_ms)
     run.fail_over(getattr(run, side), getattr(run, f"{side}_replica"))
     run.run(2000)
@@ -246,13 +246,13 @@ def test_a_primary_that_loses_its_last_slot_keeps_the_keys_that_it_imports(acks)
     run = half_moved(acks, new_shard=True)
     last = "16383"
     for source, target in ((run.third, run.target), (run.target, run.third)):
-        assert target.call("CLUSTER", "SETSLOT", last, "IMPORTING", node_id(source)) == b"OK"
-        assert source.call("CLUSTER", "SETSLOT", last, "MIGRATING", node_id(target)) == b"OK"
+        assert target.call("CLUSTER", "SETSLOT", last, "IMPORTING", id_of(source)) == b"OK"
+        assert source.call("CLUSTER", "SETSLOT", last, "MIGRATING", id_of(target)) == b"OK"
         for host in (target, source):
-            assert host.call("CLUSTER", "SETSLOT", last, "NODE", node_id(target)) == b"OK"
+            assert host.call("CLUSTER", "SETSLOT", last, "NODE", id_of(target)) == b"OK"
         run.settle()
     assert is_primary(run.target)
-    assert run.target_replica.node.core.me.primary_id == node_id(run.target)
+    assert run.target_replica.node.core.me.primary_id == id_of(run.target)
     assert_no_data_lost(run)
 
 
@@ -261,7 +261,7 @@ def test_the_aof_reopens_a_slot_that_is_missing_in_nodes_conf():
     the AOF. After a power cut, only the AOF may have the MIGRATING state.
     """
     run = half_moved(0, appendonly="yes", appendfsync="always")
-    files, mark = run.source.disk.contents, f" [0->-{node_id(run.target)}]".encode()
+    files, mark = run.source.disk.contents, f" [0->-{id_of(run.target)}]".encode()
     run.until(lambda: mark in files["nodes.conf"])
     run.source_replica.crash()
     run.source.crash()
@@ -273,18 +273,16 @@ def test_the_aof_reopens_a_slot_that_is_missing_in_nodes_conf():
 
 def pipeline(run, host, *commands):
     """Sends the commands as one pipeline, and returns their replies and the elapsed milliseconds."""
-    client, began_ms = run.cluster.client(host.host), run.cluster.simulation.now_ms
-    run.until(lambda: client._link is not None)
-    client._link.write(b"".join(encode_command(each.encode().split()) for each in commands))
-    run.until(lambda: len(client._replies) == len(commands))
-    return list(client._replies), run.cluster.simulation.now_ms - began_ms
+    began_ms = run.cluster.simulation.now_ms
+    replies = Connection(run.cluster, host).pipeline(*map(str.split, commands))
+    return replies, run.cluster.simulation.now_ms - began_ms
 
 
 @with_and_without_acks
 def test_pipelined_setslots_share_one_wait_and_keep_their_order(acks):
     run = Migrating(acks)
     run.cluster.network.conditions.latency_us = 10_000
-    source, target = node_id(run.source), node_id(run.target)
+    source, target = id_of(run.source), id_of(run.target)
     slots = [*range(10), 6000, *range(10, 20)]
     replies, took_ms = pipeline(run, run.target, *(f"CLUSTER SETSLOT {n} IMPORTING {source}" for n in slots))
     assert replies == [b"OK"] * 10 + [b"ERR I'm already the owner of hash slot 6000"] + [b"OK"] * 10
@@ -299,7 +297,7 @@ def test_a_dead_replica_does_not_block_setslot_forever():
     run = half_moved(1, replicas=2)
     run.source_replica.crash()
     run.fail_over(run.target, run.target_replica, "manual")
-    assert run.source.call("CLUSTER", "SETSLOT", "0", "MIGRATING", node_id(run.target_replica)) == b"OK"
+    assert run.source.call("CLUSTER", "SETSLOT", "0", "MIGRATING", id_of(run.target_replica)) == b"OK"
 
 
 @with_and_without_acks
@@ -317,7 +315,7 @@ def test_a_slot_stays_open_when_the_other_sides_new_primary_is_forgotten_and_met
     run = half_moved(acks)
     promoted, peer = getattr(run, f"{side}_replica"), getattr(run, other)
     run.fail_over(getattr(run, side), promoted, "manual")
-    assert peer.call("CLUSTER", "FORGET", node_id(promoted)) == b"OK"
+    assert peer.call("CLUSTER", "FORGET", id_of(promoted)) == b"OK"
     assert peer.call("CLUSTER", "MEET", promoted.host, str(PORT)) == b"OK"
     run.settle()
     assert_no_data_lost(run)
@@ -330,29 +328,29 @@ def test_votes_about_slots_that_have_left_a_shard_do_not_block_their_new_owner()
     run.finish()
     run.fail_over(run.source, run.source_replica, "manual")
     voter = run.third.node.core
-    assert not voter._components.records.has_voted_against(voter.peers[node_id(run.target)])
-    assert run.target.call("CLUSTER", "SETSLOT", "1", "IMPORTING", node_id(run.source_replica)) == b"OK"
-    assert run.target.call("CLUSTER", "SETSLOT", "1", "NODE", node_id(run.target)) == b"OK"
+    assert not voter._components.records.has_voted_against(voter.peers[id_of(run.target)])
+    assert run.target.call("CLUSTER", "SETSLOT", "1", "IMPORTING", id_of(run.source_replica)) == b"OK"
+    assert run.target.call("CLUSTER", "SETSLOT", "1", "NODE", id_of(run.target)) == b"OK"
 
 
 def test_a_target_that_is_refused_a_new_epoch_gets_the_slot_through_an_election():
     run = half_moved(1)
     for voter in (run.source, run.third):
         core = voter.node.core
-        slots = core.peers[node_id(run.target)].owned
+        slots = core.peers[id_of(run.target)].owned
         core.votes.granted.add("0" * 40, "1" * 40, core.current_epoch + 1, slots, 0)
     assert run.migrate(OTHER) == b"OK"
     assert run.third.call("CLUSTER", "BUMPEPOCH").startswith((b"BUMPED", b"STILL"))
     run.settle()
-    run.target.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target))
-    run.until(lambda: run.owners() == {node_id(run.target)})
+    run.target.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(run.target))
+    run.until(lambda: run.owners() == {id_of(run.target)})
     assert_no_data_lost(run)
 
 
 @pytest.mark.parametrize(("option", "reply"), [((), b"OK"), (("TIMEOUT", "100"), b"NOREPLICAS")])
 def test_setslot_with_a_timeout_reports_a_missing_ack(option, reply):
     run = Migrating(0)
-    migrating = ("MIGRATING", node_id(run.target), *option)
+    migrating = ("MIGRATING", id_of(run.target), *option)
     assert run.source.call("CLUSTER", "SETSLOT", "0", *migrating) == b"OK"
     run.cluster.network.cut([run.source.host], [run.source_replica.host])
     assert run.source.call("CLUSTER", "SETSLOT", "1", *migrating).startswith(reply)
