@@ -4,6 +4,7 @@ from sys import getrefcount
 
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.keyslot import key_slot
+from tests.cluster.scripting.test_libraries import library
 from tests.support.engine_harness import EngineHarness
 from tests.support.local import Local
 
@@ -67,10 +68,6 @@ def test_applied_commands_are_not_propagated_to_replicas_again() -> None:
     harness.feeds()
     apply(harness, "SET k v")
     assert harness.feeds() == b""
-
-
-def library(name: str) -> bytes:
-    return f"#!lua name={name}\nredis.register_function('{name}', function() return 1 end)".encode()
 
 
 def test_function_libraries_are_applied_and_appended_to_the_aof() -> None:

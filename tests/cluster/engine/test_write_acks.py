@@ -28,9 +28,7 @@ def formed(replicas: int = 1, **settings: str) -> tuple[Cluster, list[SimHost]]:
 
 
 def in_sync(host: SimHost) -> tuple[str, ...]:
-    core = host.node.core
-    assert core is not None
-    return core.agreed_in_sync or ()
+    return host.node.core.agreed_in_sync or ()
 
 
 def test_a_reply_waits_for_the_replica_without_blocking_other_clients() -> None:

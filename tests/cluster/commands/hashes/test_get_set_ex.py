@@ -9,6 +9,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import ErrorReply, Reply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import NOW_MS, Local
 
 EXPIRES_AT = str(NOW_MS + 10_000)
@@ -28,9 +29,7 @@ def effects(local: Local) -> tuple[str, str]:
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("HSET", "h", "a", "1", "b", "2", "c", "3")
-    return node
+    return prepared("HSET h a 1 b 2 c 3")
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import OK, ErrorReply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import NOW_MS, Local
 
 FILL = [
@@ -33,9 +34,7 @@ def test_dump_and_restore_round_trip(fill: str) -> None:
 
 @pytest.fixture
 def local() -> Local:
-    node = Local()
-    node.call("SET", "k", "v")
-    return node
+    return prepared("SET k v")
 
 
 @pytest.fixture

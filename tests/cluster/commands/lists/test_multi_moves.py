@@ -7,17 +7,13 @@ from itertools import product
 import pytest
 
 from starling.protocol.resp.types import LATER, NULL_ARRAY, ErrorReply, Reply
+from tests.cluster.commands.preparing import prepared
 from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
 
 
 def filled(*, same: bool = False) -> Local:
-    local = Local()
-    local.call("RPUSH", "a", 1, 2, 3, 4, 5)
-    if not same:
-        local.call("RPUSH", "b", "x", "y")
-    local.written.clear()
-    return local
+    return prepared("RPUSH a 1 2 3 4 5", *([] if same else ["RPUSH b x y"]))
 
 
 def lists(local: Local) -> tuple[Reply, Reply]:

@@ -12,10 +12,9 @@ from tests.support.engine_harness import EngineHarness
 
 
 @pytest.fixture
-def harness() -> EngineHarness:
-    node = EngineHarness()
-    node.options.enable_debug_command = "yes"
-    return node
+def harness(harness: EngineHarness) -> EngineHarness:
+    harness.options.enable_debug_command = "yes"
+    return harness
 
 
 @pytest.mark.parametrize(

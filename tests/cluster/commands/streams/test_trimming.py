@@ -3,15 +3,12 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import Local
 
 
 def filled(count: int) -> Local:
-    local = Local()
-    for n in range(count):
-        local.call("XADD", "s", f"{n + 1}-1", "f", "v")
-    local.written.clear()
-    return local
+    return prepared(*(f"XADD s {n + 1}-1 f v" for n in range(count)))
 
 
 def propagated(local: Local) -> list[str]:

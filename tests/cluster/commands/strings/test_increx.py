@@ -6,6 +6,7 @@ import pytest
 
 from starling.cluster.store.values.string import INT64_MAX, INT64_MIN
 from starling.protocol.resp.types import ErrorReply, Reply
+from tests.cluster.commands.preparing import prepared
 from tests.support.local import NOW_MS, Local
 
 EXPIRES_AT = str(NOW_MS + 10_000).encode()
@@ -13,11 +14,7 @@ EXPIRES_AT = str(NOW_MS + 10_000).encode()
 
 def run_increx(start: str, options: str) -> tuple[Reply, Local]:
     """Runs INCREX on a key created by `SET k <start>`, or on a missing key if `start` is empty."""
-    local = Local()
-    if start:
-        local.call("SET", "k", *start.split())
-    local.written.clear()
-    local.events.clear()
+    local = prepared(f"SET k {start}") if start else Local()
     return local.call("INCREX", "k", *options.split()), local
 
 

@@ -4,6 +4,7 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from tests.cluster.node.single import SingleNode
+from tests.support.managed import id_of
 
 
 def test_two_nodes_cannot_share_a_configuration() -> None:
@@ -14,11 +15,9 @@ def test_two_nodes_cannot_share_a_configuration() -> None:
 
 def test_a_node_keeps_its_id_and_refuses_a_truncated_nodes_conf() -> None:
     single = SingleNode(cluster_enabled="yes")
-    assert single.node.core is not None
-    node_id = single.node.core.me.node_id
+    node_id = id_of(single)
     single.restart()
-    assert single.node.core is not None
-    assert single.node.core.me.node_id == node_id
+    assert id_of(single) == node_id
     single.world.kill()
     saved = single.disk.contents["nodes.conf"]
     for at in range(1, len(saved) - 1):
@@ -37,7 +36,7 @@ def killed_node(*commands: str, **settings: str) -> tuple[SingleNode, str]:
         assert single.connect().send(f"{command}\r\n".encode()) == b"+OK\r\n"
     single.world.kill()
     single.disk.fault = None
-    return single, single.node.core.me.node_id
+    return single, id_of(single)
 
 
 @pytest.mark.parametrize("tear", [lambda _: b"", lambda data: data[:50], lambda data: bytes(len(data))])
@@ -46,7 +45,7 @@ def test_a_torn_file_of_an_earlier_release_is_replaced_by_its_fsynced_copy(tear)
     files = single.disk.contents
     files["nodes.conf.synced"], files["nodes.conf"] = files["nodes.conf"], tear(files["nodes.conf"])
     single.start()
-    assert single.node.core.me.node_id == node_id
+    assert id_of(single) == node_id
     assert "nodes.conf.synced" not in files
 
 
@@ -69,11 +68,11 @@ def test_an_empty_file_beside_data_makes_a_new_node_only_once_it_is_deleted() ->
     assert single.logged("copy nodes.conf.recent to nodes.conf")
     single.disk.contents["nodes.conf"] = single.disk.contents["nodes.conf.recent"]
     single.start()
-    assert single.node.core.me.node_id == node_id
+    assert id_of(single) == node_id
     single.world.kill()
     del single.disk.contents["nodes.conf"]
     single.start()
-    assert single.node.core.me.node_id != node_id
+    assert id_of(single) != node_id
 
 
 @pytest.mark.parametrize(
@@ -90,7 +89,7 @@ def test_an_answered_command_survives_a_kill_unless_a_file_is_edited_or_torn(nam
     single, node_id = killed_node("CLUSTER ADDSLOTS 0")
     single.disk.contents[name] = change(single.disk.contents[name])
     single.start()
-    assert (single.node.core.me.node_id, single.node.core.me.owned) == (node_id, slots)
+    assert (id_of(single), single.node.core.me.owned) == (node_id, slots)
 
 
 def test_a_script_that_edits_addresses_after_a_kill_loses_no_change() -> None:
@@ -131,9 +130,9 @@ def test_an_empty_nodes_conf_is_treated_as_missing() -> None:
 @pytest.mark.parametrize("line_end", ["\r\n", "\r", " \n\n"])
 def test_nodes_conf_saved_by_an_editor_is_read(encoding: str, line_end: str) -> None:
     single = SingleNode(cluster_enabled="yes")
-    node_id = single.node.core.me.node_id
+    node_id = id_of(single)
     single.world.kill()
     text = bytes(single.disk.contents["nodes.conf"]).decode()
     single.disk.contents["nodes.conf"] = text.replace(" ", " \t").replace("\n", line_end).encode(encoding)
     single.start()
-    assert single.node.core.me.node_id == node_id
+    assert id_of(single) == node_id

@@ -4,6 +4,7 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.aof import AofReader
+from tests.cluster.node.replication.test_replicas import keys
 from tests.cluster.node.single import SingleNode
 
 pytestmark = pytest.mark.slow
@@ -51,10 +52,6 @@ class Restarts:
         self.single.world.kill()
 
 
-def keys(single: SingleNode) -> set[bytes]:
-    return {key for slot in single.node.server.databases[0].slots for key in slot}
-
-
 def test_each_prefix_is_loaded_up_to_its_last_whole_command(files: dict[str, bytes], ends: list[int]) -> None:
     restarts, whole = Restarts(), files[INCREMENT]
     for size in range(len(whole)):
@@ -62,7 +59,7 @@ def test_each_prefix_is_loaded_up_to_its_last_whole_command(files: dict[str, byt
         good = max(end for end in ends if end <= size)
         assert single.disk.contents[INCREMENT] == whole[:good], size
         assert single.logged("short read while loading the AOF file") is (good < size)
-        assert keys(single) == {b"a", b"b", b"c", b"l", b"d"} & {
+        assert keys(single.node) == {b"a", b"b", b"c", b"l", b"d"} & {
             name
             for name, at in zip((b"a", b"b", b"c", b"l", b"d"), _key_offsets(ends), strict=True)
             if at <= size

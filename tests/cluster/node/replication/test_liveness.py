@@ -105,10 +105,6 @@ def test_a_restarted_primary_says_that_it_waits_for_a_dead_replica():
     assert obstacle(shard.primary) is None
 
 
-def is_refused(reply):
-    return is_error(reply, b"NOREPLICAS")
-
-
 def stall_replicas(shard, *write, fault="pause"):
     """Leaves the first primary with a write that no replica has acknowledged, for several node timeouts."""
     shard.write()
@@ -116,7 +112,7 @@ def stall_replicas(shard, *write, fault="pause"):
         {"pause": replica.world.pause, "crash": replica.crash, "partition": lambda: None}[fault]()
     if fault == "partition":
         shard.isolate(*shard.replicas)
-    assert is_refused(shard.primary.call(*(write or ("SET", IN_DOUBT, "new"))))
+    assert is_error(shard.primary.call(*(write or ("SET", IN_DOUBT, "new"))), b"NOREPLICAS")
     shard.run(3 * TIMEOUT_MS)
 
 
@@ -126,7 +122,7 @@ def test_the_last_replicas_stay_electable_while_they_are_stalled(replicas, acks,
     links = {"repl_timeout": repl_timeout, "repl_ping_replica_period": "1"}
     shard = Shard(replicas=replicas, cluster_write_acks=acks, cluster_allow_replica_migration="no", **links)
     stall_replicas(shard, fault=fault)
-    assert is_refused(shard.primary.call("GET", IN_DOUBT))
+    assert is_error(shard.primary.call("GET", IN_DOUBT), b"NOREPLICAS")
     shard.primary.crash()
     shard.run(TIMEOUT_MS)
     shard.network.heal()
@@ -146,10 +142,10 @@ def test_only_the_keys_in_doubt_are_unreadable_while_the_replica_is_stalled():
     assert call("LRANGE", KEY, "0", "-1") == shard.written
     assert call("GET", "{06S}missing") is None
     assert call("PUBLISH", "channel", "message") == 0
-    assert is_refused(call("DBSIZE"))
-    assert is_refused(call("MGET", "{06S}missing", "{06S}declared"))
-    assert is_refused(call("GET", IN_DOUBT))
-    assert is_refused(call("EVAL_RO", f"return redis.call('GET', '{IN_DOUBT}')", "1", KEY))
+    assert is_error(call("DBSIZE"), b"NOREPLICAS")
+    assert is_error(call("MGET", "{06S}missing", "{06S}declared"), b"NOREPLICAS")
+    assert is_error(call("GET", IN_DOUBT), b"NOREPLICAS")
+    assert is_error(call("EVAL_RO", f"return redis.call('GET', '{IN_DOUBT}')", "1", KEY), b"NOREPLICAS")
     assert call("SET", KEY, "x") == b"NOREPLICAS Not enough good replicas to write."
 
 
@@ -157,7 +153,7 @@ def test_only_the_keys_in_doubt_are_unreadable_while_the_replica_is_stalled():
 def test_no_key_is_readable_if_the_writes_in_doubt_cannot_be_listed(write):
     shard = Shard(cluster_write_acks="1", repl_backlog_size="16384")
     stall_replicas(shard, *write)
-    assert is_refused(shard.primary.call("GET", IN_DOUBT))
+    assert is_error(shard.primary.call("GET", IN_DOUBT), b"NOREPLICAS")
 
 
 @pytest.mark.parametrize("how", ["crash", "forget"])
@@ -189,7 +185,7 @@ def test_a_replaced_primary_takes_over_again_if_its_successor_dies_while_it_is_a
     assert shard.replica.call("LLEN", KEY) == 3  # This read waits for the first in-sync set.
     shard.run(3 * TIMEOUT_MS)
     assert shard.replica.call("LRANGE", KEY, "0", "-1") == shard.written
-    assert is_refused(shard.replica.call("RPUSH", KEY, "x"))
+    assert is_error(shard.replica.call("RPUSH", KEY, "x"), b"NOREPLICAS")
     shard.replica.crash()
     shard.run(TIMEOUT_MS)
     shard.primary.world.resume()

@@ -12,6 +12,7 @@ from starling.tools.sim.nodes.cluster import PORT, SimHost
 from tests.cluster.node.endpoints import FakeServer
 from tests.cluster.node.simulated import formed_cluster, standalone
 from tests.cluster.node.single import SingleNode
+from tests.support.managed import id_of
 
 
 def migrate(one: SimHost, other: SimHost, *args: str, timeout_ms: int = 1000, database: int = 0) -> Reply:
@@ -180,12 +181,10 @@ def test_the_deletion_reaches_the_replica() -> None:
 def test_a_slot_moves_while_its_keys_are_written() -> None:
     cluster = formed_cluster(2, primaries=2, seed=13)
     source, target = cluster.hosts
-    assert source.node.core is not None
-    assert target.node.core is not None
     slot = key_slot(b"{a}")
     if source.node.core.owners[slot] is not source.node.core.me:
         source, target = target, source
-    ours, theirs = source.node.core.me.node_id, target.node.core.me.node_id  # type: ignore[union-attr]
+    ours, theirs = id_of(source), id_of(target)
     names = [f"{{a}}{number}" for number in range(10)]
     for name in names:
         assert source.call("SET", name, "1") == b"OK"
