@@ -29,7 +29,7 @@ from starling.cluster.node.shared.own_values import (
     stated_users,
     whole_fingerprint,
 )
-from starling.cluster.node.world import World
+from starling.cluster.node.world import Wait, World
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, shared_entry
 from starling.cluster.session.acl.users import UserError
 
@@ -39,6 +39,8 @@ _OVERWRITTEN_PARTS_MAX: Final = 10_000
 _OFF: Final = [fingerprint(Part.ENABLED, b"off")]
 _READ_WAIT_MS: Final = 250
 """A disk that hangs must not stop the event loop."""
+_READ_BACK_WAIT_MS: Final = 1000
+"""A save has just blocked on the same disk, and counts as an edit only once it has been read back."""
 
 
 def version_of(content: Content, key: Key) -> int:
@@ -68,6 +70,7 @@ class EditTracker:
         self.configuration: Configuration | None = None
         self._stated: dict[Key, Fingerprints] = {}
         self._is_reading = False
+        self._wait: Wait | None = None
         self._check_at_ms = 0
 
     def _date(self, key: Key, part: Part, items: list[str], last: Dated | None, *, is_seen: bool) -> Dated:
@@ -179,13 +182,14 @@ class EditTracker:
 
     # While the node runs
 
-    def read_files(self) -> bool:
+    def read_files(self, wait_ms: int = _READ_WAIT_MS) -> bool:
         """Dates what is new in the files. Returns whether they were readable."""
         sources, last = self._sources, self.configuration
         found: list[Configuration] = []
         if sources is not None and not self._is_reading:
             self._is_reading = True
-            self._world.in_background(lambda: found.append(sources.read()), self._has_read)(_READ_WAIT_MS)
+            self._wait = self._world.in_background(lambda: found.append(sources.read()), self._has_read)
+            self._wait(wait_ms)
         is_readable = bool(found)
         if is_readable and found[0] is not last:
             options, acl_text = found[0]
@@ -248,10 +252,12 @@ class EditTracker:
 
     def saved(self, kinds: Container[Kind], changed: Mapping[Key, bytes | None]) -> list[Key]:
         """Called when the node has written its files. Returns the `changed` values that are now edits."""
+        if self._is_reading and self._wait is not None:
+            self._wait(_READ_BACK_WAIT_MS)
         written = self._file.written
         before = {key: dict(dates) for key, dates in written.items()}
         overwritten, self._file.overwritten = self._file.overwritten, {}
-        is_readable, self._file.overwritten = self.read_files(), overwritten
+        is_readable, self._file.overwritten = self.read_files(_READ_BACK_WAIT_MS), overwritten
         if not is_readable:
             return []
         for key in list(written):

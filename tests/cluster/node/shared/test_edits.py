@@ -132,11 +132,21 @@ def test_unsetting_requirepass_keeps_the_valid_password(source):
     assert cluster.valid() == ["B"] * 3
 
 
-def test_a_saved_local_change_lasts_even_if_it_leaves_no_new_line():
+def slow_down_threads(world, delay_ms):
+    def in_background(work, done, start=world.in_background):
+        wait = start(work, done)
+        return lambda limit_ms: (limit_ms is None or limit_ms >= delay_ms) and wait(limit_ms)
+
+    world.in_background = in_background
+
+
+@pytest.mark.parametrize("read_ms", [0, 400])
+def test_a_saved_local_change_lasts_even_if_it_leaves_no_new_line(read_ms):
     cluster = Configured("hz 11")
     cluster.do("CONFIG SET hz 12 timeout 100")
     cluster.do("ACL SETUSER app on >A")
     for host in cluster.hosts:
+        slow_down_threads(host.world, read_ms)
         for request in ("CONFIG SET hz 11 timeout 0", "ACL DELUSER app", "CONFIG REWRITE"):
             cluster.do(request, host)
     for how in ("crash", "blank"):
