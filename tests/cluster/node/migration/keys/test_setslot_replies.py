@@ -338,7 +338,7 @@ def test_a_target_that_is_refused_a_new_epoch_gets_the_slot_through_an_election(
     for voter in (run.source, run.third):
         core = voter.node.core
         slots = core.peers[id_of(run.target)].owned
-        core.votes.granted.add("0" * 40, "1" * 40, core.current_epoch + 1, slots, 0)
+        core.votes.granted.grant("0" * 40, "1" * 40, core.current_epoch + 1, slots, 0)
     assert run.migrate(OTHER) == b"OK"
     assert run.third.call("CLUSTER", "BUMPEPOCH").startswith((b"BUMPED", b"STILL"))
     run.settle()
