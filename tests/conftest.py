@@ -6,20 +6,23 @@ The summary of a run also reports tests that were skipped because a program was 
 from __future__ import annotations
 
 import gc
+import itertools
 import os
 import re
 import signal
 from collections.abc import Iterator
 from contextlib import nullcontext
 from pathlib import Path
+from typing import Any
 
 import pytest
 from hypothesis import settings
 
 from tests.support.certificates import Certificates
-from tests.support.oracle import SERVER, Oracle
+from tests.support.oracle import NO_SERVER, REQUIRED, SERVER, Oracle, real_server
 from tests.support.peers import NO_PEER, is_expected, peer_program
 from tests.support.process import Process, Start
+from tests.support.server_process import Launch, ServerProcess
 from tests.support.shadow import shadowing
 
 settings.register_profile("starling", deadline=None, derandomize=True, database=None)
@@ -38,11 +41,10 @@ if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-REQUIRED = os.environ.get("STARLING_REQUIRE_REDIS") == "1"
-NO_SERVER = "no redis-server is installed here"
 NO_HOSTS = "no hosts can be made here"
 NO_BROWSER = "no Chromium is installed here"
 NO_DISKS = "no disk images can be mounted here"
+needs_redis = pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER)
 SLOW_FOLDERS = {
     Path(__file__).parent / name
     for name in ("apps", "containers", "e2e", "hosts", "parity", "peers", "power")
@@ -83,22 +85,11 @@ def _shadowed(request: pytest.FixtureRequest) -> Iterator[None]:
         yield
 
 
-def real_server() -> str:
-    """Returns the path of redis-server. If it is missing, skips the test, or fails it when it is required."""
-    if SERVER is None:
-        if REQUIRED:
-            pytest.fail(f"STARLING_REQUIRE_REDIS=1, but {NO_SERVER}")
-        pytest.skip(NO_SERVER)
-    return SERVER
-
-
 @pytest.fixture(scope="session")
 def oracle(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Oracle]:
     """A real redis-server shared by the session's tests."""
-    real_server()
-    server = Oracle(tmp_path_factory.mktemp("oracle"))
-    yield server
-    server.stop()
+    with Oracle(tmp_path_factory.mktemp("oracle"), program=real_server()) as server:
+        yield server
 
 
 @pytest.fixture(scope="session")
@@ -107,9 +98,8 @@ def reference(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathF
     if not is_expected("redis-7.4"):
         yield request.getfixturevalue("oracle")
         return
-    server = Oracle(tmp_path_factory.mktemp("reference"), program=peer_program("redis-7.4"))
-    yield server
-    server.stop()
+    with Oracle(tmp_path_factory.mktemp("reference"), program=peer_program("redis-7.4")) as server:
+        yield server
 
 
 @pytest.fixture(scope="session")
@@ -130,19 +120,33 @@ def start(tmp_path: Path) -> Iterator[Start]:
     """Returns a function that starts a node process. The processes are killed after the test."""
     started: list[Process] = []
 
-    def run(*arguments: str, folder: Path = tmp_path, stdin: str = "") -> Process:
-        started.append(Process(folder, list(arguments), stdin))
+    def run(*arguments: str, folder: Path = tmp_path, **options: Any) -> Process:
+        started.append(Process(folder, list(arguments), **options))
         return started[-1]
 
     yield run
     for each in started:
-        each.process.kill()
-        each.end()
-        if each.process.stdout is not None:
-            each.process.stdout.close()
+        each.kill()
     # A node survives exceptions in its timers and callbacks, so only its log shows them.
     for each in started:
         assert not any("Unhandled error in" in line for line in each.lines), "\n".join(each.lines)
+
+
+@pytest.fixture
+def launch(tmp_path: Path) -> Iterator[Launch]:
+    """Returns a function that starts a ServerProcess in a new folder. It is killed after the test."""
+    started: list[ServerProcess] = []
+    numbers = itertools.count()
+
+    def run(kind: str, *args: str, **options: Any) -> ServerProcess:
+        started.append(server := ServerProcess(kind, tmp_path / f"server{next(numbers)}", *args, **options))
+        return server
+
+    yield run
+    for server in started:
+        server.kill()
+    for server in started:
+        assert "Unhandled error" not in server.log, server.log
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

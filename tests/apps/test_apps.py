@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import os
 import shutil
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from starling.testing import Server
 from tests.conftest import REQUIRED
 from tests.e2e.cluster import RunningCluster
-from tests.support.process import Start, ready
+from tests.support.process import output_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
@@ -26,20 +26,16 @@ NEEDED = {"bullmq": "6", "ioredis": "6", "redis": "6", "redlock": "4"}
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
     """A cluster of three primaries, each with a replica."""
-    running = RunningCluster(tmp_path_factory.mktemp("cluster"))
-    yield running
-    running.stop()
+    with RunningCluster(tmp_path_factory.mktemp("cluster")) as running:
+        yield running
 
 
 @pytest.fixture
-def node(start: Start) -> list[str]:
+def node(starling_server: Server) -> list[str]:
     """Starts a standalone node, and returns `[port, "node"]`, the arguments that point a test program
     at it.
     """
-    _, client = ready(start, "--save", "")
-    port = str(client.get_connection_kwargs()["port"])
-    client.close()
-    return [port, "node"]
+    return [str(starling_server.port), "node"]
 
 
 @pytest.fixture(params=["node", "cluster"])
@@ -53,20 +49,14 @@ def node_or_cluster(request: pytest.FixtureRequest) -> list[str]:
     return [str(request.getfixturevalue("cluster").port), "cluster"]
 
 
-def run(*command: str | Path, **environment: str) -> None:
-    """Runs a program and asserts that it succeeds."""
-    done = subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, timeout=280)
-    assert done.returncode == 0, done.stdout + done.stderr
-
-
 @pytest.mark.parametrize("program", ["celery_tasks.py", "rq_and_huey.py"])
 def test_queues_in_python(node: list[str], program: str) -> None:
-    run(sys.executable, PROGRAMS / program, *node)
+    output_of(sys.executable, PROGRAMS / program, *node)
 
 
 @pytest.mark.parametrize("program", ["django_cache.py", "locks_and_limits.py"])
 def test_caches_and_locks_in_python(node_or_cluster: list[str], program: str) -> None:
-    run(sys.executable, PROGRAMS / program, *node_or_cluster)
+    output_of(sys.executable, PROGRAMS / program, *node_or_cluster)
 
 
 def javascript_environment() -> dict[str, str]:
@@ -80,12 +70,12 @@ def javascript_environment() -> dict[str, str]:
     installed = modules / ".package-lock.json"
     if not installed.exists() or not all((modules / name).exists() for name in NEEDED):
         packages = [f"{name}@{version}" for name, version in NEEDED.items()]
-        run("npm", "install", "--silent", "--prefix", NODE_PACKAGES, *packages)
+        output_of("npm", "install", "--silent", "--prefix", NODE_PACKAGES, *packages)
     return os.environ | {"NODE_PATH": str(modules)}
 
 
 def run_javascript(program: str, *arguments: str | Path) -> None:
-    run("node", PROGRAMS / program, *arguments, **javascript_environment())
+    output_of("node", PROGRAMS / program, *arguments, env=javascript_environment())
 
 
 def test_queues_in_javascript(node_or_cluster: list[str]) -> None:
@@ -93,18 +83,11 @@ def test_queues_in_javascript(node_or_cluster: list[str]) -> None:
 
 
 def test_node_redis_follows_a_slot_migration_by_pushes(tmp_path: Path) -> None:
-    running = RunningCluster(tmp_path, 3, 0, **{"cluster-maintenance-notifications": "yes"})
-    try:
+    with RunningCluster(tmp_path, 3, 0, **{"cluster-maintenance-notifications": "yes"}) as running:
         run_javascript("maintenance.cjs", str(running.port))
-    finally:
-        running.stop()
 
 
 def test_ioredis_over_tls(tmp_path: Path) -> None:
-    running = RunningCluster(tmp_path, 3, 0, tls=True)
-    tls = running.local.tls
-    assert tls is not None
-    try:
+    with RunningCluster(tmp_path, 3, 0, tls=True) as running:
+        tls = running.local.tls
         run_javascript("tls.cjs", str(running.port), tls.ca_file, tls.certificate, tls.key)
-    finally:
-        running.stop()

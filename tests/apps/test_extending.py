@@ -57,7 +57,6 @@ def test_commands_and_functions_in_python(start: Start) -> None:
 
 def test_writes_through_ctx_db_reach_a_replica_and_the_aof(start: Start, tmp_path) -> None:
     primary, client = ready(start, "--save", "", "--appendonly", "yes", *LIBRARIES)
-    (tmp_path / "replica").mkdir()
     _, replica = ready(start, "--save", "", folder=tmp_path / "replica")
     client.config_set("repl-diskless-sync-delay", 0)
     replica.replicaof("127.0.0.1", client.get_connection_kwargs()["port"])
@@ -69,8 +68,7 @@ def test_writes_through_ctx_db_reach_a_replica_and_the_aof(start: Start, tmp_pat
     assert client.execute_command("LEASE", "job", "ann", 900_000) == token
     expire_ms = client.pexpiretime("job")
     assert client.wait(1, 20_000) == 1
-    primary.process.kill()
-    primary.end()
+    primary.kill()
 
     _, restarted = ready(start, "--save", "", "--appendonly", "yes")
     for each in (replica, restarted):

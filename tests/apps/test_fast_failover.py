@@ -59,8 +59,7 @@ def kill_under_clients(cluster, shard):
 
 def test_clients_find_the_successor_and_the_other_shards_never_reply_clusterdown(tmp_path):
     options = {"cluster-fast-failover": "yes", "cluster-node-timeout": str(NODE_TIMEOUT_MS)}
-    cluster = RunningCluster(tmp_path, **options)
-    try:
+    with RunningCluster(tmp_path, **options) as cluster:
         for number in range(int(os.environ.get("STARLING_CLIENT_KILLS", "1"))):
             shards = [Shard(cluster, tag) for tag in TAGS]
             killed = shards.pop(number % len(shards))
@@ -75,5 +74,3 @@ def test_clients_find_the_successor_and_the_other_shards_never_reply_clusterdown
                 assert "errorstat_CLUSTERDOWN" not in info(cluster.client(shard.primary), "errorstats")
             cluster.restart(port)
             cluster.wait_until_ok()
-    finally:
-        cluster.stop()

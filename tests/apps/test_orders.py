@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from tests.support.process import ROOT
+from tests.support.process import ROOT, output_of
 
 pytest.importorskip("flask")
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
@@ -22,6 +21,4 @@ def test_the_example_service_survives_injected_faults(tmp_path: Path, server: st
     project = shutil.copytree(ROOT / "docs" / "examples" / "orders", tmp_path / "orders")
     options = ["-p", "no:cacheprovider", "--starling-server", server]
     command = [sys.executable, "-m", "pytest", *options, str(project)]
-    done = subprocess.run(command, cwd=project, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout
-    assert "3 passed" in done.stdout
+    assert "3 passed" in output_of(*command, cwd=project)

@@ -1,65 +1,24 @@
 """Tests sentinel-port on real processes: against redis-sentinel, and with redis-py and ioredis."""
 
 import subprocess
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
 
 import pytest
 import redis
 from redis.sentinel import Sentinel
 
+from starling.testing import Cluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.tls import tls_files
 from tests.apps.test_apps import PROGRAMS, javascript_environment
 from tests.support import connecting
-from tests.support.oracle import SERVER, Connection, Oracle
-from tests.support.peers import is_expected, peer_program
-from tests.support.process import Process
+from tests.support.oracle import Connection
+from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(600)]
 
 HOST, NAME, PASSWORD = "127.0.0.1", "mymaster", "secret"
-PORTS = ("port", "cluster-port", "standalone-port", "standalone-replica-port")
-PORTS += ("sentinel-port", "sentinel-tls-port")
-
-
-class Nodes:
-    """Three nodes with a password. `ports` has each node's ports by directive."""
-
-    def __init__(self, folder, stack):
-        self.ports = [{name: free_port() for name in PORTS} for _ in range(3)]
-        self.tls, self.processes = tls_files(folder), {}
-        for index, ports in enumerate(self.ports):
-            options = self.tls.options(0) | {
-                "tls-cluster": "no",
-                "tls-replication": "no",
-                "bind": HOST,
-                "cluster-enabled": "yes",
-                "cluster-unsharded": "yes",
-                "cluster-seeds": " ".join(
-                    f"{HOST}:{one['port']}@{one['cluster-port']}" for one in self.ports
-                ),
-                "cluster-settle-ms": 300,
-                "cluster-node-timeout": 5000,
-                "cluster-write-acks": 1,
-                "cluster-write-acks-timeout-ms": 30_000,
-                "repl-diskless-sync-delay": 0,
-                "requirepass": PASSWORD,
-                "masterauth": PASSWORD,
-            }
-            arguments = [
-                arg for name, value in (options | ports).items() for arg in (f"--{name}", str(value))
-            ]
-            (folder / str(index)).mkdir()
-            process = self.processes[ports["standalone-port"]] = Process(folder / str(index), arguments)
-            stack.callback(self._stop, process)
-        self.sentinel_ports = [each["sentinel-port"] for each in self.ports]
-
-    def _stop(self, process):
-        process.process.kill()
-        _, log = process.end()
-        process.process.stdout.close()
-        assert "Unhandled error" not in log, log
 
 
 def wait_for_instances(port, replicas, sentinels):
@@ -76,34 +35,31 @@ def wait_for_instances(port, replicas, sentinels):
 
 
 @pytest.fixture(scope="module")
-def nodes(tmp_path_factory):
-    with ExitStack() as stack:
-        started = Nodes(tmp_path_factory.mktemp("sentinel"), stack)
-        for port in started.sentinel_ports:
-            wait_for_instances(port, 2, 2)
-        yield started
+def cluster(tmp_path_factory):
+    """Three nodes with a password, which use TLS only on a second Sentinel port."""
+    timing = {"node_timeout_ms": 5000, "cluster_settle_ms": 300, "cluster_write_acks_timeout_ms": 30_000}
+    cluster = Cluster(tmp_path_factory.mktemp("sentinel"), unsharded=True, password=PASSWORD, **timing)
+    files = {name: path for name, path in tls_files(cluster.folder).options(0).items() if "-file" in name}
+    for node in cluster.nodes:
+        node.settings = files | {"sentinel-tls-port": str(free_port())}
+    with cluster:
+        for node in cluster.nodes:
+            wait_for_instances(node.sentinel_port, 2, 2)
+        yield cluster
+    assert not [log for log in cluster.folder.glob("*/node.log") if "Unhandled error" in log.read_text()]
 
 
-@pytest.fixture(params=["redis-7.0", "redis-7.4"])
-def real_sentinel(request, tmp_path):
+@pytest.fixture(params=[REDIS_7_0, "redis-7.4"])
+def real_sentinel(request, launch, start, tmp_path):
     """The port of one of two Sentinels, which monitor a primary with one replica."""
-    if SERVER is None or (request.param != "redis-7.0" and not is_expected(request.param)):
-        pytest.skip(f"{request.param} is not installed")
-    program = SERVER if request.param == "redis-7.0" else peer_program(request.param)
-    with ExitStack() as stack:
-        primary = Oracle(tmp_path, "--repl-diskless-sync-delay", "0", program=program)
-        stack.callback(primary.stop)
-        replica = Oracle(tmp_path, "--replicaof", HOST, str(primary.port), program=program)
-        stack.callback(replica.stop)
-        until("the replica", lambda: b"link_status:up" in replica.raw("INFO"))
-        for port in (free_port(), free_port()):
-            config = tmp_path / f"{port}.conf"
-            config.write_text(f"port {port}\nbind {HOST}\nsentinel monitor {NAME} {HOST} {primary.port} 2\n")
-            process = subprocess.Popen([program, config, "--sentinel"], stdout=subprocess.DEVNULL)
-            stack.callback(process.wait, 60)
-            stack.callback(process.kill)
-        wait_for_instances(port, 1, 1)
-        yield port
+    primary = launch(request.param)
+    launch(request.param).replicate(primary)
+    for port in (free_port(), free_port()):
+        config = tmp_path / f"{port}.conf"
+        config.write_text(f"port {port}\nbind {HOST}\nsentinel monitor {NAME} {HOST} {primary.port} 2\n")
+        start(config, "--sentinel", command=primary.command)
+    wait_for_instances(port, 1, 1)
+    return port
 
 
 SAME_REPLY = (
@@ -137,10 +93,10 @@ def info_fields(connection, section):
     return dict(line.split(b":", 1) for line in connection.call("INFO", section).text.split()[2:])
 
 
-def test_replies_match_redis_sentinel(nodes, real_sentinel):
+def test_replies_match_redis_sentinel(cluster, real_sentinel):
     for protocol in (2, 3):
         with (
-            closing(Connection(nodes.sentinel_ports[0], protocol, 60)) as ours,
+            closing(Connection(cluster.sentinels[0][1], protocol, 60)) as ours,
             closing(Connection(real_sentinel, protocol, 60)) as theirs,
         ):
             named = ("GET-MASTER-ADDR-BY-NAME", "MASTER", "REPLICAS", "SLAVES", "SENTINELS", "CKQUORUM")
@@ -158,19 +114,19 @@ def test_replies_match_redis_sentinel(nodes, real_sentinel):
                 assert ours.raw(*request.split()) == theirs.raw(*request.split()), request
 
 
-def test_discovery_over_tls(nodes):
-    ports = [each["sentinel-tls-port"] for each in nodes.ports]
-    with redis.Redis(HOST, ports[0], **connecting.for_redis_py(nodes.tls)) as client:
+def test_discovery_over_tls(cluster):
+    ports = [int(node.settings["sentinel-tls-port"]) for node in cluster.nodes]
+    with redis.Redis(HOST, ports[0], **connecting.for_redis_py(tls_files(cluster.folder))) as client:
         assert {each["port"] for each in client.sentinel_sentinels(NAME)} == set(ports[1:])
 
 
-def test_clients_follow_a_planned_failover_and_a_killed_primary(nodes):
-    sentinel = Sentinel([(HOST, port) for port in nodes.sentinel_ports])
+def test_clients_follow_a_planned_failover_and_a_killed_primary(cluster):
+    sentinel = Sentinel(cluster.sentinels)
     primary, replica = (
         sentinel.master_for(NAME, password=PASSWORD),
         sentinel.slave_for(NAME, password=PASSWORD),
     )
-    command = ["node", PROGRAMS / "sentinel.cjs", PASSWORD, *map(str, nodes.sentinel_ports)]
+    command = ["node", PROGRAMS / "sentinel.cjs", PASSWORD, *(str(port) for _, port in cluster.sentinels)]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True, "bufsize": 1}
     written = []
 
@@ -191,7 +147,7 @@ def test_clients_follow_a_planned_failover_and_a_killed_primary(nodes):
     with subprocess.Popen(command, env=javascript_environment(), **pipes) as ioredis, primary, replica:
         first = serves(0)
         assert replica.info()["role"] == "slave"
-        with redis.Redis(HOST, nodes.sentinel_ports[0], password=PASSWORD) as admin, admin.pubsub() as events:
+        with redis.Redis(*cluster.sentinels[0], password=PASSWORD) as admin, admin.pubsub() as events:
             events.subscribe("+switch-master")
             assert events.get_message(timeout=60)["type"] == "subscribe"
             admin.execute_command("SENTINEL", "FAILOVER", NAME)
@@ -199,6 +155,5 @@ def test_clients_follow_a_planned_failover_and_a_killed_primary(nodes):
         second = serves(first)
         assert message == f"{NAME} {HOST} {first} {HOST} {second}"
         until("two replicas in sync", lambda: primary.wait(2, 100) == 2)
-        nodes.processes[second].process.kill()
-        nodes.processes[second].end()
+        cluster.primary().kill()
         serves(second)

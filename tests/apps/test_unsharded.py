@@ -16,11 +16,12 @@ from pathlib import Path
 
 import pytest
 
+from starling.testing import Server
 from starling.tools.admin.common.waiting import WaitTimeoutError
-from starling.tools.up.ports import free_port
-from tests.apps.test_apps import PROGRAMS, javascript_environment, run, run_javascript
+from tests.apps.test_apps import PROGRAMS, javascript_environment, run_javascript
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.peers import peer_program
+from tests.support.process import output_of
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(900)]
@@ -73,17 +74,8 @@ def python_environment(packages):
     target = Path(sys.prefix) / "apps" / "_".join(packages)
     if not target.exists():
         partial = target.with_name(f"{target.name}.partial")
-        run(
-            sys.executable,
-            "-m",
-            "pip",
-            "install",
-            "--upgrade",
-            "--no-compile",
-            "--target",
-            partial,
-            *packages,
-        )
+        pip = sys.executable, "-m", "pip"
+        output_of(*pip, "install", "--upgrade", "--no-compile", "--target", partial, *packages)
         partial.rename(target)
     return os.environ | {"PYTHONPATH": f"{FOLDER}:{target}"}
 
@@ -202,7 +194,7 @@ def test_the_programs_for_a_standalone_node_run_through_a_replica(cluster, progr
     cluster.client(primary).call("FLUSHALL")
     arguments = str(cluster.standalone_ports[replicas[0]]), "node"
     if program.endswith(".py"):
-        run(sys.executable, PROGRAMS / program, *arguments)
+        output_of(sys.executable, PROGRAMS / program, *arguments)
     else:
         run_javascript(program, *arguments)
 
@@ -227,18 +219,5 @@ def test_jobs_finish_across_a_killed_primary(cluster, name, number, tmp_path_fac
 @pytest.mark.parametrize("number", range(KILLS or 1))
 @pytest.mark.parametrize("name", LIBRARIES)
 def test_jobs_finish_across_a_restarted_redis(name, number, tmp_path_factory):
-    port, folder = free_port(), tmp_path_factory.mktemp(f"redis-{name}")
-    command = [peer_program("redis-8.8"), "--port", str(port), "--bind", "127.0.0.1"]
-    command += ["--appendonly", "yes", "--appendfsync", "always"]
-    servers = [subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL)]
-
-    def restart():
-        servers[0].kill()
-        servers[0].wait()
-        servers[0] = subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL)
-
-    try:
-        run_across(restart, name, port, folder)
-    finally:
-        servers[0].kill()
-        servers[0].wait()
+    with Server(server=peer_program("redis-8.8"), appendonly=True, appendfsync="always") as server:
+        run_across(server.restart, name, server.port, tmp_path_factory.mktemp(f"redis-{name}"))

@@ -7,11 +7,10 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-import subprocess
-import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from redis import Redis
 from redis.cluster import RedisCluster
@@ -19,13 +18,15 @@ from redis.cluster import RedisCluster
 from starling.tools.admin.checks.check import Health, check
 from starling.tools.admin.client import AdminError, Client, info
 from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import cluster_info, link_is_up, view
+from starling.tools.admin.members.form import cluster_info, view
 from starling.tools.admin.nodes.topology import Cluster, Member
+from starling.tools.testing.health import fetch_view, health_problems
 from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, NodeDir
 from tests.support.connecting import USES_TLS, for_redis_py
+from tests.support.process import CLI, output_of
 from tests.support.waiting import until
 
 REDIS_CLI = shutil.which("redis-cli")
@@ -46,7 +47,7 @@ def server_command() -> Sequence[str]:
 
 
 class RunningCluster:
-    """A running cluster with a short node timeout, in its own folder.
+    """A cluster as `starling up` runs it, with a short node timeout. The end of a `with` block stops it.
 
     With `tls`, the nodes accept only TLS, so create clients with the methods of this class.
     """
@@ -81,11 +82,20 @@ class RunningCluster:
         """The first node's address as host:port."""
         return f"{HOST}:{self.port}"
 
+    @property
+    def ports(self) -> Sequence[int]:
+        return self.local.layout.ports
+
+    def running_ports(self) -> list[int]:
+        return [node_dir.port for node_dir in self.local.node_dirs if node_dir.pid()]
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
     def stop(self) -> None:
-        """Stops all processes, including paused ones."""
-        for node_dir in self.local.node_dirs:
-            if node_dir.pid() is not None:
-                self.signal(node_dir.port, signal.SIGCONT)
         self.local.down()
 
     def client(self, port: int) -> Client:
@@ -102,22 +112,22 @@ class RunningCluster:
         """Returns a new redis-py client for one node."""
         return Redis(port=port, **for_redis_py(self.local.tls), **options)
 
-    def redis_cli(self, *args: str, timeout_s: float = 100.0) -> str:
+    def redis_cli(self, *args: str, **options: Any) -> str:
         """Runs redis-cli with this cluster's TLS options, asserts success and returns its output."""
-        return _output_of([*self.command_of("redis-cli"), *args], timeout_s)
+        return output_of(*self.command_of("redis-cli"), *args, **options)
 
-    def starling(self, *args: str, timeout_s: float = 100.0) -> str:
+    def starling(self, *args: str, **options: Any) -> str:
         """Runs a `starling` subcommand with this cluster's TLS options, asserts success and returns its
         output.
         """
         subcommand, *others = args
-        return _output_of([*self.command_of("starling", *subcommand.split()), *others], timeout_s)
+        return output_of(*self.command_of("starling", *subcommand.split()), *others, **options)
 
     def command_of(self, tool: str, *first: str) -> list[str]:
         """Returns the command line of redis-cli or a `starling` subcommand, with this cluster's TLS
         options.
         """
-        program = [str(REDIS_CLI)] if tool == "redis-cli" else [sys.executable, "-m", "starling.tools.cli"]
+        program = [str(REDIS_CLI)] if tool == "redis-cli" else CLI
         return [*program, *first, *(self.local.tls.cli_args() if self.local.tls else [])]
 
     def node_dir(self, port: int) -> NodeDir:
@@ -130,22 +140,39 @@ class RunningCluster:
         assert pid is not None, f"no process at port {port}"
         os.kill(pid, number)
 
-    def kill(self, port: int) -> None:
-        """Sends SIGKILL to a node and waits until its process has exited."""
-        self.signal(port, signal.SIGKILL)
-        self.local.processes[port].wait()
-        self.client(port).close()
+    @contextmanager
+    def paused(self, port: int) -> Iterator[None]:
+        self.signal(port, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.signal(port, signal.SIGCONT)
 
-    def terminate(self, port: int) -> None:
-        """Sends SIGTERM to a node and waits until it has exited cleanly."""
-        self.signal(port, signal.SIGTERM)
-        assert self.local.processes[port].wait() == 0
-        self.client(port).close()
+    def kill(self, *ports: int) -> None:
+        """Sends SIGKILL to each node in turn, and waits until its process has exited."""
+        for port in ports:
+            self.signal(port, signal.SIGKILL)
+            self.local.processes[port].wait()
+            self.client(port).close()
 
-    def restart(self, port: int, *, timeout_s: float = 30.0) -> None:
-        """Restarts a stopped node from its files and waits until it serves."""
-        self.local.start(self.node_dir(port))
-        self.local.wait_until_serving(self.node_dir(port), timeout_s=timeout_s)
+    def terminate(self, *ports: int) -> None:
+        """Sends SIGTERM to each node in turn, and waits until it has exited cleanly."""
+        for port in ports:
+            self.signal(port, signal.SIGTERM)
+            assert self.local.processes[port].wait() == 0
+            self.client(port).close()
+
+    def restart(self, *ports: int, timeout_s: float = 30.0) -> None:
+        """Restarts each stopped node in turn from its files, and waits until it serves."""
+        for port in ports:
+            self.local.start(self.node_dir(port))
+            self.local.wait_until_serving(self.node_dir(port), timeout_s=timeout_s)
+
+    def log(self, port: int) -> str:
+        return self.node_dir(port).log.read_text()
+
+    def myself(self, port: int) -> Member:
+        return view(self.client(port))[0]
 
     def save(self, port: int) -> None:
         """Sends SAVE once the node has reaped the child of an earlier full sync."""
@@ -155,56 +182,38 @@ class RunningCluster:
 
     def primaries(self) -> list[Member]:
         """Returns the primaries that currently own slots."""
-        cluster = Cluster(self._any_address(), self.local.access)
-        found = [member for member in cluster.primaries if member.slots]
-        cluster.close()
-        return found
+        with self._topology() as cluster:
+            return [member for member in cluster.primaries if member.slots]
 
     def replica_of(self, primary: Member) -> Member:
         """Returns one replica of this primary."""
-        cluster = Cluster(primary.address, self.local.access)
-        found = cluster.replicas_of(next(one for one in cluster.members if one.id == primary.id))
-        cluster.close()
-        return found[0]
+        with self._topology(primary.address[1]) as cluster:
+            return cluster.replicas_of(next(one for one in cluster.members if one.id == primary.id))[0]
 
     def health(self) -> Health:
         """Returns the result of `starling check`."""
-        cluster = Cluster(self._any_address(), self.local.access)
-        found = check(cluster)
-        cluster.close()
-        return found
+        with self._topology() as cluster:
+            return check(cluster)
 
-    def _any_address(self) -> tuple[str, int]:
-        return next((HOST, node_dir.port) for node_dir in self.local.node_dirs if node_dir.pid() is not None)
+    def _topology(self, port: int = 0) -> closing[Cluster]:
+        return closing(Cluster((HOST, port or self.running_ports()[0]), self.local.access))
+
+    def wait_for_state_ok(self) -> None:
+        """Waits only for cluster_state:ok on the running nodes, so slots may be open and nodes dead."""
+        clients = [self.client(port) for port in self.running_ports()]
+        until("cluster_state:ok", lambda: all(cluster_info(one)["cluster_state"] == "ok" for one in clients))
 
     def wait_until_ok(self, timeout_s: float = 30.0) -> None:
         """Waits until every running node reports ok, all replicas are in sync and `starling check` passes."""
-        wait_until("the cluster to become healthy", self._problem_or_error, timeout_s)
-
-    def _problem_or_error(self) -> str:
-        try:
-            return self._problem()
-        except AdminError as error:
-            return str(error)  # A node that is still loading replies with an error.
+        wait_until("the cluster to become healthy", self._problem, timeout_s)
 
     def _problem(self) -> str:
-        for node_dir in self.local.node_dirs:
-            if node_dir.pid() is None:
-                continue
-            client = self.client(node_dir.port)
-            if cluster_info(client)["cluster_state"] != "ok":
-                return f"cluster_state at port {node_dir.port}"
-            members = view(client)
-            failed = [member for member in members if member.flags & {"fail", "fail?"}]
-            if failed:
-                return f"port {node_dir.port} sees {failed[0].title} as failed"
-            if not members[0].is_primary and not link_is_up(client):
-                return f"the replica at port {node_dir.port} is not in sync"
-        health = self.health()
+        try:
+            views = [fetch_view(self.client(port)) for port in self.running_ports()]
+            failed = [one for each in views for one in each.members.values() if one.flags & {"fail", "fail?"}]
+            if problem := f"{failed[0].title} has failed" if failed else health_problems(views):
+                return problem
+            health = self.health()
+        except AdminError as error:
+            return str(error)  # A node that is still loading replies with an error.
         return "" if health.is_healthy else "; ".join(health.lines())
-
-
-def _output_of(command: Sequence[str], timeout_s: float) -> str:
-    done = subprocess.run(command, capture_output=True, text=True, timeout=timeout_s, check=False)
-    assert done.returncode == 0, f"{' '.join(command)}: {done.stdout}{done.stderr}"
-    return done.stdout

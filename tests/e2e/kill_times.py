@@ -64,7 +64,7 @@ class Shard:
     def __init__(self, cluster: RunningCluster, tag: str) -> None:
         self._cluster = cluster
         self.tag = tag
-        self.ports = cluster.local.layout.ports
+        self.ports = cluster.ports
         self.primary = until("a primary", self.writable_port, _WAIT_S)
         self.ports = until("the replicas", self._members, _WAIT_S)
 
@@ -223,7 +223,7 @@ def _measure(first_port: int, program: Program, setup: Setup, rounds: int) -> li
     kills = []
     with tempfile.TemporaryDirectory() as folder:
         cluster = _start(Path(folder), first_port, program, setup)
-        try:
+        with cluster:
             _fill(cluster, Shard(cluster, TAGS[0]), setup.megabytes)
             for number in range(rounds):
                 shard = Shard(cluster, TAGS[0 if setup.megabytes else number % len(TAGS)])
@@ -232,8 +232,6 @@ def _measure(first_port: int, program: Program, setup: Setup, rounds: int) -> li
                 _report(f"{program.name} at port {port}", kill)
                 cluster.restart(port, timeout_s=_WAIT_S)
                 cluster.wait_until_ok(_WAIT_S)
-        finally:
-            cluster.stop()
     return kills
 
 

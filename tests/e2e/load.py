@@ -2,22 +2,20 @@
 
 from __future__ import annotations
 
-import itertools
 import random
-import threading
 import time
 import uuid
 from collections import defaultdict
 from collections.abc import Callable
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
-from types import TracebackType
-from typing import Self
+from functools import partial
 
 from redis.cluster import RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 
 from starling.tools.admin.common.waiting import wait_until
-from tests.support.waiting import until
+from tests.support.waiting import repeating, until
 
 
 @dataclass
@@ -41,29 +39,14 @@ class LoadStats:
     """The longest time between two acknowledged writes."""
 
 
-class BackgroundClients:
-    """A context manager that runs each function in `targets` in its own thread, with its own cluster client.
+class BackgroundClients(ExitStack):
+    """A context manager that repeats each of `steps` in its own thread, with its own cluster client."""
 
-    The clients connect at construction, before the test kills any node. The functions must return soon after
-    `_stopping` is set.
-    """
-
-    def __init__(self, connect: Callable[[], RedisCluster], *targets: Callable[[RedisCluster], None]) -> None:
+    def __init__(self, connect, *steps, pause_s=0.0):
+        super().__init__()
         self._connect = connect
-        self._stopping = threading.Event()
-        self._threads = [threading.Thread(target=target, args=(connect(),)) for target in targets]
-
-    def __enter__(self) -> Self:
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._stopping.set()
-        for thread in self._threads:
-            thread.join()
+        for call in [partial(step, self.enter_context(closing(connect()))) for step in steps]:
+            self.enter_context(repeating(call, pause_s))
 
 
 class Appender(BackgroundClients):
@@ -75,30 +58,25 @@ class Appender(BackgroundClients):
         self.acknowledged = defaultdict(list)
         self.count = 0
         self.errors = []
-        self._cluster = cluster
-        self._interval_s = interval_s
-        super().__init__(cluster.redis, self._write)
+        super().__init__(cluster.redis, self._write, pause_s=interval_s)
 
     def _write(self, client):
-        for number in itertools.count():
-            if self._stopping.wait(self._interval_s):
-                break
-            key = f"list:{number % 200}"
-            try:
-                client.rpush(key, number)
-            except (RedisError, RedisClusterException, OSError) as error:
-                self.errors.append(f"{key}: {error}")
-            else:
-                self.acknowledged[key].append(number)
-                self.count += 1
-        client.close()
+        number = self.count + len(self.errors)
+        key = f"list:{number % 200}"
+        try:
+            client.rpush(key, number)
+        except (RedisError, RedisClusterException, OSError) as error:
+            self.errors.append(f"{key}: {error}")
+        else:
+            self.acknowledged[key].append(number)
+            self.count += 1
 
     def wait_for_writes(self, count=50):
         due = self.count + count
         until("more writes", lambda: self.count >= due)
 
     def lost(self):
-        with self._cluster.redis() as client:
+        with self._connect() as client:
             stored = {key: set(map(int, client.lrange(key, 0, -1))) for key in self.acknowledged}
         return [each for key, numbers in self.acknowledged.items() for each in set(numbers) - stored[key]]
 
@@ -115,6 +93,7 @@ class Load(BackgroundClients):
         self._names = [f"load:{own}:{number}" for number in range(keys)]
         self.histories = {name: KeyHistory() for name in self._names}
         self.stats = LoadStats()
+        self._random, self._last_s = random.Random(1), time.monotonic()
         super().__init__(connect, self._write, self._read)
 
     def wait_for_writes(self, count: int, timeout_s: float = 30.0) -> None:
@@ -127,39 +106,32 @@ class Load(BackgroundClients):
         wait_until(f"{count} more writes", missing, timeout_s)
 
     def _write(self, client: RedisCluster) -> None:
-        choice = random.Random(1)
-        last_s = time.monotonic()
-        while not self._stopping.is_set():
-            name = choice.choice(self._names)
-            history = self.histories[name]
-            history.tried += 1
-            try:
-                client.set(name, history.tried)
-            except (RedisError, OSError) as error:
-                self.stats.errors.append(f"write {name}: {error!r}")
-                continue
-            now_s = time.monotonic()
-            history.acknowledged, history.at_s = history.tried, now_s
-            self.stats.writes += 1
-            self.stats.gap_s = max(self.stats.gap_s, now_s - last_s)
-            last_s = now_s
-        client.close()
+        name = self._random.choice(self._names)
+        history = self.histories[name]
+        history.tried += 1
+        try:
+            client.set(name, history.tried)
+        except (RedisError, OSError) as error:
+            self.stats.errors.append(f"write {name}: {error!r}")
+            return
+        now_s = time.monotonic()
+        history.acknowledged, history.at_s = history.tried, now_s
+        self.stats.writes += 1
+        self.stats.gap_s = max(self.stats.gap_s, now_s - self._last_s)
+        self._last_s = now_s
 
     def _read(self, client: RedisCluster) -> None:
-        choice = random.Random(2)
-        while not self._stopping.is_set():
-            name = choice.choice(self._names)
-            history = self.histories[name]
-            least = history.acknowledged
-            try:
-                value = int(client.get(name) or 0)
-            except (RedisError, OSError) as error:
-                self.stats.errors.append(f"read {name}: {error!r}")
-                continue
-            self.stats.reads += 1
-            if not least <= value <= history.tried:
-                self.stats.stale_reads.append(f"{name}: {value} is not within {least}..{history.tried}")
-        client.close()
+        name = self._random.choice(self._names)
+        history = self.histories[name]
+        least = history.acknowledged
+        try:
+            value = int(client.get(name) or 0)
+        except (RedisError, OSError) as error:
+            self.stats.errors.append(f"read {name}: {error!r}")
+            return
+        self.stats.reads += 1
+        if not least <= value <= history.tried:
+            self.stats.stale_reads.append(f"{name}: {value} is not within {least}..{history.tried}")
 
     def lost(self) -> dict[str, float]:
         """Returns the keys whose last acknowledged write is missing, with the time of that write.

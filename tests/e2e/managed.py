@@ -30,9 +30,6 @@ def directives(first_port, **more):
 class ManagedView:
     """Adds methods for inspecting the autopilot to a RunningCluster."""
 
-    def running_ports(self):
-        return [node_dir.port for node_dir in self.local.node_dirs if node_dir.pid()]
-
     @property
     def port(self):
         return self.running_ports()[0]
@@ -90,9 +87,6 @@ class SeededCluster(ManagedView, RunningCluster):
             self.stop()
             raise
         return self
-
-    def __exit__(self, *_):
-        self.stop()
 
 
 @contextmanager

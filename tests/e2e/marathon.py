@@ -14,7 +14,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from tests.e2e import failover, kill_times, reshards, scenarios
+from starling.protocol.keyslot import SLOTS
+from tests.e2e import kill_times, reshards, scenarios
 from tests.e2e.broadcast import PUBLISHERS, broadcast
 from tests.e2e.cluster import SERVER_VARIABLE, RunningCluster
 
@@ -106,7 +107,7 @@ def pause(cluster: RunningCluster, pause_s: float) -> bool:
 def restarts(cluster: RunningCluster, rounds: int) -> bool:
     """Restarts all nodes one at a time under load, `rounds` times."""
     passed = True
-    ports = cluster.local.layout.ports
+    ports = cluster.ports
     for number in range(1, rounds + 1):
         started_s = time.monotonic()
         stats, lost = scenarios.restart(cluster, ports)
@@ -132,10 +133,10 @@ def publish(cluster: RunningCluster, messages: int) -> bool:
 def failovers(cluster: RunningCluster, rounds: int, acks: int) -> bool:
     """Kills random primaries under write load, and counts the acknowledged writes that are lost."""
     seed = int(time.time())
-    found = failover.kill_primaries(cluster, rounds, seed, lambda text: print(text, flush=True))
-    times_s = sorted(found.takeovers_s)
+    found, killed = scenarios.kill_under_writers(cluster, random.Random(seed).choices(range(SLOTS), k=rounds))
+    times_s = sorted(kill.takeover_s for kill in killed)
     print(f"{rounds} kills, cluster-write-acks {acks}, seed {seed}")
-    print(f"{found.acknowledged} writes acknowledged, {found.refused} refused; {len(found.lost)} lost")
+    print(f"{found.acknowledged} writes acknowledged; {len(found.lost)} lost")
     median_s = times_s[len(times_s) // 2]
     print(f"the replica answered after {median_s:.2f} s (median), {times_s[-1]:.2f} s (worst)")
     return not (acks and found.lost)
@@ -175,8 +176,7 @@ def main() -> int:
         if args.what == "interrupts":
             # No replicas, so that a killed node is not failed over before it restarts.
             options, replicas = reshards.OPTIONS, 0
-        cluster = RunningCluster(Path(folder), 3, replicas, tls=args.tls, **options)
-        try:
+        with RunningCluster(Path(folder), 3, replicas, tls=args.tls, **options) as cluster:
             if args.what == "reshard":
                 passed = reshard(cluster, args.keys, args.slots)
             elif args.what == "interrupts":
@@ -194,8 +194,6 @@ def main() -> int:
             cluster.wait_until_ok()
             text = cluster.redis_cli("--cluster", "check", cluster.address)
             print("redis-cli --cluster check:", *re.findall(r"\[OK\].*", text), sep="\n  ")
-        finally:
-            cluster.stop()
     return 0 if passed else 1
 
 

@@ -93,19 +93,20 @@ def main(folder: Path) -> None:
         time.sleep(CURVES_S)
         a_scene(page, folder / "dashboard-play.png")
     with tempfile.TemporaryDirectory() as data:
-        with patch("tests.e2e.cluster.free_port", return_value=PORT):
-            cluster = RunningCluster(Path(data))
-        try:
-            with dashboard(cluster) as url, browsing(viewport=SIZE) as page, Load(cluster.redis, keys=20_000):
-                page.goto(url)
-                time.sleep(CURVES_S)
-                a_primary_dies(cluster, page, folder / "dashboard.png")
-                cluster.restart(PORT)
-                cluster.wait_until_ok()
-                page.emulate_media(color_scheme="dark")
-                slots_move(cluster, page, folder / "dashboard-slots.png")
-        finally:
-            cluster.stop()
+        cluster = RunningCluster(Path(data), port=PORT)
+        with (
+            cluster,
+            dashboard(cluster) as url,
+            browsing(viewport=SIZE) as page,
+            Load(cluster.redis, keys=20_000),
+        ):
+            page.goto(url)
+            time.sleep(CURVES_S)
+            a_primary_dies(cluster, page, folder / "dashboard.png")
+            cluster.restart(PORT)
+            cluster.wait_until_ok()
+            page.emulate_media(color_scheme="dark")
+            slots_move(cluster, page, folder / "dashboard-slots.png")
     a_cluster_grows(folder / "dashboard-autopilot.png")
     for file in folder.glob("dashboard*.png"):
         # A 256-colour palette cuts the file to a third without a visible change.

@@ -64,8 +64,7 @@ def real(who: str, args: argparse.Namespace, node_timeout_ms: int) -> Measured:
     found = Measured(who, node_timeout_ms)
     with tempfile.TemporaryDirectory() as folder:
         options = {"cluster-node-timeout": str(node_timeout_ms), "loglevel": "verbose"}
-        cluster = RunningCluster(Path(folder), args.primaries, args.replicas, tls=False, **options)
-        try:
+        with RunningCluster(Path(folder), args.primaries, args.replicas, tls=False, **options) as cluster:
             cluster.wait_until_ok(TIMEOUT_S)
             time.sleep(SETTLE_S)
             sent_bytes = _bytes_of_redis if who == "Redis" else _bytes_of_starling
@@ -74,8 +73,6 @@ def real(who: str, args: argparse.Namespace, node_timeout_ms: int) -> Measured:
                 first_s, last_s = _crash(cluster, random.Random(round_))
                 found.first_s.append(first_s)
                 found.last_s.append(last_s)
-        finally:
-            cluster.stop()
     return found
 
 

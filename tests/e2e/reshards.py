@@ -11,9 +11,11 @@ import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from starling.tools.admin.nodes.topology import Member, parse_nodes
+from starling.tools.admin.members.form import own_view
+from starling.tools.admin.nodes.topology import Member
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load, LoadStats
+from tests.support.process import output_of
 from tests.support.waiting import until
 
 TOOLS = ("starling", "redis-cli")
@@ -122,9 +124,7 @@ def reshard(cluster: RunningCluster, data: Data, tool: str, slots: int) -> Outco
     data.expire_again()
     with Load(cluster.redis) as load:
         load.wait_for_writes(100)
-        command = _reshard_command(tool, cluster, source, target, slots)
-        done = subprocess.run(command, capture_output=True, text=True, timeout=_TOOL_TIMEOUT_S, check=False)
-        assert done.returncode == 0, f"{tool}: {done.stdout[-1000:]}{done.stderr}"
+        output_of(*_reshard_command(tool, cluster, source, target, slots), timeout_s=_TOOL_TIMEOUT_S)
         load.wait_for_writes(100)
     return _outcome(cluster, data, load, slots)
 
@@ -151,7 +151,7 @@ def interrupt(
                 cluster.kill(port)
                 cluster.restart(port, timeout_s=_TOOL_TIMEOUT_S)
             process.wait(_TOOL_TIMEOUT_S)
-        until("all nodes to be ok", lambda: _all_ok(cluster))
+        cluster.wait_for_state_ok()
         fix(tool, cluster)
         cluster.wait_until_ok()
         load.wait_for_writes(100)
@@ -168,21 +168,11 @@ def _begun(cluster: RunningCluster, source: Member, target: Member, count: int) 
     more.
     """
 
-    client = cluster.client(target.address[1])
-
     def has_progressed() -> bool:
-        lines = client.text("CLUSTER", "NODES").splitlines()
-        (there,) = parse_nodes(next(line for line in lines if "myself" in line), client.address)
+        there = own_view(cluster.client(target.address[1]))
         return len(there.slots) >= len(target.slots) + count and bool(there.importing)
 
     return has_progressed
-
-
-def _all_ok(cluster: RunningCluster) -> bool:
-    return all(
-        "cluster_state:ok" in cluster.client(node_dir.port).text("CLUSTER", "INFO")
-        for node_dir in cluster.local.node_dirs
-    )
 
 
 def _outcome(cluster: RunningCluster, data: Data, load: Load, stopped_at: int) -> Outcome:

@@ -7,18 +7,20 @@ from __future__ import annotations
 
 import random
 import signal
-import threading
 import time
 from collections.abc import Sequence
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
-from types import TracebackType
 
-from starling.tools.admin.client import AdminError, Client, ServerError, UnreachableError
+from starling.protocol.keyslot import SLOTS
+from starling.testing import Writes
+from starling.tools.admin.client import AdminError, Client
 from starling.tools.admin.members.form import view
 from starling.tools.admin.nodes.topology import Member
+from starling.tools.testing.node import key_in
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.load import Load, LoadStats
-from tests.support.waiting import until
+from tests.support.waiting import repeating, until
 
 REPLICATION_LAG_S = 1.0
 """Replication is asynchronous, so a write acknowledged within this time before a kill may be lost."""
@@ -45,7 +47,7 @@ class Kill:
     port: int
     successor_port: int
     takeover_s: float
-    """Seconds from the kill until the replica accepted a write."""
+    """Seconds from the kill until the replica served."""
     healthy_s: float
     """Seconds from the kill until every running node reported cluster_state:ok."""
 
@@ -71,7 +73,7 @@ def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills
         for _ in range(rounds):
             load.wait_for_writes(100)
             killed_s.append(time.monotonic())
-            found.kills.append(_kill_one(cluster, choice.choice(cluster.primaries())))
+            found.kills.append(kill_one(cluster, choice.choice(cluster.primaries())))
     found.stats = load.stats
     found.lost_s = [
         min((k - at_s for k in killed_s if k >= at_s), default=-1.0) for at_s in load.lost().values()
@@ -79,20 +81,44 @@ def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills
     return found
 
 
-def _kill_one(cluster: RunningCluster, primary: Member) -> Kill:
+def kill_one(cluster: RunningCluster, primary: Member, *, with_write: bool = True) -> Kill:
+    """Kills a primary, and restarts it as a replica once its successor serves a write, or else a read."""
     successor = cluster.replica_of(primary)
     port, successor_port = primary.address[1], successor.address[1]
-    key = key_of_slot(cluster.client(successor_port), primary.slots)
+    key = key_in(primary.slots)
     started_s = time.monotonic()
     cluster.kill(port)
-    until("the replica to serve", lambda: _accepts(cluster.client(successor_port), key))
+    request = ("SET", key, "taken over") if with_write else ("GET", key)
+    until("the replica", lambda: cluster.client(successor_port).call_all([request]), despite=AdminError)
     takeover_s = time.monotonic() - started_s
-    until("cluster_state:ok", lambda: _all_say_ok(cluster))
+    cluster.wait_for_state_ok()
     healthy_s = time.monotonic() - started_s
     cluster.restart(port)
-    until("the killed node to be a replica", lambda: view(cluster.client(port))[0].primary_id == successor.id)
-    cluster.wait_until_ok()
+    until("the killed node to be a replica", lambda: cluster.myself(port).primary_id == successor.id)
+    cluster.wait_until_ok(60)
     return Kill(port, successor_port, takeover_s, healthy_s)
+
+
+def kill_under_writers(
+    cluster: RunningCluster, slots: Sequence[int], between: int = 200
+) -> tuple[Writes, list[Kill]]:
+    """Kills the primary of each slot in turn, `between` writes apart. Four clients write to all shards."""
+
+    def wait_for_writable() -> None:
+        # A primary that rejects writes may have no in-sync replica to take over.
+        def is_writable(primary: Member) -> bool:
+            return cluster.client(primary.address[1]).call("SET", key_in(primary.slots), 1) == b"OK"
+
+        until("writable shards", lambda: all(map(is_writable, cluster.primaries())), despite=AdminError)
+
+    kills, shares = [], [set(range(first, SLOTS, 4)) for first in range(4)]
+    with Writes(cluster.redis, shares, wait_for_writable) as writes:
+        for slot in slots:
+            wait_for_writable()
+            until("more writes", lambda due=writes.acknowledged + between: writes.acknowledged >= due)
+            primary = next(each for each in cluster.primaries() if slot in each.slots)
+            kills.append(kill_one(cluster, primary, with_write=False))
+    return writes, kills
 
 
 def restart(cluster: RunningCluster, ports: Sequence[int]) -> tuple[LoadStats, dict[str, float]]:
@@ -107,28 +133,7 @@ def restart(cluster: RunningCluster, ports: Sequence[int]) -> tuple[LoadStats, d
     return load.stats, load.lost()
 
 
-def _all_say_ok(cluster: RunningCluster) -> bool:
-    return all(
-        "cluster_state:ok" in cluster.client(node_dir.port).text("CLUSTER", "INFO")
-        for node_dir in cluster.local.node_dirs
-        if node_dir.pid() is not None
-    )
-
-
-def key_of_slot(client: Client, slots: set[int]) -> str:
-    """Returns a key that hashes to one of these slots."""
-    names = (f"probe:{number}" for number in range(100_000))
-    return next(name for name in names if client.call("CLUSTER", "KEYSLOT", name) in slots)
-
-
-def _accepts(client: Client, key: str) -> bool:
-    try:
-        return bool(client.call("SET", key, "taken over") == b"OK")
-    except (ServerError, UnreachableError):
-        return False
-
-
-class OwnershipMonitor:
+class OwnershipMonitor(ExitStack):
     """A context manager that polls every node's slot ownership and records violations.
 
     Two primaries may briefly both claim a slot, but never in the same config epoch. A node that has seen a
@@ -136,36 +141,21 @@ class OwnershipMonitor:
     """
 
     def __init__(self, cluster: RunningCluster) -> None:
+        super().__init__()
         addresses, access = cluster.local.clients, cluster.local.access
-        self._clients = [Client(address, access, timeout_s=0.1) for address in addresses]
+        self._clients = [self.enter_context(closing(Client(one, access, timeout_s=0.1))) for one in addresses]
         self._seen: dict[tuple[int, str], tuple[int, set[int]]] = {}
         self._claims: dict[tuple[int, int], str] = {}
         self._highest: dict[tuple[int, int], int] = {}
         self.violations: list[str] = []
         self.rounds = 0
-        self._stopping = threading.Event()
-        self._thread = threading.Thread(target=self._run)
+        self.enter_context(repeating(self._poll, 0.02))
 
-    def __enter__(self) -> OwnershipMonitor:
-        self._thread.start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._stopping.set()
-        self._thread.join()
-
-    def _run(self) -> None:
-        while not self._stopping.wait(0.02):
-            for client in self._clients:
-                try:
-                    self._check(client.address[1], view(client))
-                except AdminError:
-                    continue
-            self.rounds += 1
+    def _poll(self) -> None:
         for client in self._clients:
-            client.close()
+            with suppress(AdminError):
+                self._check(client.address[1], view(client))
+        self.rounds += 1
 
     def _check(self, port: int, members: list[Member]) -> None:
         news = [member for member in members if member.is_primary and self._is_news(port, member)]
@@ -211,18 +201,16 @@ def pause_primary(cluster: RunningCluster, pause_s: float) -> Pause:
     primary = cluster.primaries()[0]
     successor = cluster.replica_of(primary)
     port, successor_port = primary.address[1], successor.address[1]
-    key = key_of_slot(cluster.client(successor_port), primary.slots)
+    key = key_in(primary.slots)
     with OwnershipMonitor(cluster) as monitor:
         started_s = time.monotonic()
         cluster.signal(port, signal.SIGSTOP)
-        until("the replica to serve", lambda: _accepts(cluster.client(successor_port), key))
+        until("the replica", lambda: cluster.client(successor_port).call("SET", key, 1), despite=AdminError)
         takeover_s = time.monotonic() - started_s
         time.sleep(max(0.0, started_s + pause_s - time.monotonic()))
         resumed_s = time.monotonic()
         cluster.signal(port, signal.SIGCONT)
-        until(
-            "the old primary to step down", lambda: view(cluster.client(port))[0].primary_id == successor.id
-        )
+        until("the old primary to step down", lambda: cluster.myself(port).primary_id == successor.id)
         step_down_s = time.monotonic() - resumed_s
         cluster.wait_until_ok()
     return Pause(takeover_s, step_down_s, monitor.violations, monitor.rounds)

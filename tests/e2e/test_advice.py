@@ -5,6 +5,7 @@ import os
 import shlex
 import shutil
 import subprocess
+from functools import partial
 from socket import create_connection
 
 import pytest
@@ -26,11 +27,6 @@ def cluster(tmp_path):
         yield running
 
 
-def check(cluster, port):
-    command = [*cluster.command_of("starling", "check"), f"{HOST}:{port}"]
-    return subprocess.run(command, capture_output=True, text=True, check=False)
-
-
 def last_remedy(cluster, port):
     (problem,) = json.loads(cluster.starling("status", f"{HOST}:{port}", "--json"))["problems"]
     return shlex.split(problem["remedies"][-1]["command"])
@@ -44,8 +40,7 @@ def test_check_names_a_refused_replica_and_goes_on_past_a_loading_one(cluster):
     cluster.client(refused).call("CONFIG", "SET", "masterauth", "wrong")
     cluster.client(refused).call("CLIENT", "KILL", "TYPE", "master")
     until("the refusal", lambda: "master_link_error" in info(cluster.client(refused)), TIMEOUT_S)
-    done = check(cluster, primary)
-    assert (done.returncode, "cannot sync: masterauth is set" in done.stdout) == (1, True)
+    assert "cannot sync: masterauth is set" in cluster.starling("check", f"{HOST}:{primary}", code=1)
     cluster.starling(*last_remedy(cluster, primary)[1:])
     cluster.wait_for_roles()
 
@@ -56,7 +51,8 @@ def test_check_names_a_refused_replica_and_goes_on_past_a_loading_one(cluster):
     cluster.kill(loading)
     cluster.node_dir(loading).add_config("key-load-delay 10000")
     cluster.local.start(cluster.node_dir(loading))
-    until("the warning", lambda: "is loading its data" in check(cluster, primary).stdout, TIMEOUT_S)
+    check = partial(cluster.starling, "check", f"{HOST}:{primary}", code=None)
+    until("the warning", lambda: "is loading its data" in check(), TIMEOUT_S)
     cluster.kill(loading)
 
 
@@ -66,8 +62,8 @@ def test_a_script_that_has_written_ends_as_advised(cluster):
     cluster.client(primary).call("SET", "key", 1)
     with create_connection((HOST, primary)) as link:
         link.sendall(encode_command([b"EVAL", b"redis.call('INCR', 'key') while true do end", b"0"]))
-        done = check(cluster, primary)
-        assert (done.returncode, "slots covered" in done.stdout, "KILL" in done.stdout) == (1, True, False)
+        output = cluster.starling("check", f"{HOST}:{primary}", code=1)
+        assert ("slots covered" in output, "KILL" in output) == (True, False)
         subprocess.run(last_remedy(cluster, primary), check=True)
     assert cluster.local.processes[primary].wait() == 0
     cluster.local.start(cluster.node_dir(primary))

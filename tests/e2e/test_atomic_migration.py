@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Iterator
 
 import pytest
 
 from tests.e2e.cluster import RunningCluster
 from tests.support.peers import peer_program
+from tests.support.process import output_of
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
@@ -18,8 +18,7 @@ KEYS = 3000
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
     options = {"cluster-secret": "the-secret-of-this-test-cluster", "cluster-node-timeout": "15000"}
-    running = RunningCluster(tmp_path_factory.mktemp("atomic"), 3, 0, tls=True, **options)
-    try:
+    with RunningCluster(tmp_path_factory.mktemp("atomic"), 3, 0, tls=True, **options) as running:
         for primary in running.primaries():
             node = running.redis_to(primary.address[1])
             node.execute_command("ACL SETUSER repl on >secret +replconf +psync +ping")
@@ -28,8 +27,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster
         with running.redis() as client:
             client.mset_nonatomic({f"key:{number}": number for number in range(KEYS)})
         yield running
-    finally:
-        running.stop()
 
 
 def values(cluster: RunningCluster) -> list[int]:
@@ -63,10 +60,9 @@ def test_valkey_cli_reshard(cluster: RunningCluster) -> None:
         "--cluster-yes",
     ]
     command += ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", "500"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=100, check=False)
-    assert done.returncode == 0, done.stdout[-2000:] + done.stderr
+    output = output_of(*command)
     assert b"success" in cluster.client(source.address[1]).call("CLUSTER", "GETSLOTMIGRATIONS")[0]
     cluster.wait_until_ok()
     moved = next(primary for primary in cluster.primaries() if primary.id == target.id)
-    assert moved.slots > target.slots, done.stdout[-2000:]
+    assert moved.slots > target.slots, output[-2000:]
     assert values(cluster) == list(range(KEYS))

@@ -34,12 +34,10 @@ class Pair:
 
     def __init__(self, folder: Path) -> None:
         self.ports = [free_port(), free_port()]
-        self.processes: list[Process] = []
-        for port in self.ports:
-            node_dir = folder / str(port)
-            node_dir.mkdir()
-            args = [*connecting.server_args(port), "--bind", HOST, "--cluster-enabled", "yes", "--save", ""]
-            self.processes.append(Process(node_dir, args))
+        args = ("--bind", HOST, "--cluster-enabled", "yes", "--save", "")
+        self.processes = [
+            Process(folder / str(one), [*connecting.server_args(one), *args]) for one in self.ports
+        ]
         self.clients = [client_of(port) for port in self.ports]
 
     def begin(self) -> None:
@@ -83,10 +81,7 @@ class Pair:
     def stop(self) -> None:
         for client, process in zip(self.clients, self.processes, strict=True):
             client.close()
-            process.process.kill()
-            process.end()
-            assert process.process.stdout is not None
-            process.process.stdout.close()
+            process.kill()
 
 
 @pytest.fixture(scope="module")

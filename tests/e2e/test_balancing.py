@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import os
-import threading
 import time
+from functools import partial
 from random import Random
 
 import pytest
@@ -12,6 +12,7 @@ import pytest
 from starling.protocol.keyslot import key_slot
 from tests.e2e.load import Appender
 from tests.e2e.managed import SeededCluster, phase
+from tests.support.waiting import repeating
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(600)]
 
@@ -78,15 +79,12 @@ def calls_per_second(client):
     return client.info("stats")["instantaneous_ops_per_sec"]
 
 
-def write_skewed(cluster, stop):
-    """Increments counters, nine in ten of them on the first shard, until `stop` is set."""
-    random = Random(2)
-    with cluster.redis() as client:
-        while not stop.wait(0.02):
-            pipeline = client.pipeline()
-            for index in range(200):
-                pipeline.incr(random.choice(TAGS) if index % 10 else f"other:{random.randrange(3000)}")
-            pipeline.execute()
+def write_skewed(client, random):
+    """Increments 200 counters, nine in ten of them on the first shard."""
+    pipeline = client.pipeline()
+    for index in range(200):
+        pipeline.incr(random.choice(TAGS) if index % 10 else f"other:{random.randrange(3000)}")
+    pipeline.execute()
 
 
 @pytest.mark.skipif(not LOAD_S, reason="set STARLING_BALANCE_LOAD_S to the seconds to run, such as 90")
@@ -94,18 +92,13 @@ def test_a_skewed_writer_is_spread_over_the_shards(tmp_path, by_tls):
     options = {**OPTIONS, "cluster-balance": "load", "cluster-settle-ms": "4000"}
     with SeededCluster(tmp_path, 3, tls=by_tls, **options) as cluster:
         cluster.wait_for_status("three shards", lambda one: one.is_stable)
-        stop, layouts = threading.Event(), [slots_of(cluster)]
-        writer = threading.Thread(target=write_skewed, args=(cluster, stop))
-        writer.start()
-        started_s = time.monotonic()
-        try:
-            while (elapsed_s := time.monotonic() - started_s) < LOAD_S and not stop.wait(1):
+        layouts, started_s = [slots_of(cluster)], time.monotonic()
+        with cluster.redis() as client, repeating(partial(write_skewed, client, Random(2)), 0.02):
+            while (elapsed_s := time.monotonic() - started_s) < LOAD_S:
+                time.sleep(1)
                 if (layout := slots_of(cluster)) != layouts[-1]:
                     layouts.append(layout)
                 shares = by_shard(cluster, calls_per_second)
                 print(f"{elapsed_s:.0f} s: {len(layouts) - 1} moves, {shares}, {cluster.status().summary}")
-        finally:
-            stop.set()
-            writer.join()
         assert max(shares) < 1.5
         assert len(layouts) <= 6

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from contextlib import closing
-
 import pytest
 from redis.cluster import RedisCluster
 
 from starling.tools.up.ports import free_port
 from tests.e2e.cluster import HOST, RunningCluster
 from tests.support.connecting import USES_TLS, for_redis_py
-from tests.support.oracle import Connection, Oracle
-from tests.support.peers import peer_program
+from tests.support.server_process import STARLING
 from tests.support.waiting import until
 
 
@@ -22,8 +19,7 @@ def ports_given(cluster, port):
 
 
 def test_each_client_is_redirected_to_its_own_kind_of_port(tmp_path, by_tls):
-    cluster = RunningCluster(tmp_path, 3, 0, tls=by_tls)
-    try:
+    with RunningCluster(tmp_path, 3, 0, tls=by_tls) as cluster:
         internal = {node.port for node in cluster.local.node_dirs}
         external = set()
         for port in internal:
@@ -44,13 +40,10 @@ def test_each_client_is_redirected_to_its_own_kind_of_port(tmp_path, by_tls):
         with cluster.redis() as client:
             assert {node.port for node in client.get_nodes()} == internal
             assert [int(client.get(f"key:{number}")) for number in range(100)] == list(range(100))
-    finally:
-        cluster.stop()
 
 
 def test_migrate_reaches_a_member_that_is_named_by_its_client_address(tmp_path, by_tls):
-    cluster = RunningCluster(tmp_path, 3, 0, tls=by_tls)
-    try:
+    with RunningCluster(tmp_path, 3, 0, tls=by_tls) as cluster:
         source, target, _ = cluster.primaries()
         client, closed_port = cluster.client(source.address[1]), free_port()
         directive = "cluster-announce-client-tls-port" if by_tls else "cluster-announce-client-port"
@@ -64,23 +57,13 @@ def test_migrate_reaches_a_member_that_is_named_by_its_client_address(tmp_path, 
         client.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id)
         client.call("MIGRATE", HOST, closed_port, key, 0, 20_000)
         assert cluster.client(target.address[1]).call("CLUSTER", "COUNTKEYSINSLOT", slot) == 1
-    finally:
-        cluster.stop()
 
 
 @pytest.mark.skipif(USES_TLS, reason="the comparison uses plain connections")
-def test_the_replies_are_valkeys(tmp_path, start):
+def test_the_replies_are_valkeys(launch):
     arguments = ["--cluster-enabled", "yes", "--cluster-announce-client-ipv4", "192.0.2.1"]
     arguments += ["--cluster-announce-client-port", "9", "--cluster-announce-client-tls-port", "10"]
-    (tmp_path / "valkey").mkdir()
-    valkey = Oracle(tmp_path / "valkey", *arguments, program=peer_program("valkey-9.1"))
-    try:
-        port = free_port()
-        start("--port", str(port), "--bind", HOST, *arguments).wait_for("Ready to accept connections")
-        with closing(Connection(port)) as starling:
-            assert replies(starling) == replies(valkey.connection())
-    finally:
-        valkey.stop()
+    assert replies(launch(STARLING, *arguments).client) == replies(launch("valkey-9.1", *arguments).client)
 
 
 def replies(connection):

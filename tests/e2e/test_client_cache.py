@@ -6,7 +6,6 @@ Invalidations are asynchronous, so each test waits for the new value. A missed o
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import suppress
 
 import pytest
 import redis
@@ -50,11 +49,8 @@ def caching(server: Server | Cluster):
 
 
 def await_value(read, key, value):
-    def has_value():
-        with suppress(redis.ConnectionError, redis.TimeoutError, redis.exceptions.ClusterDownError):
-            return read(key) == value
-
-    until(f"{key} to be {value}", has_value)
+    errors = redis.ConnectionError, redis.TimeoutError, redis.exceptions.ClusterDownError
+    until(f"{key} to be {value}", lambda: read(key) == value, despite=errors)
 
 
 def write_and_await(cluster, client):

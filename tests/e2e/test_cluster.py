@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import threading
 import time
 from collections.abc import Iterator
@@ -12,44 +11,35 @@ import pytest
 
 from starling.tools.admin.client import Client, ServerError
 from starling.tools.up.local import HOST
-from tests.conftest import NO_SERVER, REQUIRED
+from tests.conftest import needs_redis
 from tests.e2e import scenarios
 from tests.e2e.broadcast import broadcast
-from tests.e2e.cluster import NODE_TIMEOUT_MS, REDIS_CLI, RunningCluster
+from tests.e2e.cluster import NODE_TIMEOUT_MS, RunningCluster
 from tests.e2e.conftest import plain_and_tls
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
-needs_redis_cli = pytest.mark.skipif(REDIS_CLI is None and not REQUIRED, reason=NO_SERVER)
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, by_tls: bool) -> Iterator[RunningCluster]:
     """Six nodes shared by this file's tests. Each test must leave the cluster healthy."""
-    running = RunningCluster(tmp_path_factory.mktemp("cluster"), tls=by_tls)
-    yield running
-    running.stop()
+    with RunningCluster(tmp_path_factory.mktemp("cluster"), tls=by_tls) as running:
+        yield running
 
 
 @plain_and_tls
-@needs_redis_cli
+@needs_redis
 def test_redis_cli_follows_redirects(cluster: RunningCluster) -> None:
     lines = [f"SET cli:{number} value:{number}" for number in range(200)]
     lines += [f"GET cli:{number}" for number in range(200)]
-    done = subprocess.run(
-        [*cluster.command_of("redis-cli"), "-c", "-p", str(cluster.port)],
-        input="\n".join(lines),
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=True,
-    )
-    replies = [line for line in done.stdout.splitlines() if not line.startswith("-> Redirected")]
+    output = cluster.redis_cli("-c", "-p", str(cluster.port), input="\n".join(lines))
+    replies = [line for line in output.splitlines() if not line.startswith("-> Redirected")]
     assert replies == ["OK"] * 200 + [f"value:{number}" for number in range(200)]
 
 
 @plain_and_tls
-@needs_redis_cli
+@needs_redis
 def test_redis_cli_check_passes(cluster: RunningCluster) -> None:
     text = cluster.redis_cli("--cluster", "check", cluster.address)
     assert "[OK] All nodes agree about slots configuration." in text
@@ -82,7 +72,7 @@ def _servers(cluster: RunningCluster) -> list[str]:
 
 
 @plain_and_tls
-@needs_redis_cli
+@needs_redis
 def test_a_reshard_under_load_causes_no_errors(cluster: RunningCluster) -> None:
     stats, lost = scenarios.reshard_there_and_back(cluster, slots=100)
     assert stats.errors == []
@@ -125,14 +115,11 @@ def test_a_paused_primary_steps_down(cluster: RunningCluster) -> None:
 
 
 def test_a_restarted_cluster_keeps_its_nodes_and_slots(tmp_path: Path, by_tls: bool) -> None:
-    cluster = RunningCluster(tmp_path, replicas=0, tls=by_tls)
-    before = {member.id: member.slots for member in cluster.primaries()}
-    cluster.stop()
-    cluster.local.up()
-    try:
-        assert {member.id: member.slots for member in cluster.primaries()} == before
-    finally:
+    with RunningCluster(tmp_path, replicas=0, tls=by_tls) as cluster:
+        before = {member.id: member.slots for member in cluster.primaries()}
         cluster.stop()
+        cluster.local.up()
+        assert {member.id: member.slots for member in cluster.primaries()} == before
 
 
 def test_a_long_script_causes_no_failover(cluster: RunningCluster) -> None:

@@ -23,7 +23,6 @@ LONG_PIPELINE = (encode_command([b"DEBUG", b"SLEEP", b"0.003"]) + encode_command
 def test_a_half_closed_client_gets_replies_that_wait_for_a_replica(start: Start, tmp_path: Path) -> None:
     _, primary = ready(start, *DEBUG)
     port = primary.get_connection_kwargs()["port"]
-    (tmp_path / "replica").mkdir()
     ready(start, "--replicaof", connecting.HOST, str(port), folder=tmp_path / "replica")
     until("the replica", lambda: primary.wait(1, 100))
     replies = b"".join(b"+OK\r\n:%d\r\n" % count for count in range(1, 6))

@@ -7,24 +7,22 @@ from __future__ import annotations
 
 import os
 import random
-import signal
-import subprocess
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 from redis import Redis
 from redis.backoff import NoBackoff
 from redis.exceptions import ConnectionError as RedisConnectionError
-from redis.exceptions import RedisError
 from redis.retry import Retry
 
-from starling.tools.admin.common.waiting import wait_until
-from starling.tools.up.ports import free_port
-from tests.e2e.cluster import server_command
-from tests.support import connecting
+from starling.testing import Server
+from tests.e2e.cluster import SERVER_VARIABLE
+from tests.support.connecting import USES_TLS
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
@@ -34,66 +32,22 @@ WRITERS = 4
 LOSS_S_MAX = 2.0
 
 
-class Crashing:
-    """A server that can be killed and restarted in the same folder."""
-
-    def __init__(self, folder: Path, policy: str) -> None:
-        self.port = free_port()
-        self._command = [
-            *(*server_command(), *connecting.server_args(self.port), "--dir", str(folder), "--save", ""),
-            *("--appendonly", "yes", "--appendfsync", policy, "--auto-aof-rewrite-min-size", "64kb"),
-        ]
-        self._folder = folder
-        self._process: subprocess.Popen[bytes] | None = None
-
-    def start(self) -> None:
-        """Starts the server and waits until it answers."""
-        with (self._folder / "log").open("ab") as log:
-            self._process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        wait_until("the server to answer", self._not_ready, 30.0)
-
-    def _not_ready(self) -> str:
-        assert self._process is not None
-        assert self._process.poll() is None, (self._folder / "log").read_text()[-2000:]
-        try:
-            with self.client() as client:
-                client.ping()
-        except RedisError as error:
-            return str(error)
-        return ""
-
-    def client(self) -> Redis:
-        """Returns a client that does not retry."""
-        tls = connecting.for_redis_py(connecting.certificates())
-        return Redis(port=self.port, socket_timeout=30, retry=Retry(NoBackoff(), 0), **tls)
-
-    def kill(self) -> None:
-        """Kills the server with SIGKILL."""
-        if self._process is not None:
-            self._process.send_signal(signal.SIGKILL)
-            self._process.wait()
-            self._process = None
-
-
 class Writer(threading.Thread):
     """A client thread that RPUSHes consecutive numbers to its own Redis list, singly and in MULTI/EXEC pairs,
     until the server dies.
     """
 
-    def __init__(self, server: Crashing, name: str) -> None:
+    def __init__(self, server: Server, name: str) -> None:
         super().__init__()
         self.key = name
         self.acknowledged: list[float] = []
         """The time at which the server acknowledged each RPUSH, indexed by the pushed number."""
-        self._server = server
+        self._client = server.client(socket_timeout=30, retry=Retry(NoBackoff(), 0))
 
     def run(self) -> None:
-        with self._server.client() as client:
-            try:
-                while True:
-                    self._write(client)
-            except (RedisConnectionError, OSError):
-                return
+        with self._client as client, suppress(RedisConnectionError, OSError):
+            while True:
+                self._write(client)
 
     def _write(self, client: Redis) -> None:
         number = len(self.acknowledged)
@@ -108,48 +62,42 @@ class Writer(threading.Thread):
         self.acknowledged += [time.monotonic()] * 2
 
 
-@pytest.fixture(params=["always", "everysec"])
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[str, Crashing]]:
-    made = Crashing(tmp_path, request.param)
-    yield request.param, made
-    made.kill()
+@pytest.fixture
+def crashing(policy: str, tmp_path: Path) -> Iterator[Server]:
+    aof = {"appendonly": "yes", "appendfsync": policy, "auto-aof-rewrite-min-size": "64kb"}
+    with Server(tmp_path, tls=USES_TLS, server=os.environ.get(SERVER_VARIABLE, ""), directives=aof) as server:
+        yield server
 
 
 @pytest.mark.timeout(300 + 10 * ROUNDS)
-def test_acknowledged_writes_survive_kill_9(server: tuple[str, Crashing]) -> None:
-    policy, crashing = server
+@pytest.mark.parametrize("policy", ["always", "everysec"])
+def test_acknowledged_writes_survive_kill_9(crashing: Server, policy: str) -> None:
     choice = random.Random(policy)
-    crashing.start()
     earlier: dict[str, int] = {}
     for round_number in range(ROUNDS):
         writers = [Writer(crashing, f"{round_number}:{number}") for number in range(WRITERS)]
         killed_s = _kill_under_load(crashing, writers, choice.uniform(0.0, 0.7))
-        crashing.start()
-        with crashing.client() as client:
+        crashing.restart()
+        with crashing.client(socket_timeout=30) as client:
             # Keys that survived one kill must survive the next. Then delete them, to keep loading fast.
             assert {key: client.llen(key) for key in earlier} == earlier
             client.delete("none", *earlier)
             earlier = {writer.key: _examine(client, writer, policy, killed_s) for writer in writers}
 
 
-def _kill_under_load(crashing: Crashing, writers: list[Writer], delay_s: float) -> float:
+def _kill_under_load(crashing: Server, writers: list[Writer], delay_s: float) -> float:
     """Starts the writer threads, and kills the server `delay_s` after each has had some writes acknowledged.
     Returns the time of the kill.
     """
     for writer in writers:
         writer.start()
-    wait_until("some writes", lambda: _few(writers), 30.0)
+    until("some writes", lambda: all(len(writer.acknowledged) > 20 for writer in writers))
     time.sleep(delay_s)
     crashing.kill()
     killed_s = time.monotonic()
     for writer in writers:
         writer.join()
     return killed_s
-
-
-def _few(writers: list[Writer]) -> str:
-    fewest = min(len(writer.acknowledged) for writer in writers)
-    return "" if fewest > 20 else f"only {fewest}"
 
 
 def _examine(client: Redis, writer: Writer, policy: str, killed_s: float) -> int:

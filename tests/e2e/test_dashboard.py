@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -23,11 +21,12 @@ from starling.tools.dashboard.server import PageServer
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.conftest import plain_and_tls
 from tests.support.browser import browsing, dashboard, needs_browser
+from tests.support.process import CLI
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_browser]
 
-DASHBOARD = [sys.executable, "-m", "starling.tools.cli", "dashboard"]
+DASHBOARD = [*CLI, "dashboard"]
 
 
 def colours(page: Page) -> dict[str, str]:
@@ -36,13 +35,6 @@ def colours(page: Page) -> dict[str, str]:
     """
     bands = page.locator(".band").all()
     return {f"{band.get_attribute('d')}": f"{band.get_attribute('stroke')}" for band in bands}
-
-
-@pytest.fixture
-def cluster(tmp_path: Path, by_tls: bool) -> Iterator[RunningCluster]:
-    running = RunningCluster(tmp_path / "cluster", tls=by_tls)
-    yield running
-    running.stop()
 
 
 def test_slots_change_colour_when_a_replica_takes_over(cluster: RunningCluster) -> None:

@@ -2,8 +2,6 @@
 
 import os
 import subprocess
-import sys
-import threading
 import time
 from contextlib import ExitStack, closing, contextmanager
 
@@ -16,9 +14,9 @@ from starling.tools.up.local import HOST
 from tests.e2e.cluster import REDIS_CLI, RunningCluster
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.mixed_load import MixedLoad
+from tests.support.process import CLI
 from tests.support.releases import FIRST_COMPATIBLE, FIRST_SELF_MANAGING, node_command
-from tests.support.server_process import ServerProcess
-from tests.support.waiting import until
+from tests.support.waiting import repeating, until
 
 KEYS = int(os.environ.get("STARLING_CHECKED_KEYS", "10000"))
 UNPROPAGATED = ("EVAL", "redis.set_repl(redis.REPL_NONE) return redis.call(unpack(ARGV))", 0)
@@ -28,7 +26,7 @@ FAST_SYNC = {"repl-diskless-sync-delay": "0"}
 
 
 def begin(port, *args):
-    command = [sys.executable, "-m", "starling.tools.cli", "check", f"{HOST}:{port}", "--data", *args]
+    command = [*CLI, "check", f"{HOST}:{port}", "--data", *args]
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
@@ -47,58 +45,37 @@ def named(output):
     return [line.strip() for line in output.splitlines() if line.startswith("  ")]
 
 
-def wait_for_link(replica):
-    until("the link", lambda: replica.info("replication", "master_link_status") == "up")
-
-
 def wait_for_fork(client):
     before = info(client, "stats")["total_forks"]
     until("a fork", lambda: info(client, "stats")["total_forks"] != before)
 
 
 @contextmanager
-def repeating(port, *request):
+def sending(port, *request):
     """Sends a request over and over. Yields the list of its durations in seconds."""
-    stopping, durations = threading.Event(), []
+    durations = []
 
-    def run():
-        with closing(Client((HOST, port), timeout_s=60)) as client:
-            while not stopping.wait(0.001):
-                began_s = time.monotonic()
-                client.call(*request)
-                durations.append(time.monotonic() - began_s)
+    def send():
+        began_s = time.monotonic()
+        client.call(*request)
+        durations.append(time.monotonic() - began_s)
 
-    thread = threading.Thread(target=run)
-    thread.start()
-    try:
+    with closing(Client((HOST, port), timeout_s=60)) as client, repeating(send, 0.001):
         yield durations
-        assert thread.is_alive()
-    finally:
-        stopping.set()
-        thread.join()
 
 
 @pytest.fixture
-def serve(tmp_path):
+def serve(launch):
     """Starts a plain server, as a replica `of` another one if given."""
-    servers = []
 
     def run(*args, of=None, kind="starling", release=None):
         replicaof = ("--replicaof", HOST, str(of.port)) if of else ()
-        server = ServerProcess(kind, tmp_path / str(len(servers)), *args, *replicaof)
-        servers.append(server)
-        if release:
-            server.kill()
-            server.command = ("env", "-C", "/", *node_command(release, tmp_path))
-            server.start()
+        server = launch(kind, *args, *replicaof, command=release and node_command(release))
         if of:
-            wait_for_link(server)
+            server.wait_for("replication", "master_link_status", "up")
         return server
 
-    yield run
-    for server in servers:
-        server.kill()
-    assert not any("Unhandled error" in server.log for server in servers)
+    return run
 
 
 def test_differences_are_named_and_repaired_for_good(serve):
@@ -123,7 +100,7 @@ def test_differences_are_named_and_repaired_for_good(serve):
         'db 0 "ttl": the TTL differs',
         r'db 9 "\xff\n\"[b]": missing on the replica',
     ]
-    with repeating(primary.port, "INCR", "hot"):
+    with sending(primary.port, "INCR", "hot"):
         assert named(check(chained.port, code=1)) == [
             *keys,
             'function library "lib": only on the replica',
@@ -161,7 +138,7 @@ def test_a_replica_with_other_settings_is_equal_while_clients_write(serve):
         redis.call('HSETEX', 'fields', 'PX', 20, 'FIELDS', 1, n, n)
     """
     primary.ok("SELECT", 15)
-    with MixedLoad(primary.port, 1) as load, repeating(primary.port, "EVAL", expiring, 0):
+    with MixedLoad(primary.port, 1) as load, sending(primary.port, "EVAL", expiring, 0):
         load.wait_for(500)
         assert "[OK]" in check(replica.port)
     primary.ok("SET", "cold", 1)
@@ -274,7 +251,6 @@ def fill(cluster):
             )
 
 
-@contextmanager
 def redis_cli_writes(cluster):
     """Keeps redis-cli sending plain writes, scripts, and writes that follow a read-only script."""
     script = "redis.call('RPUSH', KEYS[1], redis.call('TIME')[2]) redis.call('LTRIM', KEYS[1], -5, -1)"
@@ -282,20 +258,7 @@ def redis_cli_writes(cluster):
         f'EVAL_RO "return 1" 1 n{n}\nINCR n{n}\nEVAL "{script}" 1 list{n}\nSET brief{n} v PX 50\n'
         for n in range(50)
     )
-    stopping = threading.Event()
-
-    def run():
-        while not stopping.wait(0.05):
-            command = [REDIS_CLI, "-c", "-p", str(cluster.port)]
-            subprocess.run(command, input=lines.encode(), capture_output=True, check=False)
-
-    thread = threading.Thread(target=run)
-    thread.start()
-    try:
-        yield
-    finally:
-        stopping.set()
-        thread.join()
+    return repeating(lambda: cluster.redis_cli("-c", "-p", str(cluster.port), input=lines, code=None), 0.05)
 
 
 @pytest.mark.timeout(300 + KEYS // 1000)
@@ -324,7 +287,7 @@ def test_a_cluster_passes_after_a_reshard_and_a_kill_and_one_changed_key_is_foun
         cluster.wait_until_ok(120)
 
         primaries = cluster.primaries()
-        waits = [stack.enter_context(repeating(each.address[1], "PING")) for each in primaries]
+        waits = [stack.enter_context(sending(each.address[1], "PING")) for each in primaries]
         began_s = time.monotonic()
         assert check(cluster.port).count("[OK]") == 3
         passed_s = time.monotonic()

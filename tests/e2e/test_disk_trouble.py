@@ -11,20 +11,17 @@ import resource
 import shutil
 import signal
 import subprocess
-from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
 import pytest
 import redis
 from redis.exceptions import RedisError, ResponseError
 
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
-from tests.conftest import NO_SERVER
 from tests.support import connecting
-from tests.support.oracle import SERVER
 from tests.support.process import client_of
+from tests.support.server_process import KINDS, STARLING, Launch, command_of
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
@@ -35,39 +32,26 @@ SETPRIV = shutil.which("setpriv")
 
 
 class Server:
-    """A Starling or redis-server process with its data and log in `folder`."""
+    """A Starling or redis-server process, which starts anew on the files in `data`."""
 
-    def __init__(self, command: Sequence[str], folder: Path) -> None:
-        self.folder = folder
-        self.data = folder / "data"
-        self.data.mkdir()
-        self.client: redis.Redis
-        self._command = command
-        self._process: subprocess.Popen[bytes] | None = None
+    def __init__(self, launch: Launch, kind: str, data: Path) -> None:
+        self._launch, self.data = partial(launch, kind, "--dir", str(data), "--rdbcompression", "no"), data
+        # Like Python, redis-server must ignore SIGXFSZ, to get a write error instead of the signal.
+        ignoring = [] if kind == STARLING else ["sh", "-c", 'trap "" XFSZ; exec "$@"', "sh"]
+        self.command = [*ignoring, *command_of(kind)]
 
-    def start(self, *extra_args: str) -> redis.Redis:
+    def start(self, *args: str) -> redis.Redis:
         port = free_port()
-        args = [*connecting.server_args(port), "--dir", str(self.data), "--rdbcompression", "no", *extra_args]
-        # Python ignores SIGXFSZ. The server must inherit that, to get a write error instead of the signal.
-        with (self.folder / "log").open("wb") as log:
-            self._process = subprocess.Popen(
-                [*self._command, *args], stdout=log, stderr=log, restore_signals=False
-            )
+        self.node = self._launch(*connecting.server_args(port), *args, command=self.command, wait=False)
+        self.node.wait_for_log("Ready to accept connections")
         self.client = client_of(port)
-        wait_until("the server to answer", self._not_ready, 30.0)
         return self.client
-
-    def _not_ready(self) -> str:
-        assert self._process is not None
-        assert self._process.poll() is None, self.log
-        return "" if "Ready to accept connections" in self.log else "not yet"
 
     def limit(self, file_bytes: int) -> None:
         """Limits the size of every file that the server writes."""
-        assert self._process is not None
         if not hasattr(resource, "prlimit"):
             pytest.skip("only Linux can change the limits of another process")
-        resource.prlimit(self._process.pid, resource.RLIMIT_FSIZE, (file_bytes, NO_LIMIT))
+        resource.prlimit(self.node.process.pid, resource.RLIMIT_FSIZE, (file_bytes, NO_LIMIT))
 
     def status(self, name: str) -> object:
         """Returns a field of INFO persistence."""
@@ -77,35 +61,10 @@ class Server:
         """Waits until a field of INFO persistence has this value."""
         until(f"{name} to be {value}", lambda: self.status(name) == value)
 
-    def end(self) -> int:
-        """Waits for the server to exit and returns its exit code."""
-        assert self._process is not None
-        return self._process.wait(20)
 
-    def kill(self) -> None:
-        if self._process is not None:
-            self.client.close()
-            self._process.send_signal(signal.SIGKILL)
-            self._process.wait()
-            self._process = None
-
-    @property
-    def process(self) -> subprocess.Popen[bytes]:
-        assert self._process is not None
-        return self._process
-
-    @property
-    def log(self) -> str:
-        return (self.folder / "log").read_text()
-
-
-@pytest.fixture(params=["starling", "redis-server"])
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Server]:
-    if request.param == "redis-server" and SERVER is None:
-        pytest.skip(NO_SERVER)
-    made = Server(NODE_COMMAND if request.param == "starling" else [str(SERVER)], tmp_path)
-    yield made
-    made.kill()
+@pytest.fixture(params=KINDS)
+def server(request, launch, tmp_path_factory) -> Server:
+    return Server(launch, request.param, tmp_path_factory.mktemp("data"))
 
 
 APPENDING = ("--appendonly", "yes", "--save", "")
@@ -135,9 +94,9 @@ def test_a_full_disk_refuses_writes_until_space_is_freed(server: Server) -> None
     server.limit(NO_LIMIT)
     server.wait_for("aof_last_write_status", "ok")
     assert client.rpush("list", "again") == written + 1
-    assert "AOF write error looks solved, Redis can write again." in server.log
+    assert "AOF write error looks solved, Redis can write again." in server.node.log
     server.wait_for("aof_buffer_length", 0)
-    server.kill()
+    server.node.kill()
     assert server.start(*APPENDING).llen("list") == written + 1
 
 
@@ -145,11 +104,12 @@ def test_a_full_disk_stops_the_server_under_appendfsync_always(server: Server) -
     client = server.start(*APPENDING, "--appendfsync", "always")
     server.limit(5000)
     written = fill(client)
-    assert server.end() == 1
+    assert server.node.exit_code() == 1
     assert (
-        "Can't recover from AOF write error when the AOF fsync policy is 'always'. Exiting..." in server.log
+        "Can't recover from AOF write error when the AOF fsync policy is 'always'. Exiting..."
+        in server.node.log
     )
-    server.kill()
+    server.node.kill()
     # The failed write was not acknowledged, but may be complete in the file.
     assert server.start(*APPENDING).llen("list") in (written, written + 1)
 
@@ -169,13 +129,13 @@ def test_a_snapshot_on_a_full_disk_keeps_the_old_one(server: Server) -> None:
     with pytest.raises(ResponseError, match="MISCONF Redis is configured to save RDB snapshots"):
         client.set("a", "no")
     assert client.get("a") == LARGE
-    assert "Background saving error" in server.log
-    assert "File too large" in server.log
+    assert "Background saving error" in server.node.log
+    assert "File too large" in server.node.log
     assert {each.name: each.read_bytes() for each in server.data.iterdir()} == {"dump.rdb": before}
     server.limit(NO_LIMIT)
     client.save()
     server.wait_for("rdb_last_bgsave_status", "ok")
-    server.kill()
+    server.node.kill()
     assert server.start("--save", "").get("a") == LARGE
 
 
@@ -191,8 +151,8 @@ def test_a_rewrite_on_a_full_disk_keeps_the_old_files(server: Server) -> None:
     names = {each.name for each in (server.data / "appendonlydir").iterdir()}
     names.discard("appendonly.aof.2.incr.aof")  # Only Redis goes on in a new file.
     assert names == {"appendonly.aof.1.base.rdb", "appendonly.aof.manifest", "appendonly.aof.1.incr.aof"}
-    assert "Background AOF rewrite terminated" in server.log
-    server.kill()
+    assert "Background AOF rewrite terminated" in server.node.log
+    server.node.kill()
     client = server.start(*APPENDING)
     assert (client.get("a"), client.get("b")) == (LARGE, "goes on")
 
@@ -205,11 +165,11 @@ def test_the_server_keeps_working_after_a_failed_shutdown(server: Server) -> Non
     for _ in range(2):
         with pytest.raises(ResponseError, match="Errors trying to SHUTDOWN"):
             client.shutdown()
-    server.process.send_signal(signal.SIGTERM)
-    until("the log message", lambda: server.log.count("can't exit.") == 3)
+    server.node.process.send_signal(signal.SIGTERM)
+    until("the log message", lambda: server.node.log.count("can't exit.") == 3)
     client.set("b", "after")
     server.wait_for("aof_buffer_length", 0)
-    server.kill()
+    server.node.kill()
     (server.data / "dump.rdb").rmdir()
     client = server.start(*extra_args)
     assert (client.get("a"), client.get("b")) == ("before", "after")
@@ -226,12 +186,12 @@ def test_a_rewrite_recovers_from_a_full_aof(server: Server) -> None:
             written += 1
     client.bgrewriteaof()
     server.wait_for("aof_last_write_status", "ok")
-    assert "AOF write error looks solved, Redis can write again." in server.log
+    assert "AOF write error looks solved, Redis can write again." in server.node.log
     client.set("b", "after")
     server.wait_for("aof_rewrite_in_progress", 0)
     assert server.status("aof_last_bgrewrite_status") == "ok"
     server.wait_for("aof_buffer_length", 0)
-    server.kill()
+    server.node.kill()
     client = server.start(*APPENDING)
     assert client.mget("a", "b", "number") == ["before", "after", f"{written - 1}:{PADDING}"]
 
@@ -243,7 +203,7 @@ def unprivileged(server: Server) -> Server:
         bounded = [str(SETPRIV), "--inh-caps=-all", "--bounding-set=-all"]
         if SETPRIV is None or subprocess.run([*bounded, "true"], capture_output=True, check=False).returncode:
             pytest.skip("root may write anywhere, and cannot be kept from it here")
-        server._command = [*bounded, *server._command]
+        server.command = [*bounded, *server.command]
     return server
 
 
@@ -262,11 +222,11 @@ def test_a_read_only_directory_fails_saves_and_keeps_the_old_file(unprivileged: 
     assert server.status("rdb_last_bgsave_status") == "err"
     with pytest.raises(ResponseError):
         client.config_set("appendonly", "yes")
-    assert "Permission denied" in server.log
+    assert "Permission denied" in server.node.log
     assert {each.name: each.read_bytes() for each in server.data.iterdir()} == {"dump.rdb": before}
     server.data.chmod(0o755)
     client.save()
-    server.kill()
+    server.node.kill()
     assert server.start("--save", "").get("a") == "new"
 
 

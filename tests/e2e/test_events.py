@@ -19,8 +19,9 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 
 @plain_and_tls
-def test_events_report_a_failover_and_the_old_primarys_return(tmp_path: Path, by_tls: bool) -> None:
-    cluster = RunningCluster(tmp_path / "cluster", tls=by_tls)
+def test_events_report_a_failover_and_the_old_primarys_return(
+    cluster: RunningCluster, tmp_path: Path
+) -> None:
     output = tmp_path / "events.json"
 
     def events() -> list[dict[str, Any]]:
@@ -49,7 +50,6 @@ def test_events_report_a_failover_and_the_old_primarys_return(tmp_path: Path, by
             assert process.wait(20) == 0
         finally:
             process.kill()
-            cluster.stop()
     timeline = [(one["event"], one["node"]) for one in events() if one.get("node") in (lost.id, successor.id)]
     wanted = [
         ("fail", lost.id),

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import os
 import resource
-import signal
 import socket
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager
 
 import pytest
 
@@ -16,7 +15,7 @@ from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import BUS_OFFSET, free_port
 from starling.tools.up.processes import NODE_COMMAND
-from tests.e2e import failover
+from tests.e2e import scenarios
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.kill_times import TAGS, Shard
 from tests.support import releases
@@ -34,9 +33,8 @@ OPTIONS = {
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory):
-    cluster = RunningCluster(tmp_path_factory.mktemp("fast"), tls=True, **OPTIONS)
-    yield cluster
-    cluster.stop()
+    with RunningCluster(tmp_path_factory.mktemp("fast"), tls=True, **OPTIONS) as cluster:
+        yield cluster
 
 
 @pytest.fixture
@@ -78,17 +76,8 @@ def configured(client, name, value):
 
 
 @contextmanager
-def paused(cluster, port):
-    cluster.signal(port, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        cluster.signal(port, signal.SIGCONT)
-
-
-@contextmanager
 def full_accept_queue(cluster, port):
-    with paused(cluster, port), ExitStack() as stack:
+    with cluster.paused(port), ExitStack() as stack:
         for _ in range(520):
             connection = stack.enter_context(socket.socket())
             connection.setblocking(False)
@@ -147,7 +136,7 @@ def setting(name, value):
 
 
 FAULTS = {
-    "SIGSTOP": paused,
+    "SIGSTOP": RunningCluster.paused,
     "accept-queue": full_accept_queue,
     "slow-command": slow_command,
     "slow-script": slow_script,
@@ -166,7 +155,7 @@ def test_a_live_primary_that_has_lost_its_replica_is_not_failed_over(cluster, fa
     replica, primary_id = cluster.client(replica_port), own_view(cluster.client(port)).id
     # The wrong password keeps the replication link down, so that the replica goes on checking.
     with no_fail(cluster), FAULTS[fault](cluster, port), configured(replica, "masterauth", "wrong"):
-        for other in set(cluster.local.layout.ports) - {port}:
+        for other in set(cluster.ports) - {port}:
             cluster.client(other).call("DEBUG", "CLUSTERLINK", "KILL", "TO", primary_id)
         replica.call("CLIENT", "KILL", "TYPE", "master")
         wait_for_checks(replica)
@@ -178,23 +167,18 @@ def test_a_primary_that_is_loading_its_data_is_not_failed_over(cluster):
     cluster.client(port).call("DEBUG", "POPULATE", 30_000, TAGS[1])
     cluster.save(port)
 
-    def replies():
-        with suppress(AdminError):
-            return cluster.client(port).pipeline([("PING",)])
-
     with no_fail(cluster):
-        with paused(cluster, replica_port):
+        with cluster.paused(replica_port):
             cluster.kill(port)
             cluster.local.start(cluster.node_dir(port))
-            until("the primary to listen", replies)
+            until("a reply", lambda: cluster.client(port).pipeline([("PING",)]), despite=AdminError)
         cluster.wait_until_ok()
 
 
 def test_the_other_shards_serve_while_a_primary_without_a_replica_restarts(cluster):
     shard, other = Shard(cluster, TAGS[2]), Shard(cluster, TAGS[0])
     with no_fail(cluster):
-        for port in reversed(shard.ports):
-            cluster.kill(port)
+        cluster.kill(*reversed(shard.ports))
         for port in shard.ports:
             assert other.writable_port()
             cluster.restart(port)
@@ -238,16 +222,6 @@ OLD_INDEXES = {"one-old": [0], "one-new": range(1, 6)}
 )
 def test_a_cluster_with_older_nodes_fails_over_and_loses_nothing(tmp_path, mix):
     """The odd node is first the killed primary, then its successor, and then a voter."""
-    (tmp_path / "old").mkdir()
-    command = releases.node_command(releases.FIRST_SELF_MANAGING, tmp_path / "old")
-    cluster = MixedCluster(tmp_path, command, OLD_INDEXES[mix])
-    try:
-        with failover.SetWriters(cluster.redis) as writers:
-            for slot in (0, 0, 16383):
-                until("every shard to take writes", lambda: failover.takes_writes(cluster))
-                writers.wait_for(50)
-                failover.kill_one(cluster, next(it for it in cluster.primaries() if slot in it.slots))
-            until("every shard to take writes", lambda: failover.takes_writes(cluster))
-        assert not writers.lost()
-    finally:
-        cluster.stop()
+    command = releases.node_command(releases.FIRST_SELF_MANAGING)
+    with MixedCluster(tmp_path, command, OLD_INDEXES[mix]) as cluster:
+        assert scenarios.kill_under_writers(cluster, (0, 0, 16383), 50)[0].lost == []

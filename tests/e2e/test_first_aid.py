@@ -71,8 +71,7 @@ def test_with_all_disks_full_the_nodes_stay_ready_and_first_aid_works(disk):
             assert info(client)[UNSTORED] == STOP_WRITES
             assert f"{STOP_WRITES} is not stored" in cluster.starling("status", cluster.address)
         until_all(cluster, "the setting to be stored", lambda fields: UNSTORED not in fields)
-        for port in metrics:
-            cluster.kill(port)
+        cluster.kill(*metrics)
         for port in metrics:
             cluster.local.start(cluster.node_dir(port))
         with closing(cluster.plain_client(cluster.wait_for_roles()[0])) as again:

@@ -146,22 +146,12 @@ def missing_warning(process: Process, at: int, text: str | None) -> str:
 
 def check_replication(start: Start, client: redis.Redis, folder: Path) -> None:
     """Asserts that the node can replicate from a real primary."""
-    (folder / "real").mkdir()
     _, real = ready(start, folder=folder / "real")
     real.set("other", "real")
     client.replicaof("127.0.0.1", real.connection_pool.connection_kwargs["port"])
-    wait_until("the full sync", lambda: missing(client, "other", "real"), 20.0)
+    until("the full sync", lambda: client.get("other") == "real", despite=redis.BusyLoadingError)
     real.close()
     client.close()
-
-
-def missing(client: redis.Redis, key: str, value: str) -> str:
-    """Returns "" if the key has the value, and otherwise what was found. For use with `wait_until`."""
-    try:
-        found = client.get(key)
-    except redis.BusyLoadingError as error:
-        return str(error)
-    return "" if found == value else str(found)
 
 
 REQUESTS = (
@@ -184,15 +174,10 @@ def test_replicas_that_send_garbage(start: Start, tmp_path: Path) -> None:
     for request in (*REQUESTS, *(b"PSYNC ? -1\r\n" + generator.randbytes(500) for _ in range(10))):
         connecting.exchange(port, request)
         assert client.get("kept") == "value", request[:50]
-    until("all of them to be gone", lambda: not connected(client))
+    until("all of them to be gone", lambda: not client.info("replication")["connected_slaves"])
     assert process.process.poll() is None
-    (tmp_path / "replica").mkdir()
     _, replica = ready(start, folder=tmp_path / "replica")
     replica.replicaof("127.0.0.1", port)
-    wait_until("the full sync", lambda: missing(replica, "kept", "value"), 20.0)
+    until("the full sync", lambda: replica.get("kept") == "value", despite=redis.BusyLoadingError)
     replica.close()
     client.close()
-
-
-def connected(client: redis.Redis) -> int:
-    return int(client.info("replication")["connected_slaves"])

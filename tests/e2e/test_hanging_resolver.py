@@ -2,7 +2,6 @@
 
 import shutil
 import subprocess
-from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 
@@ -30,25 +29,18 @@ def named_cluster(folder, hang_file, directive):
         ["gcc", "-shared", "-fPIC", f'-DHANG_FILE="{hang_file}"', "-o", library, source, "-ldl"], check=True
     )
     cluster = UnshardedCluster(folder / "nodes", command=("env", f"LD_PRELOAD={library}", *NODE_COMMAND))
-    ports = cluster.local.layout.ports
+    ports = cluster.ports
     cluster.local.layout.options["cluster-seeds"] = " ".join(f"n{port}.test:{port}" for port in ports)
     for port in ports:
         cluster.node_dir(port).add_config(f"{directive} n{port}.test")
     return cluster
 
 
-def accepts_a_write(cluster, port):
-    client = cluster.plain_client(port)
-    with suppress(AdminError), closing(client):
-        return client.call("SET", "k", "v")
-    return False
-
-
 @pytest.mark.parametrize("directive", ["cluster-announce-hostname", "cluster-announce-ip"])
 def test_nothing_waits_for_the_resolver(tmp_path, directive):
     hang_file = tmp_path / "hang"
     with named_cluster(tmp_path, hang_file, directive) as cluster:
-        ports = cluster.local.layout.ports
+        ports = cluster.ports
 
         def primaries():
             return [port for port in ports if len(cluster.in_sync(port)) == 2]
@@ -59,9 +51,11 @@ def test_nothing_waits_for_the_resolver(tmp_path, directive):
         until("all nodes to look up all seeds", lambda: hang_file.stat().st_size >= 9, TIMEOUT_S)
         cluster.kill(primary)
         for port in replicas:
-            until("a write", partial(accepts_a_write, cluster, port), TIMEOUT_S)
+            until("a write", partial(cluster.plain_call, port, "SET", "k", 1), TIMEOUT_S, despite=AdminError)
         assert hang_file.stat().st_size == 9
         if directive == "cluster-announce-hostname":  # Otherwise nodes.conf has only names.
             cluster.restart(primary)
-            until("a relayed write", partial(accepts_a_write, cluster, primary), TIMEOUT_S)
+            until(
+                "a write", partial(cluster.plain_call, primary, "SET", "k", 1), TIMEOUT_S, despite=AdminError
+            )
         cluster.terminate(replicas[0])

@@ -30,7 +30,7 @@ def upgrade_shard_of(cluster, key):
 
 @pytest.mark.parametrize("voters_release", ["", releases.FIRST_SELF_MANAGING], ids=["current", "e662a7c9"])
 def test_a_replica_that_was_stopped_replaces_its_dead_primary_at_any_age(tmp_path, voters_release):
-    server = shlex.join(releases.node_command(voters_release, tmp_path)) if voters_release else ""
+    server = shlex.join(releases.node_command(voters_release)) if voters_release else ""
     directives = {"cluster-replica-validity-factor": "1", "repl-ping-replica-period": "1"}
     directives["cluster-write-acks"] = "1"  # The fixture sets it only for its own release.
     options = Options(replicas=1, tls=USES_TLS, directives=directives, server=server)

@@ -7,18 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import NO_SERVER, REQUIRED
-from tests.e2e.cluster import REDIS_CLI
+from tests.conftest import needs_redis
 from tests.e2e.terminal import Terminal
 from tests.support import connecting
 from tests.support.oracle import Oracle
 from tests.support.process import Start, ready
 
-pytestmark = [
-    pytest.mark.e2e,
-    pytest.mark.parity,
-    pytest.mark.skipif(REDIS_CLI is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = [pytest.mark.e2e, pytest.mark.parity, needs_redis]
 
 TYPED = [
     "get ",

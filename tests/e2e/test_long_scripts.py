@@ -17,14 +17,11 @@ redis.call('INCR', KEYS[2])
 
 
 def test_scripts_are_whole_although_another_shard_fails(tmp_path):
-    cluster = RunningCluster(tmp_path, replicas=0)
-    client = cluster.client(cluster.port)
-    try:
+    with RunningCluster(tmp_path, replicas=0) as cluster:
+        client = cluster.client(cluster.port)
         client.call("CONFIG", "SET", "cluster-allow-reads-when-down", "yes")
         client.call("EVAL", TRANSFER, 2, *KEYS)
         cluster.kill(cluster.port + 1)
         with pytest.raises(ServerError, match=r"CLUSTERDOWN|cluster is down"):
             until("the cluster to be down", lambda: client.call("EVAL", TRANSFER, 2, *KEYS), 60)
         assert sum(map(int, client.call("MGET", *KEYS))) == 0
-    finally:
-        cluster.stop()

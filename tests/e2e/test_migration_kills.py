@@ -8,7 +8,6 @@ from __future__ import annotations
 import os
 import random
 import subprocess
-import sys
 
 import pytest
 
@@ -20,6 +19,7 @@ from starling.tools.admin.members.form import own_view
 from starling.tools.admin.migration.migrations import Dialect, list_migrations, running_migrations
 from starling.tools.up.processes import environment
 from tests.e2e.load import Load
+from tests.support.process import CLI
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
@@ -58,7 +58,7 @@ def reshard_and_kill(cluster, victim, choice):
     )
     arguments = [show(source.admin.address), "--from", views[source].id, "--to", views[target].id]
     arguments += [f"--slots={SLOTS}", f"--slots-at-once={SLOTS_AT_ONCE}", "--method=atomic", "--yes"]
-    command = [sys.executable, "-m", "starling.tools.cli", "reshard", *arguments]
+    command = [*CLI, "reshard", *arguments]
     earlier = {each.id for each in list_migrations(source.admin, Dialect.STARLING)}
     wanted, share = choice.randint(1, 3), choice.choice((0.0, choice.random(), 1.0))
 

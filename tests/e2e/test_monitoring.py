@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterator
 from http.client import HTTPConnection
-from pathlib import Path
 
 import pytest
 
@@ -16,13 +14,6 @@ from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
-
-
-@pytest.fixture
-def cluster(tmp_path: Path, by_tls: bool) -> Iterator[RunningCluster]:
-    running = RunningCluster(tmp_path, tls=by_tls)
-    yield running
-    running.stop()
 
 
 def get(port: int, path: str) -> tuple[int, str]:

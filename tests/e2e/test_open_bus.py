@@ -2,7 +2,6 @@
 
 import re
 import shlex
-import subprocess
 from contextlib import ExitStack, closing
 
 import pytest
@@ -30,21 +29,21 @@ def cluster(tmp_path_factory):
 
 
 def logs(cluster):
-    return [cluster.node_dir(port).log.read_text() for port in cluster.running_ports()]
+    return [cluster.log(port) for port in cluster.running_ports()]
 
 
 @pytest.mark.parametrize("is_old", [False, True], ids=["this release", "1.0"])
-def test_a_node_without_the_password_gets_and_changes_nothing(cluster, tmp_path, is_old):
+def test_a_node_without_the_password_gets_and_changes_nothing(cluster, start, is_old):
     primary = cluster.client(cluster.wait_for_roles()[0])
     primary.call("CLUSTER", "SHARED", "CONFIG", "SET", "requirepass", OLD)
     primary.call("SET", "key", "value")
-    port, command = free_port(), node_command(FIRST_SHARING, tmp_path) if is_old else NODE_COMMAND
+    port, command = free_port(), node_command(FIRST_SHARING) if is_old else NODE_COMMAND
     seeds = primary.call("CONFIG", "GET", "cluster-seeds")[1].decode()
     flags = (
         f"--port {port} --bind {HOST} --cluster-enabled yes --cluster-unsharded yes --cluster-seeds {seeds}"
     )
     with ExitStack() as stack:
-        stack.callback(stack.enter_context(subprocess.Popen([*command, *flags.split()], cwd=tmp_path)).kill)
+        stack.callback(start(*flags.split(), command=command).kill)
         outcome = f"Refusing the node at {HOST}:{port + 10000}|has joined at {HOST}:{port}"
         until("a decision", lambda: re.search(outcome, "".join(logs(cluster))), TIMEOUT_S, pause_s=0.1)
         assert len(primary.text("CLUSTER", "NODES").splitlines()) == 3

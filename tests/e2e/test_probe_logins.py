@@ -1,7 +1,5 @@
 """Tests logins on a node that has shared users and is loading its data."""
 
-from contextlib import suppress
-
 import pytest
 import redis
 
@@ -25,11 +23,8 @@ def test_a_probe_works_during_the_load_and_a_retired_password_reaches_no_data(tm
         slow = {"key-load-delay": "3000"}
         cluster.local.start(cluster.node_dir(replica), slow)
 
-        def is_loading():
-            with suppress(redis.ConnectionError), cluster.redis_to(replica, retry=None) as client:
-                return client.info()["loading"]
-
-        until("the load", is_loading, 60)
+        with cluster.redis_to(replica, retry=None) as client:
+            until("the load", lambda: client.info()["loading"], despite=redis.ConnectionError)
         for protocol in (2, 3):
             with cluster.redis_to(
                 replica, username="probe", password="pw", protocol=protocol, retry=None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import signal
 from contextlib import contextmanager
 
 import pytest
@@ -22,9 +21,8 @@ TRANSPORTS = {"plain": {}, "secret": {"cluster-secret": "a-secret-of-16-characte
 @pytest.fixture(scope="module", params=TRANSPORTS)
 def cluster(request, tmp_path_factory):
     options = {"cluster-node-timeout": "30000", **TRANSPORTS[request.param]}
-    running = RunningCluster(tmp_path_factory.mktemp("publish"), **options)
-    yield running
-    running.stop()
+    with RunningCluster(tmp_path_factory.mktemp("publish"), **options) as running:
+        yield running
 
 
 @pytest.fixture
@@ -55,15 +53,6 @@ def subscribed(cluster, port):
         yield receive
 
 
-@contextmanager
-def paused(cluster, port):
-    cluster.signal(port, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        cluster.signal(port, signal.SIGCONT)
-
-
 def publish(cluster, port, messages):
     for message in messages:
         for command in ("PUBLISH", "SPUBLISH"):
@@ -78,7 +67,7 @@ def test_a_paused_node_gets_every_message(cluster, ports):
     source, target = ports
     messages = [(b"%d" % number).ljust(100_000) for number in range(100)]
     with subscribed(cluster, target) as receive:
-        with paused(cluster, target):
+        with cluster.paused(target):
             publish(cluster, source, messages)
             # Four retransmissions take longer than the timeout that closes a stalled link.
             due = counter(cluster, source, "cluster_stats_messages_publish_sent") + 4
@@ -102,7 +91,7 @@ def test_exceeding_the_sendbuf_limit_is_counted(cluster, ports):
     source, target = ports
     cluster.client(source).call("CONFIG", "SET", "cluster-link-sendbuf-limit", "1mb")
     try:
-        with paused(cluster, target):
+        with cluster.paused(target):
             publish(cluster, source, [bytes(100_000)] * 30)
     finally:
         cluster.client(source).call("CONFIG", "SET", "cluster-link-sendbuf-limit", "0")

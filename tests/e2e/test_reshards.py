@@ -5,15 +5,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.conftest import NO_SERVER, REQUIRED
+from tests.conftest import needs_redis
 from tests.e2e import reshards
-from tests.e2e.cluster import REDIS_CLI, RunningCluster
+from tests.e2e.cluster import RunningCluster
 
-pytestmark = [
-    pytest.mark.e2e,
-    pytest.mark.xdist_group("e2e"),
-    pytest.mark.skipif(REDIS_CLI is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_redis]
 SLOTS = 60
 
 
@@ -21,9 +17,8 @@ SLOTS = 60
 def cluster(tmp_path_factory: pytest.TempPathFactory, by_tls: bool) -> Iterator[RunningCluster]:
     """Three primaries without replicas, which recover from their AOF after a kill."""
     folder = tmp_path_factory.mktemp("reshards")
-    running = RunningCluster(folder, 3, 0, tls=by_tls, **reshards.OPTIONS)
-    yield running
-    running.stop()
+    with RunningCluster(folder, 3, 0, tls=by_tls, **reshards.OPTIONS) as running:
+        yield running
 
 
 @pytest.fixture(scope="module")

@@ -16,9 +16,8 @@ KEYS = [f"{{06S}}{number}" for number in range(100)]  # all in slot 0
 
 @pytest.fixture
 def cluster(tmp_path, request):
-    running = RunningCluster(tmp_path, **request.param)
-    yield running
-    running.stop()
+    with RunningCluster(tmp_path, **request.param) as running:
+        yield running
 
 
 def fill_first_shard(cluster):

@@ -1,6 +1,6 @@
 """Real nodes with real files keep the latest change of a password, a user or a directive."""
 
-from contextlib import closing, suppress
+from contextlib import closing
 
 import pytest
 
@@ -43,8 +43,7 @@ class Nodes:
     def restart(self):
         for port, folder in self.folders.items():
             if port in self._processes:
-                self._processes[port].process.kill()
-                self._processes[port].end()
+                self._processes[port].kill()
             self._processes[port] = self._start("redis.conf", folder=folder)
         self.wait_for(lambda reply: b"cluster_state:ok" in reply, "CLUSTER", "INFO")
 
@@ -56,11 +55,13 @@ class Nodes:
         return replies
 
     def wait_for(self, holds, *request):
-        def attempt():
-            with suppress(AdminError):
-                return all(map(holds, self.each(*request)))
-
-        until(" ".join(request), attempt, TIMEOUT_S, pause_s=0.2)
+        until(
+            " ".join(request),
+            lambda: all(map(holds, self.each(*request))),
+            TIMEOUT_S,
+            pause_s=0.2,
+            despite=AdminError,
+        )
 
     def valid(self, user="default"):
         return "".join(each for each in "ABCD" if b"OK" in self.each("AUTH", user, each))

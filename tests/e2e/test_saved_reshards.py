@@ -14,9 +14,8 @@ KEYS = [f"key:{number}" for number in range(4000)]
 
 @pytest.fixture
 def cluster(tmp_path):
-    running = RunningCluster(tmp_path, 3, 0, save="3600 1")
-    yield running
-    running.stop()
+    with RunningCluster(tmp_path, 3, 0, save="3600 1") as running:
+        yield running
 
 
 def reshard(cluster, source, target, slots, *options):
@@ -33,12 +32,9 @@ def test_saved_keys_survive_kill_9_of_all_nodes_after_each_kind_of_reshard(clust
         cluster.client(port).call("SAVE")
     reshard(cluster, first, second, 3000, "--method", "atomic")
     reshard(cluster, first, third, 200, "--method", "keys")
-    for port in ports:
-        cluster.kill(port)
-    for port in ports:
-        cluster.restart(port)
-    for port in ports:
-        until("a node to serve", lambda port=port: "state:ok" in cluster.client(port).text("CLUSTER", "INFO"))
+    cluster.kill(*ports)
+    cluster.restart(*ports)
+    cluster.wait_for_state_ok()
     with cluster.redis() as client:
         assert client.mget_nonatomic(KEYS).count(b"1") == len(KEYS)
 

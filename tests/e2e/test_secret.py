@@ -23,9 +23,8 @@ OLD, NEW = "0123456789abcdef", "fedcba9876543210"
 def cluster(tmp_path: Path, request: pytest.FixtureRequest, by_tls: bool) -> Iterator[RunningCluster]:
     """A cluster whose `cluster-secret` directive is set to the fixture's parameter."""
     options = {"cluster-node-timeout": "5000", "cluster-secret": str(request.param)}
-    running = RunningCluster(tmp_path, 3, 1, tls=by_tls, **options)
-    yield running
-    running.stop()
+    with RunningCluster(tmp_path, 3, 1, tls=by_tls, **options) as running:
+        yield running
 
 
 def roles(cluster: RunningCluster) -> list[object]:

@@ -95,11 +95,9 @@ class HandMadeCluster(ManagedView, RunningCluster):
 
 
 def test_a_hand_made_cluster_is_adopted_during_a_rolling_upgrade(tmp_path, by_tls):
-    (release := tmp_path / "release").mkdir()
-    old_command = releases.node_command(releases.FIRST_COMPATIBLE, release)
+    old_command = releases.node_command(releases.FIRST_COMPATIBLE)
     options = {**OPTIONS, "appendonly": "yes", "shutdown-on-sigterm": "failover"}
-    cluster = HandMadeCluster(tmp_path / "cluster", tls=by_tls, command=old_command, **options)
-    try:
+    with HandMadeCluster(tmp_path / "cluster", tls=by_tls, command=old_command, **options) as cluster:
         members, slots = view(cluster.client(cluster.port)), slots_by_shard(cluster)
         added = [f"{name} {value}" for name, value in directives(cluster.port).items()]
         cluster.local._command = NODE_COMMAND
@@ -120,5 +118,3 @@ def test_a_hand_made_cluster_is_adopted_during_a_rolling_upgrade(tmp_path, by_tl
             cluster.wait_for_status("the reason", lambda one: "2 more nodes" in one.reason)
         assert status.cluster_id
         assert writer.lost() == []
-    finally:
-        cluster.stop()

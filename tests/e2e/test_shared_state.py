@@ -1,7 +1,7 @@
 """Shared users, settings and functions outlast every process of a cluster."""
 
 import shutil
-from contextlib import closing, suppress
+from contextlib import closing
 
 import pytest
 import redis
@@ -42,8 +42,7 @@ class Nodes:
 
     def kill(self, *ports, wipes=False):
         for port in ports:
-            self._processes[port].process.kill()
-            self._processes.pop(port).end()
+            self._processes.pop(port).kill()
             if wipes:
                 shutil.rmtree(self._folder / str(port))
 
@@ -59,11 +58,7 @@ class Nodes:
         self.eventually(f"{args[:2]}", lambda: self.call(*request) is not None)
 
     def eventually(self, what, holds):
-        def attempt():
-            with suppress(redis.RedisError, AdminError):
-                return holds()
-
-        return until(what, attempt, TIMEOUT_S, pause_s=0.25)
+        return until(what, holds, TIMEOUT_S, pause_s=0.25, despite=(redis.RedisError, AdminError))
 
     def with_role(self, role):
         return [port for port in self._processes if self.call(port, "ROLE")[0] == role]

@@ -9,7 +9,6 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import redis
 
-from starling.tools.admin.common.waiting import wait_until
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.options import Options
 from tests.support.waiting import until
@@ -101,14 +100,13 @@ def test_a_sleeping_primary_is_still_failed_over(cluster):
 
 def test_a_primary_that_is_stopped_in_a_slow_command_is_failed_over(cluster, tmp_path):
     primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
-    process_id = call(primary, "INFO")["process_id"]
     with ThreadPoolExecutor() as pool:
         reply = spin(pool, primary, tmp_path, 2)
-        os.kill(process_id, signal.SIGSTOP)
+        os.kill(primary.pid, signal.SIGSTOP)
         try:
             until("a failover", lambda: replica.admin.call("ROLE")[0] == b"master")
         finally:
-            os.kill(process_id, signal.SIGCONT)
+            os.kill(primary.pid, signal.SIGCONT)
         with pytest.raises(redis.RedisError):
             reply.result()
 
@@ -121,14 +119,8 @@ def test_probes_are_answered_over_tcp_where_udp_is_blocked(tmp_path):
     directives = {"load-library": str(tmp_path / "spin.py")}
     options = Options(replicas=0, node_timeout_ms=NODE_TIMEOUT_MS, directives=directives)
     with Cluster(tmp_path, options) as cluster, ThreadPoolExecutor() as pool:
-
-        def missing():
-            logs = [
-                path.read_text() for node in cluster.nodes for path in tmp_path.glob(f"{node.port}/*.log")
-            ]
-            return "" if sum("by TCP, not by UDP" in log for log in logs) == 3 else "not all nodes use it"
-
-        wait_until("probes to go over TCP", missing, 60)
+        logs = [tmp_path / str(node.port) / "node.log" for node in cluster.nodes]
+        until("probes over TCP", lambda: all("by TCP, not by UDP" in log.read_text() for log in logs))
         primary = cluster.primary_of("k")
         spin(pool, primary, tmp_path, 4).result()
         assert call(primary, "GET", "k") == b"done"

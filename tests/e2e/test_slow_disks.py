@@ -42,7 +42,7 @@ class Nodes:
         return info(self.cluster.client(port)).get(name)
 
     def logged(self, port, text):
-        return self.cluster.node_dir(port).log.read_text().count(text)
+        return self.cluster.log(port).count(text)
 
     def write(self):
         """Writes on the original primary, which needs the ack of a replica."""

@@ -25,9 +25,7 @@ def test_voters_with_hanging_disks_serve_clients_and_vote_once_they_recover(tmp_
             until("the vote", lambda: "Failover auth granted" in log.read_text(), 30)
             for port in (primary, other):
                 assert info(cluster.client(port))["role"] == ("master" if port == primary else "slave")
-            until(
-                "the timeout", lambda: "failover timed out" in cluster.node_dir(candidate).log.read_text(), 60
-            )
+            until("the timeout", lambda: "failover timed out" in cluster.log(candidate), 60)
             assert info(client)["role"] == "slave"
             assert b"fail" not in client.call("CLUSTER", "NODES")
         finally:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from starling.tools.admin.members.form import link_is_up, view
@@ -13,19 +11,11 @@ from tests.support.waiting import until
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 
-def test_a_spare_replica_migrates_when_the_barrier_allows_it(tmp_path: Path, by_tls: bool) -> None:
-    cluster = RunningCluster(tmp_path, tls=by_tls)
-    try:
-        rich, poor, other = (member.address[1] for member in cluster.primaries())
-        (given,) = _replicas(cluster, seen_by=rich, of=other)
-        cluster.client(given).call("CLUSTER", "REPLICATE", view(cluster.client(rich))[0].id)
-        until("two replicas", lambda: len(_replicas(cluster, seen_by=poor, of=rich)) == 2)
-        _lose_the_replica(cluster, rich, poor)
-    finally:
-        cluster.stop()
-
-
-def _lose_the_replica(cluster: RunningCluster, rich: int, poor: int) -> None:
+def test_a_spare_replica_migrates_when_the_barrier_allows_it(cluster: RunningCluster) -> None:
+    rich, poor, other = (member.address[1] for member in cluster.primaries())
+    (given,) = _replicas(cluster, seen_by=rich, of=other)
+    cluster.client(given).call("CLUSTER", "REPLICATE", cluster.myself(rich).id)
+    until("two replicas", lambda: len(_replicas(cluster, seen_by=poor, of=rich)) == 2)
     spare = _replicas(cluster, seen_by=poor, of=rich)
     (lost,) = _replicas(cluster, seen_by=poor, of=poor)
     _set_barrier(cluster, spare, 2)
@@ -35,7 +25,7 @@ def _lose_the_replica(cluster: RunningCluster, rich: int, poor: int) -> None:
     _set_barrier(cluster, spare, 1)
     until("one to move", lambda: _replicas(cluster, seen_by=poor, of=poor) != {lost})
     (moved,) = _replicas(cluster, seen_by=poor, of=poor) - {lost}
-    assert moved == min(spare, key=lambda port: view(cluster.client(port))[0].id)
+    assert moved == min(spare, key=lambda port: cluster.myself(port).id)
     until("its link", lambda: link_is_up(cluster.client(moved)))
     assert _replicas(cluster, seen_by=moved, of=rich) == spare - {moved}
 

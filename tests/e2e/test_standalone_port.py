@@ -2,17 +2,18 @@
 
 import os
 import resource
-import shutil
 import socket
 import ssl
 import subprocess
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 
 import psutil
 import pytest
 import redis
 
 from starling.tools.up.ports import free_port
+from tests.conftest import needs_redis
+from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 
 HOST = "127.0.0.1"
@@ -28,7 +29,6 @@ class Nodes:
         self.processes, self.admin, self._client = {}, {}, client
         for index in range(3):
             port = first + 3 + index
-            (folder / str(port)).mkdir()
             self.processes[port] = start(
                 *("--port", "0", f"--{prefix}port", str(first + index)),
                 *(f"--standalone-{prefix}port", str(port)),
@@ -39,13 +39,11 @@ class Nodes:
                 folder=folder / str(port),
             )
             self.admin[port] = self.client(first + index)
-        until("both replicas", self._is_formed, 120, pause_s=0.05)
+        until(
+            "replicas", lambda: len(self._replicas()) == 2, 120, pause_s=0.05, despite=redis.ConnectionError
+        )
         self.relay = self._replicas()[0]
         (self.primary,) = self.admin.keys() - self._replicas()
-
-    def _is_formed(self):
-        with suppress(redis.ConnectionError):
-            return len(self._replicas()) == 2
 
     def _replicas(self):
         return [port for port, each in self.admin.items() if each.info().get("master_link_status") == "up"]
@@ -124,32 +122,21 @@ def test_memory_is_bounded_with_many_clients_and_stalled_ones(start, tmp_path):
         until("the limit", lambda: nodes.admin[nodes.relay].info()["relay_connections"] == CONNECTIONS + 2)
 
 
-@pytest.mark.skipif(not shutil.which("redis-server"), reason="redis-server is not installed")
-def test_redis_replicates_and_its_tools_work_through_a_relay(start, tmp_path):
+@needs_redis
+def test_redis_replicates_and_its_tools_work_through_a_relay(start, launch, tmp_path):
     nodes = Nodes(start, tmp_path)
-    port, own_port = str(nodes.relay), free_port()
+    port = str(nodes.relay)
     for command in (
         ["redis-benchmark", "-n", "200", "-c", "5", "-t", "mset,lpush"],
         ["redis-cli", "--rdb", "copy"],
     ):
         subprocess.run([*command, "-p", port], cwd=tmp_path, check=True, capture_output=True, timeout=60)
     assert b"mylist" in (tmp_path / "copy").read_bytes()
-    arguments = ["--port", str(own_port), "--bind", HOST, "--save", "", "--replicaof", HOST, port]
-    with subprocess.Popen(["redis-server", *arguments], cwd=tmp_path, stdout=subprocess.DEVNULL) as process:
-        try:
-            replica = redis.Redis(HOST, own_port, socket_timeout=60)
-
-            def length():
-                with suppress(redis.RedisError):
-                    return replica.llen("mylist")
-
-            until("the full sync", lambda: length() == 200)
-            nodes.processes[nodes.primary].process.kill()
-            nodes.processes[nodes.primary].end()
-            assert nodes.client(nodes.relay).rpush("mylist", "x") == 201
-            until("the new primary's write", lambda: length() == 201)
-        finally:
-            process.kill()
+    replica = launch(REDIS_7_0, "--replicaof", HOST, port)
+    until("the full sync", lambda: replica.do("LLEN", "mylist") == b":200\r\n")
+    nodes.processes[nodes.primary].kill()
+    assert nodes.client(nodes.relay).rpush("mylist", "x") == 201
+    until("the new primary's write", lambda: replica.do("LLEN", "mylist") == b":201\r\n")
 
 
 def test_tls_clients_need_a_certificate_on_every_node(start, tmp_path, certificates):

@@ -28,9 +28,8 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
-    running = RunningCluster(tmp_path, 3, 0, tls=True)
-    yield running
-    running.stop()
+    with RunningCluster(tmp_path, 3, 0, tls=True) as running:
+        yield running
 
 
 @pytest.mark.parametrize("offset", [0, 10000], ids=["clients", "bus"])

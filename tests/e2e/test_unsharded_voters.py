@@ -13,7 +13,6 @@ from tests.e2e.managed import TIMEOUT_S, SeededCluster
 from tests.e2e.test_self_managing import INTERVAL_S, run
 from tests.support import releases
 from tests.support.platforms import needs_linux
-from tests.support.process import Process
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), pytest.mark.timeout(900)]
@@ -26,10 +25,6 @@ def with_voters(cluster, count, members):
         f"{count} voters",
         lambda one: one.is_stable and (len(one.voters), len(one.members)) == (count, members),
     )
-
-
-def logs(process, text):
-    until(text, lambda: any(text in line for line in process.lines), TIMEOUT_S)
 
 
 def test_the_voters_grow_shrink_and_replace_a_killed_primary(tmp_path, by_tls):
@@ -50,47 +45,35 @@ def test_the_voters_grow_shrink_and_replace_a_killed_primary(tmp_path, by_tls):
 
 @needs_linux  # 41037ec runs nowhere else.
 @pytest.mark.parametrize("commit", [releases.FIRST_COMPATIBLE, releases.FIRST_SELF_MANAGING])
-def test_an_earlier_release_does_not_join(tmp_path, commit):
-    for name in ("release", "old", "new"):
-        (tmp_path / name).mkdir()
-    releases.node_command(commit, tmp_path / "release")
+def test_an_earlier_release_does_not_join(start, tmp_path, commit):
     ports = {"old": (first := free_port(2)), "new": first + 1}
     seeds = ["--cluster-seeds", f"127.0.0.1:{ports['new']}"]
-    started = []
 
-    def start(name, *args):
+    def start_node(name, *args):
         common = ["--port", str(ports[name]), "--cluster-enabled", "yes", "--cluster-node-timeout", "1000"]
-        environment = {"PYTHONPATH": str(tmp_path / "release")} if name == "old" else {}
-        started.append(Process(tmp_path / name, [*common, *args], environment=environment))
-        return started[-1]
+        command = releases.node_command(commit) if name == "old" else None
+        return start(*common, *args, folder=tmp_path / name, command=command)
 
-    try:
-        alone = ["--cluster-replicas", "0", "--cluster-settle-ms", "100"]
-        new = start("new", *seeds, "--cluster-unsharded", "yes", *alone)
-        logs(new, "The wanted shape is now one primary")
-        has_seeds = commit == releases.FIRST_SELF_MANAGING
-        old = start("old", *seeds * has_seeds)
-        logs(old, "Ready to accept connections")
-        if has_seeds:
-            logs(old, "has cluster-name ':cluster-unsharded'")
-        clients = {name: redis.Redis(port=port, socket_timeout=30) for name, port in ports.items()}
-        for source, target in (("old", "new"), ("new", "old")):
-            clients[source].execute_command("CLUSTER MEET", "127.0.0.1", ports[target])
-        until(
-            "both refusals",
-            lambda: sum("cluster-unsharded" in each for each in new.lines if "meet" in each) >= 2,
-        )
-        for client in clients.values():
-            with client:
-                until("the handshake to end", lambda: len(client.execute_command("CLUSTER NODES")) == 1)  # noqa: B023
+    alone = ["--cluster-replicas", "0", "--cluster-settle-ms", "100"]
+    new = start_node("new", *seeds, "--cluster-unsharded", "yes", *alone)
+    new.wait_for("The wanted shape is now one primary", TIMEOUT_S)
+    has_seeds = commit == releases.FIRST_SELF_MANAGING
+    old = start_node("old", *seeds * has_seeds)
+    old.wait_for("Ready to accept connections", TIMEOUT_S)
+    if has_seeds:
+        old.wait_for("has cluster-name ':cluster-unsharded'", TIMEOUT_S)
+    clients = {name: redis.Redis(port=port, socket_timeout=30) for name, port in ports.items()}
+    for source, target in (("old", "new"), ("new", "old")):
+        clients[source].execute_command("CLUSTER MEET", "127.0.0.1", ports[target])
+    until(
+        "both refusals",
+        lambda: sum("cluster-unsharded" in each for each in new.lines if "meet" in each) >= 2,
+    )
+    for client in clients.values():
+        with client:
+            until("the handshake to end", lambda: len(client.execute_command("CLUSTER NODES")) == 1)  # noqa: B023
 
-        old.process.kill()
-        old.end()
-        shutil.copy(tmp_path / "new" / "nodes.conf", tmp_path / "old")
-        code, output = start("old").end()
-        assert (code, "cluster-unsharded" in output) == (1, True)
-    finally:
-        for each in started:
-            each.process.kill()
-            each.end()
-            each.process.stdout.close()
+    old.kill()
+    shutil.copy(tmp_path / "new" / "nodes.conf", tmp_path / "old")
+    code, output = start_node("old").end()
+    assert (code, "cluster-unsharded" in output) == (1, True)

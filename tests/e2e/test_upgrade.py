@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import shlex
 import time
 from contextlib import closing, contextmanager, nullcontext
 
 import pytest
 
+from starling.testing import Server
 from starling.tools.admin.client import config
-from starling.tools.admin.members.form import cluster_info, view
-from starling.tools.bench import servers
+from starling.tools.admin.members.form import cluster_info
 from starling.tools.up.local import HOST
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
@@ -32,10 +33,9 @@ OPTIONS = {
 class MixedCluster(RunningCluster):
     """A cluster of three shards whose nodes all start on an old release."""
 
-    def __init__(self, folder, old_command, **options):
-        super().__init__(folder, command=old_command, **OPTIONS | options)
-        self._old_command = old_command
-        self.ports = self.local.layout.ports
+    def __init__(self, folder, release, **options):
+        self._old_command = releases.node_command(release)
+        super().__init__(folder, command=self._old_command, **OPTIONS | options)
         self.upgraded = set()
         self._failover_gap_s = NODE_TIMEOUT_S if options.get("cluster-write-acks", "0") != "0" else 0
         self._next_failover_s = 0.0
@@ -74,9 +74,8 @@ class MixedCluster(RunningCluster):
         """
         (aside := folder / "aside").mkdir()
         (folder / "appendonlydir").rename(aside / "appendonlydir")
-        old = servers.Program("old", self._old_command)
-        with servers.running(old, "--dir", str(aside), "--appendonly", "yes", core=None) as server:
-            assert server.client.call("DBSIZE") > 0
+        with Server(aside, server=shlex.join(self._old_command), appendonly=True) as server:
+            assert server.client().dbsize() > 0
 
     def restart(self, port):
         self.local._command = NODE_COMMAND if port in self.upgraded else self._old_command
@@ -93,7 +92,7 @@ class MixedCluster(RunningCluster):
     def check_bus(self, port):
         info = self.info(port)
         assert info["cluster_stats_frames_malformed"] == "0"
-        assert "Bad frame" not in self.node_dir(port).log.read_text()
+        assert "Bad frame" not in self.log(port)
 
     def check_publish(self, *ports):
         """Asserts that Pub/Sub messages pass in both directions between two nodes."""
@@ -103,9 +102,6 @@ class MixedCluster(RunningCluster):
                 assert subscriber.get_message(timeout=30)["type"] == "subscribe"
                 self.client(source).call("PUBLISH", "news", "hello")
                 assert subscriber.get_message(timeout=30)["data"] == b"hello"
-
-    def myself(self, port):
-        return view(self.client(port))[0]
 
     def fail_over_to(self, port):
         with self._spaced_failover():
@@ -159,16 +155,10 @@ class MixedUnshardedCluster(MixedSeededCluster, UnshardedCluster):
     """An unsharded cluster that nodes of release ffe939d4 or later found."""
 
 
-@pytest.fixture(scope="module")
-def old_command(tmp_path_factory):
-    return releases.node_command(releases.FIRST_COMPATIBLE, tmp_path_factory.mktemp("release"))
-
-
 @pytest.fixture
-def cluster(request, tmp_path, old_command, by_tls):
-    running = MixedCluster(tmp_path, old_command, tls=by_tls, **request.param)
-    yield running
-    running.stop()
+def cluster(request, tmp_path, by_tls):
+    with MixedCluster(tmp_path, releases.FIRST_COMPATIBLE, tls=by_tls, **request.param) as running:
+        yield running
 
 
 # With write acks a shard refuses writes while it has no replica, so it needs a second one.
@@ -202,7 +192,7 @@ def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
     assert writer.lost() == []
     for port in cluster.ports:
         cluster.check_bus(port)
-        assert "as failing" not in cluster.node_dir(port).log.read_text()
+        assert "as failing" not in cluster.log(port)
 
 
 @pytest.mark.timeout(900)
@@ -211,9 +201,8 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
     tmp_path, by_tls, release
 ):
     """With one replica, a shard refuses writes while either node restarts. Errors are therefore allowed."""
-    command = releases.node_command(release, tmp_path)
     options = {"nodes": 7, "cluster-write-acks": "1", "cluster-secret": "a-secret-of-16-characters"}
-    with MixedSeededCluster(tmp_path / "cluster", command, tls=by_tls, **options) as cluster:
+    with MixedSeededCluster(tmp_path / "cluster", release, tls=by_tls, **options) as cluster:
         founded = cluster.wait_for_shape(3, spares=1)
         # The autopilot would otherwise change the roles that the first steps rely on.
         cluster.starling("pause", cluster.address)
@@ -259,9 +248,8 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("release", releases.UNSHARDED, ids=lambda commit: commit[:8])
 def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_path, by_tls, release):
-    command = releases.node_command(release, tmp_path)
     options = {"cluster-write-acks": "1", "appendfsync": "always"}
-    with MixedUnshardedCluster(tmp_path / "cluster", command, tls=by_tls, **options) as cluster:
+    with MixedUnshardedCluster(tmp_path / "cluster", release, tls=by_tls, **options) as cluster:
         primary, (first, second) = cluster.wait_for_roles()
         founded = cluster.status()
         with Appender(cluster, 0.02) as writer:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import subprocess
 from types import SimpleNamespace
@@ -11,7 +10,6 @@ import pytest
 
 from starling.tools.admin.autopilot.status import read_status
 from starling.tools.admin.client import config
-from starling.tools.admin.members.form import view
 from starling.tools.cli import main
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.managed import SeededCluster
@@ -66,11 +64,6 @@ def saved_variables(cluster, port):
     return (cluster.node_dir(port).folder / "nodes.conf").read_text().splitlines()[-1].split()
 
 
-def stop(cluster, *ports):
-    for port in ports:
-        cluster.terminate(port)
-
-
 def leave_a_hand_over_undecided(cluster, source, target):
     """Stops all nodes after the source has committed to moving 3,000 slots to a spare, and returns those.
 
@@ -81,11 +74,11 @@ def leave_a_hand_over_undecided(cluster, source, target):
     remaining = (source_port, replica_port, target.port)
     for port in remaining:
         cluster.client(port).call("CONFIG", "SET", "cluster-node-timeout", "60000", "cluster-write-acks", "0")
-    stop(cluster, *(port for port in cluster.running_ports() if port not in remaining))
+    cluster.terminate(*(port for port in cluster.running_ports() if port not in remaining))
     request = ("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", first, first + 2999, "NODE", target.id)
     cluster.client(source_port).call(*request)
     until("the commit", lambda: "migrations" in saved_variables(cluster, source_port))
-    stop(cluster, *remaining)
+    cluster.terminate(*remaining)
     return set(range(first, first + 3000))
 
 
@@ -94,8 +87,8 @@ def leave_a_hand_over_undecided(cluster, source, target):
     [(releases.FIRST_SELF_MANAGING, "no"), *((each, "yes") for each in releases.SELF_MANAGING)],
     ids=["e662a7c9-rdb", "e662a7c9-aof", "ffe939d4-aof", "d83a5a97-aof"],
 )
-def test_the_files_and_the_backup_of_a_cluster_open_whole(tmp_path, tmp_path_factory, release, appendonly):
-    old_command = releases.node_command(release, tmp_path_factory.mktemp("release"))
+def test_the_files_and_the_backup_of_a_cluster_open_whole(tmp_path, release, appendonly):
+    old_command = releases.node_command(release)
     options = {"cluster-node-timeout": "5000", **persistence(appendonly)}
     with SeededCluster(tmp_path / "nodes", 7, tls=False, command=old_command, **options) as cluster:
         spare = next(one for one in cluster.wait_for_shape(3, spares=1).members if one.role == "spare")
@@ -117,9 +110,8 @@ def test_the_files_and_the_backup_of_a_cluster_open_whole(tmp_path, tmp_path_fac
         for port, offset in offsets.items():
             cluster.restart(port)
             assert offset_of(cluster, port) >= offset > 0
-        for port in set(ports) - offsets.keys():
-            cluster.restart(port)
-        until("the hand-over", lambda: view(cluster.client(spare.port))[0].slots == moving, 60)
+        cluster.restart(*set(ports) - offsets.keys())
+        until("the hand-over", lambda: cluster.myself(spare.port).slots == moving, 60)
         assert [settings(cluster, port) for port in ports] == before
         assert f"[{open_slot}->-" in "".join(cluster.client(port).text("CLUSTER", "NODES") for port in ports)
         assert main(["fix", cluster.address]) == 0
@@ -158,7 +150,7 @@ def all_databases(port):
     ids=lambda value: value[:8],
 )
 def test_the_files_and_the_backup_of_an_unsharded_cluster_open_whole(tmp_path, release, appendonly, stage):
-    old_command = releases.node_command(release, tmp_path)
+    old_command = releases.node_command(release)
     options = {"cluster-node-timeout": "5000", **persistence(appendonly)}
     with UnshardedCluster(tmp_path / "nodes", command=old_command, **options) as cluster:
         primary, replicas = cluster.wait_for_roles()
@@ -176,7 +168,7 @@ def test_the_files_and_the_backup_of_an_unsharded_cluster_open_whole(tmp_path, r
         assert expected[15, b"database"][0] == b"15"
         until("the settings to spread", lambda: len({settings(cluster, port)[-1] for port in ports}) == 1)
         before = [settings(cluster, port) for port in ports]
-        stop(cluster, *ports)
+        cluster.terminate(*ports)
 
         cluster.local._command = NODE_COMMAND
         # The replicas start first, so that they show what they have loaded.
@@ -197,7 +189,7 @@ def test_the_files_and_the_backup_of_an_unsharded_cluster_open_whole(tmp_path, r
 
 
 def test_two_crashed_nodes_of_1_0_serve_with_their_shared_state_and_complete_files(tmp_path):
-    old_command = releases.node_command(releases.FIRST_SHARING, tmp_path)
+    old_command = releases.node_command(releases.FIRST_SHARING)
     options = {"cluster-node-timeout": "3000", "appendfsync": "always"}
     with UnshardedCluster(tmp_path / "nodes", command=old_command, **options) as cluster:
         primary, replicas = cluster.wait_for_roles()
@@ -208,13 +200,11 @@ def test_two_crashed_nodes_of_1_0_serve_with_their_shared_state_and_complete_fil
         client.call_all([command.split() for command in (*EVERY_TYPE, *FIELD_EXPIRY, *STREAM_STATE)])
         expected, users = all_databases(primary), client.call("ACL", "LIST")
         subprocess.run([*old_command[:-1], "backup", cluster.address, "backup"], cwd=tmp_path, check=True)
-        os.kill(cluster.node_dir(primary).pid(), signal.SIGSTOP)  # It must not shrink the in-sync set.
-        for port in (*replicas, primary):
-            cluster.kill(port)
+        cluster.signal(primary, signal.SIGSTOP)  # It must not shrink the in-sync set.
+        cluster.kill(*replicas, primary)
 
         cluster.local._command = NODE_COMMAND
-        for port in replicas:
-            cluster.restart(port)
+        cluster.restart(*replicas)
         write = [("SET", "probe", ""), ("DEL", "probe")]
         [elected] = until(
             "writes",

@@ -73,8 +73,7 @@ def make_history(cluster):
     ids=["unsharded", "sharded"],
 )
 def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(tmp_path, by_tls, kind, shape):
-    command = releases.node_command(releases.FIRST_SHARING, tmp_path)
-    cluster = kind(tmp_path / "cluster", command, tls=by_tls, **shape | OPTIONS)
+    cluster = kind(tmp_path / "cluster", releases.FIRST_SHARING, tls=by_tls, **shape | OPTIONS)
     for line in FILE:
         edit_files(cluster, line)
     with cluster:

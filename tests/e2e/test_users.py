@@ -4,8 +4,6 @@ disabled.
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 from redis.exceptions import NoPermissionError
 
@@ -47,31 +45,24 @@ def disable_default_user(cluster: RunningCluster) -> dict[int, Client]:
 
 
 @plain_and_tls
-def test_a_cluster_without_a_default_user(tmp_path: Path, by_tls: bool) -> None:
-    cluster = RunningCluster(tmp_path, tls=by_tls)
-    app = None
-    try:
-        source, target = (member.address[1] for member in cluster.primaries()[:2])
-        clients = disable_default_user(cluster)
-        app = cluster.redis(username="app", password="p")
-        for number in range(500):
-            app.set(f"app:{number}", number)
-        with pytest.raises(NoPermissionError):
-            app.get("other")
-        text = cluster.starling(
-            *("reshard", f"{HOST}:{source}", "--from", f"{HOST}:{source}", "--to", f"{HOST}:{target}"),
-            *("--slots", "300", "--yes", *LOGIN),
-        )
-        assert "[OK] 300 slots moved" in text
-        me = view(clients[target])[0].id
-        (replica,) = (one.address[1] for one in view(clients[target]) if one.primary_id == me)
-        clients[target].call("CLIENT", "KILL", "TYPE", "replica")
-        until("the replica to log in again", lambda: link_is_up(clients[replica]))
-        cluster.starling("failover", f"{HOST}:{replica}", *LOGIN)
-        assert [app.get(f"app:{number}") for number in range(500)] == [b"%d" % n for n in range(500)]
-        for client in clients.values():
-            client.close()
-    finally:
-        if app is not None:
-            app.close()
-        cluster.stop()
+def test_a_cluster_without_a_default_user(cluster: RunningCluster) -> None:
+    source, target = (member.address[1] for member in cluster.primaries()[:2])
+    clients = disable_default_user(cluster)
+    app = cluster.redis(username="app", password="p")
+    for number in range(500):
+        app.set(f"app:{number}", number)
+    with pytest.raises(NoPermissionError):
+        app.get("other")
+    text = cluster.starling(
+        *("reshard", f"{HOST}:{source}", "--from", f"{HOST}:{source}", "--to", f"{HOST}:{target}"),
+        *("--slots", "300", "--yes", *LOGIN),
+    )
+    assert "[OK] 300 slots moved" in text
+    me = view(clients[target])[0].id
+    (replica,) = (one.address[1] for one in view(clients[target]) if one.primary_id == me)
+    clients[target].call("CLIENT", "KILL", "TYPE", "replica")
+    until("the replica to log in again", lambda: link_is_up(clients[replica]))
+    cluster.starling("failover", f"{HOST}:{replica}", *LOGIN)
+    assert [app.get(f"app:{number}") for number in range(500)] == [b"%d" % n for n in range(500)]
+    for client in (app, *clients.values()):
+        client.close()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import closing
 
 from starling.tools.admin.client import Client
 from starling.tools.up.local import HOST
@@ -24,7 +25,7 @@ class UnshardedCluster(SeededCluster):
 
     def __init__(self, folder, *, tls=False, **options):
         super().__init__(folder, 3, tls=tls, **OPTIONS | options)
-        self.standalone_ports = {port: free_port() for port in self.local.layout.ports}
+        self.standalone_ports = {port: free_port() for port in self.ports}
         directive = "standalone-tls-port" if tls else "standalone-port"
         for port, standalone_port in self.standalone_ports.items():
             self.node_dir(port).add_config(f"{directive} {standalone_port}")
@@ -39,8 +40,12 @@ class UnshardedCluster(SeededCluster):
         return primary, [port for port in self.standalone_ports if port != primary]
 
     def in_sync(self, primary):
-        agreed = re.findall(r"Agreed in-sync set: (.*)", self.node_dir(primary).log.read_text())
+        agreed = re.findall(r"Agreed in-sync set: (.*)", self.log(primary))
         return agreed[-1].split() if agreed else []
+
+    def plain_call(self, port, *request):
+        with closing(self.plain_client(port)) as client:
+            return client.call(*request)
 
     def plain_client(self, port):
         """Returns a new connection to a node's standalone port."""

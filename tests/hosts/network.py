@@ -12,6 +12,7 @@ from pathlib import Path
 
 from starling.tools.admin.common.waiting import wait_until
 from tests.e2e.cluster import server_command
+from tests.support.process import output_of
 from tests.support.waiting import until
 
 PORT = 7000
@@ -35,13 +36,6 @@ def why_not() -> str:
     return ""
 
 
-def run(*args: str, stdin: str = "") -> str:
-    """Runs a command, asserts that it succeeds and returns its output."""
-    done = subprocess.run(args, input=stdin, capture_output=True, text=True, timeout=100, check=False)
-    assert done.returncode == 0, f"{' '.join(args)}: {done.stdout}{done.stderr}"
-    return done.stdout
-
-
 class Host:
     """An emulated machine: a network namespace with its own addresses, /etc/hosts and firewall, and the node
     that runs in it.
@@ -57,12 +51,12 @@ class Host:
         self._options: dict[str, str] = {}
         self._processes: list[subprocess.Popen[bytes]] = []
         folder.mkdir()
-        run("ip", "netns", "add", space)
+        output_of("ip", "netns", "add", space)
         self.run("ip", "link", "set", "lo", "up")
 
     def run(self, *args: str, stdin: str = "") -> str:
         """Runs a command in this network namespace, asserts that it succeeds and returns its output."""
-        return run("ip", "netns", "exec", self.space, *args, stdin=stdin)
+        return output_of("ip", "netns", "exec", self.space, *args, input=stdin)
 
     def add_address(self, address: str, interface: str = "eth0") -> None:
         """Adds an IP address, in CIDR notation, to a network interface of this namespace."""
@@ -151,14 +145,8 @@ class Host:
 
     def cli(self, *args: str) -> str:
         """Returns the output of `redis-cli -c` for a command, or "" if there is no reply."""
-        done = subprocess.run(
-            ["ip", "netns", "exec", self.space, "redis-cli", "-c", "-p", str(PORT), *args],
-            capture_output=True,
-            text=True,
-            timeout=100,
-            check=False,
-        )
-        return done.stdout.strip()
+        command = ("ip", "netns", "exec", self.space, "redis-cli", "-c", "-p", str(PORT), *args)
+        return output_of(*command, code=None).strip()
 
     def info(self) -> dict[str, str]:
         """Returns the fields of CLUSTER INFO."""
@@ -188,7 +176,7 @@ class Network:
         self._switch = f"{self._prefix}switch"
         self._lans: dict[IPv4Network | IPv6Network, str] = {}
         self._links = 0
-        run("ip", "netns", "add", self._switch)
+        output_of("ip", "netns", "add", self._switch)
 
     def host(self, name: str, *addresses: str) -> Host:
         """Adds an emulated machine for a node, with one interface per address (eth0, eth1, ...), each bridged
@@ -214,13 +202,15 @@ class Network:
         switch = ("ip", "-netns", self._switch)
         if network not in self._lans:
             self._lans[network] = lan = f"lan{len(self._lans)}"
-            run(*switch, "link", "add", lan, "type", "bridge")
-            run(*switch, "link", "set", lan, "up")
+            output_of(*switch, "link", "add", lan, "type", "bridge")
+            output_of(*switch, "link", "set", lan, "up")
         self._links += 1
         port = f"port{self._links}"
-        run(*switch, "link", "add", port, "type", "veth", "peer", "name", interface, "netns", host.space)
-        run(*switch, "link", "set", port, "master", self._lans[network], "up")
-        run("ip", "-netns", host.space, "link", "set", interface, "up")
+        output_of(
+            *switch, "link", "add", port, "type", "veth", "peer", "name", interface, "netns", host.space
+        )
+        output_of(*switch, "link", "set", port, "master", self._lans[network], "up")
+        output_of("ip", "-netns", host.space, "link", "set", interface, "up")
 
     def name_hosts(self) -> None:
         """Writes /etc/hosts in each node's network namespace, so that all host names resolve to the current
@@ -258,8 +248,8 @@ class Network:
         for host in self._made:
             host.kill()
             shutil.rmtree(_NAMES / host.space, ignore_errors=True)
-            run("ip", "netns", "del", host.space)
-        run("ip", "netns", "del", self._switch)
+            output_of("ip", "netns", "del", host.space)
+        output_of("ip", "netns", "del", self._switch)
 
 
 def _problem(hosts: Sequence[Host]) -> str:

@@ -5,34 +5,45 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
+from functools import partial
 
 import pytest
 
+from tests.e2e.cluster import RunningCluster
 from tests.parity import drive as driver
 from tests.support.oracle import Oracle
 from tests.support.peers import NEWEST, peer_program
-from tests.support.server_process import ServerProcess
+from tests.support.server_process import KINDS, Launch, ServerProcess, command_of
 
 SUMMARY_PROPERTY = "parity"
 
 
-@pytest.fixture(params=["starling", "redis-server"])
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
-    """Runs the test once against a Starling process and once against redis-server."""
-    made = ServerProcess(request.param, tmp_path / request.param)
-    yield made
-    made.kill()
+@pytest.fixture(params=KINDS)
+def make(request: pytest.FixtureRequest, launch: Launch) -> Launch:
+    """Runs the test twice: with a function that starts Starling, and with one that starts redis-server."""
+    return partial(launch, request.param)
+
+
+@pytest.fixture
+def server(make: Launch) -> ServerProcess:
+    return make()
+
+
+@pytest.fixture(scope="module")
+def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[RunningCluster, RunningCluster]]:
+    """A Starling cluster and a redis-server cluster, in which a busy machine causes no node to fail."""
+    patient = partial(RunningCluster, replicas=0, **{"cluster-node-timeout": "60000"})
+    started = (patient(tmp_path_factory.mktemp(kind), command=command_of(kind)) for kind in KINDS)
+    with next(started) as ours, next(started) as theirs:
+        yield ours, theirs
 
 
 @pytest.fixture(scope="session")
 def running_peers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Oracle]]:
     """Redis 8.8 and Valkey 9.1, shared by the session's tests, which ask for them as `newest`."""
-    programs = [peer_program(peer) for peer in NEWEST]
-    peers = [Oracle(tmp_path_factory.mktemp("peer"), program=program) for program in programs]
-    yield peers
-    for peer in peers:
-        peer.stop()
+    first, second = (Oracle(tmp_path_factory.mktemp("peer"), peer_program(peer)) for peer in NEWEST)
+    with first, second:
+        yield [first, second]
 
 
 @pytest.fixture

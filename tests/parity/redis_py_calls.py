@@ -13,7 +13,7 @@ from typing import Any
 
 from redis.exceptions import RedisClusterException, RedisError
 
-from starling.tools.admin.common.waiting import wait_until
+from tests.support.waiting import until
 
 LATER_S = 4_102_444_800
 """An absolute expiry far in the future, so that results do not depend on timing."""
@@ -478,15 +478,8 @@ def transactions(r: Recorder) -> None:
 
 def _message(subscriber: Any, *, sharded: bool = False) -> Any:
     """Waits for the next Pub/Sub message and returns it."""
-    found: list[Any] = []
-
-    def missing() -> str:
-        message = subscriber.get_sharded_message(timeout=1) if sharded else subscriber.get_message(timeout=1)
-        found.extend([message] if message else [])
-        return "" if found else "none yet"
-
-    wait_until("a message", missing, 20.0)
-    return found[0]
+    read = subscriber.get_sharded_message if sharded else subscriber.get_message
+    return until("a message", lambda: read(timeout=1))
 
 
 def pubsub(r: Recorder) -> None:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Callable
-from pathlib import Path
+from functools import partial
 
 import pytest
 
 from tests.support.frames import parse_reply
 from tests.support.oracle import Connection
-from tests.support.server_process import ServerProcess
+from tests.support.server_process import KINDS, Launch
 
 pytestmark = [pytest.mark.parity, pytest.mark.usefixtures("oracle")]
 
@@ -88,10 +88,10 @@ def is_disconnected(client: Connection) -> bool:
     return False
 
 
-def a_limited_user(kind: str, folder: Path) -> list[object]:
-    server = ServerProcess(kind, folder / "node")
+def a_limited_user(make: Launch) -> list[object]:
+    server = make()
     server.ok("ACL", "SETUSER", "v", *RULES.split())
-    client = Connection(server.port)
+    client = server.connect()
     results: list[object] = [(line, client.raw(*line.split())) for line in AS_USER.strip().split("\n")]
     for before, change in (("GET", "-get"), ("EXISTS", "resetkeys")):
         results += [client.raw("MULTI"), client.raw(before, "a")]
@@ -100,15 +100,13 @@ def a_limited_user(kind: str, folder: Path) -> list[object]:
     for entry in parse_reply(server.do("ACL", "LOG", 100)).children:
         texts = [child.text for child in entry.children]
         results.append(texts[: texts.index(b"age-seconds")])
-    client.close()
-    server.kill()
     return results
 
 
-def disconnected_clients(kind: str, folder: Path) -> list[object]:
-    server = ServerProcess(kind, folder / "node")
+def disconnected_clients(make: Launch) -> list[object]:
+    server = make()
     server.ok("ACL", "SETUSER", "v", *RULES.split())
-    listener, other, plain = (Connection(server.port) for _ in range(3))
+    listener, other, plain = (server.connect() for _ in range(3))
     results: list[object] = [client.raw("AUTH", "v", "p") for client in (listener, other)]
     results.append(listener.raw("SUBSCRIBE", "c1"))
     server.ok("ACL", "SETUSER", "v", "&more")
@@ -122,10 +120,10 @@ def disconnected_clients(kind: str, folder: Path) -> list[object]:
     ]
     for name in ("v", "v2"):
         server.ok("ACL", "SETUSER", name, "on", "nopass", "+@all", "~*")
-    gone = Connection(server.port)
+    gone = server.connect()
     results += [gone.raw("AUTH", "v2", ""), gone.raw("MULTI"), gone.raw("ACL", "DELUSER", "v2")]
     results += [gone.raw("EXEC"), is_disconnected(gone)]
-    last = Connection(server.port)
+    last = server.connect()
     server.ok("ACL", "SETUSER", "v2", "on", "nopass", "+@all", "~*")
     results += [last.raw("AUTH", "v2", ""), last.raw("MULTI"), last.raw("ACL", "DELUSER", "v2")]
     results.append(last.raw("SET", "behind", "1"))
@@ -133,24 +131,22 @@ def disconnected_clients(kind: str, folder: Path) -> list[object]:
         last.raw("EXEC")
     last.close()
     results.append(server.do("GET", "behind"))
-    again = Connection(server.port)
+    again = server.connect()
     results += [
         again.raw("AUTH", "v", "p"),
         server.do("ACL", "DELUSER", "v", "nobody"),
         is_disconnected(again),
         is_disconnected(plain),
     ]
-    plain.close()
-    server.kill()
     return results
 
 
-def the_default_user(kind: str, folder: Path) -> list[object]:
-    server = ServerProcess(kind, folder / "node")
+def the_default_user(make: Launch) -> list[object]:
+    server = make()
     results: list[object] = [server.do("ACL", "SETUSER", "default", "-get")]
 
     def newcomer(*requests: str) -> None:
-        client = Connection(server.port)
+        client = server.connect()
         results.extend(re.sub(rb":\d+", b"", client.raw(*request.split())) for request in requests)
         client.close()
 
@@ -164,7 +160,7 @@ def the_default_user(kind: str, folder: Path) -> list[object]:
     results += [server.do("CONFIG", "SET", "requirepass", ""), server.do("ACL", "LIST")]
     newcomer("GET x", "AUTH x")
     server.ok("CONFIG", "SET", "requirepass", "one")
-    unauthenticated = Connection(server.port)
+    unauthenticated = server.connect()
     results.append(unauthenticated.raw("GET", "x"))
     for password in ("", "two", "", "three"):
         server.ok("CONFIG", "SET", "requirepass", password)
@@ -177,17 +173,18 @@ def the_default_user(kind: str, folder: Path) -> list[object]:
             server.do("ACL", "SETUSER", value),
         ]
         results += [server.do("ACL", "SETUSER", "ann", "reset"), server.do("ACL", "LIST")]
-    server.kill()
     return results
 
 
-def an_acl_file(kind: str, folder: Path) -> list[object]:
+def an_acl_file(make: Launch) -> list[object]:
     """Tests that the ACL file is read at startup and by ACL LOAD, and written by ACL SAVE, and that an
     invalid file changes nothing. Returns the results for comparison between Starling and redis-server.
     """
-    file = folder / "users.acl"
+    server = make()
+    server.kill()
+    file = server.folder / "users.acl"
     file.write_text("user default on nopass ~* &* +@all\n\nuser ann on >secret ~a:* +@read (~b:* +@all)\n")
-    server = ServerProcess(kind, folder / "node", "--aclfile", str(file))
+    server.start("--aclfile", str(file))
     results: list[object] = [server.do("ACL", "LIST")]
     server.ok("ACL", "SETUSER", "bob", "on", "nopass")
     results.append(server.do("ACL", "SAVE"))
@@ -197,7 +194,7 @@ def an_acl_file(kind: str, folder: Path) -> list[object]:
         file.write_text(f"user ann on\n{text}\n" if "\n" not in text else text)
         results.append(server.do("ACL", "LOAD").replace(str(file).encode(), b"FILE"))
     results.append(server.do("ACL", "USERS"))
-    plain, bob = Connection(server.port), Connection(server.port)
+    plain, bob = server.connect(), server.connect()
     results.append(bob.raw("AUTH", "bob", ""))
     # Redis 7.0 also disconnects the users that remain, which its successors and Starling do not.
     file.write_text("user cyd on nopass +@all\n")
@@ -207,13 +204,11 @@ def an_acl_file(kind: str, folder: Path) -> list[object]:
         is_disconnected(bob),
         is_disconnected(plain),
     ]
-    plain.close()
-    server.kill()
     return results
 
 
-def lines_of_the_config_file(kind: str, folder: Path) -> list[object]:
-    server = ServerProcess(kind, folder / "node", config=USERS)
+def lines_of_the_config_file(make: Launch) -> list[object]:
+    server = make(config=USERS)
     results: list[object] = [server.do("ACL", "LIST"), server.do("ACL", "SAVE"), server.do("ACL", "LOAD")]
     results += [
         server.do("ACL", "DELUSER", "bob"),
@@ -224,15 +219,14 @@ def lines_of_the_config_file(kind: str, folder: Path) -> list[object]:
     server.kill()
     server.start()
     results.append(server.do("ACL", "LIST"))
-    server.kill()
     return results
 
 
-def malformed_arguments(kind: str, folder: Path) -> list[object]:
+def malformed_arguments(make: Launch) -> list[object]:
     """Sends malformed ACL rules and arguments to a new server, and returns the replies for comparison between
     Starling and redis-server.
     """
-    server = ServerProcess(kind, folder / "node")
+    server = make()
     rules = (
         "%R",
         "%",
@@ -266,7 +260,6 @@ def malformed_arguments(kind: str, folder: Path) -> list[object]:
     for args in ("'config'", "'config','nosuch'", "'config','get'"):
         results.append(server.do("EVAL", f"return redis.acl_check_cmd({args})", 0))
     results += [server.do("HELLO", "2", "SETNAME", "a b", "AUTH", "y", ""), server.do("ACL", "WHOAMI")]
-    server.kill()
     return results
 
 
@@ -281,10 +274,8 @@ def malformed_arguments(kind: str, folder: Path) -> list[object]:
         malformed_arguments,
     ),
 )
-def test_scenario_matches_redis(scenario: Callable[[str, Path], list[object]], tmp_path: Path) -> None:
-    for kind in ("redis-server", "starling"):
-        (tmp_path / kind).mkdir()
-    theirs, ours = (scenario(kind, tmp_path / kind) for kind in ("redis-server", "starling"))
+def test_scenario_matches_redis(scenario: Callable[[Launch], list[object]], launch: Launch) -> None:
+    ours, theirs = (scenario(partial(launch, kind)) for kind in KINDS)
     assert len(ours) == len(theirs)
     for mine, expected in zip(ours, theirs, strict=True):
         assert without_sanitize(mine) == without_sanitize(expected)

@@ -4,30 +4,25 @@ from __future__ import annotations
 
 import os
 import random
-import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
 
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.admin.common.waiting import wait_until
 from tests.cluster.node.single import SingleNode
-from tests.conftest import NO_SERVER, REQUIRED
+from tests.conftest import needs_redis
 from tests.parity.corrections import digests_of_redis_7_0
 from tests.support.data_sets import Command, data_set
-from tests.support.oracle import SERVER, Oracle, to_argv
-from tests.support.server_process import ServerProcess
+from tests.support.oracle import Oracle, to_argv
+from tests.support.process import output_of
+from tests.support.server_process import Launch
+from tests.support.waiting import until
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = [pytest.mark.parity, needs_redis]
 DATA_SETS = int(os.environ.get("STARLING_DATA_SETS", "4"))
 """The number of random datasets tested per combination of writer (Starling or redis-server) and
 aof-use-rdb-preamble setting.
 """
-CHECK_AOF = shutil.which("redis-check-aof")
 FOLDER = "appendonlydir"
 
 
@@ -72,16 +67,9 @@ def test_redis_server_loads_our_folder(seed: int, preamble: str, tmp_path: Path)
     (tmp_path / FOLDER).mkdir()
     for name, data in contents.items():
         (tmp_path / name).write_bytes(data)
-    assert CHECK_AOF is not None
-    command = [CHECK_AOF, str(tmp_path / FOLDER / "appendonly.aof.manifest")]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout
-    server = Oracle(tmp_path, "--appendonly", "yes")
-    try:
-        wait_until("the load to end", lambda: _loading(server), 20.0)
+    output_of("redis-check-aof", tmp_path / FOLDER / "appendonly.aof.manifest")
+    with Oracle(tmp_path, appendonly=True) as server:
         assert server.raw("DEBUG", "DIGEST") == expected
-    finally:
-        server.stop()
 
 
 @pytest.mark.parametrize("preamble", ["yes", "no"])
@@ -89,36 +77,20 @@ def test_redis_server_loads_our_folder(seed: int, preamble: str, tmp_path: Path)
 def test_we_load_redis_servers_folder(seed: int, preamble: str, tmp_path: Path) -> None:
     rng = random.Random(seed)
     # The server is killed with SIGKILL, so with everysec it could lose writes made during an fsync.
-    settings = ("--appendonly", "yes", "--appendfsync", "always", "--aof-use-rdb-preamble", preamble)
-    server = Oracle(tmp_path, *settings)
-    try:
+    with Oracle(tmp_path, appendonly=True, appendfsync="always", aof_use_rdb_preamble=preamble) as server:
         for argv in commands(rng):
             server.raw(*argv)
         server.raw("BGREWRITEAOF")
         for argv in commands(rng):
             server.raw(*argv)
-        wait_until("the rewrite to end", lambda: _rewriting(server), 20.0)
+        until("the rewrite to end", lambda: b"aof_rewrites:1" in server.raw("INFO", "persistence"))
         expected = server.raw("DEBUG", "DIGEST")
-    finally:
-        server.stop()
     single = SingleNode()
     single.world.kill()
     for path in (tmp_path / FOLDER).iterdir():
         single.disk.contents[f"{FOLDER}/{path.name}"] = path.read_bytes()
     single.start(appendonly="yes")
     assert digest(single) == expected
-
-
-def _loading(server: Oracle) -> str:
-    """Returns "" once redis-server has loaded its data, and otherwise its error reply. It probes with PING,
-    because DEBUG is served even while loading.
-    """
-    reply = server.raw("PING")
-    return "" if reply == b"+PONG\r\n" else reply.decode()
-
-
-def _rewriting(server: Oracle) -> str:
-    return "" if b"aof_rewrites:1" in server.raw("INFO", "persistence") else "still at it"
 
 
 @pytest.mark.parametrize("preamble", ["yes", "no"])
@@ -136,12 +108,8 @@ def test_function_libraries_survive_a_rewrite(preamble: str, tmp_path: Path) -> 
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_bytes(data)
     assert not single.disk.contents[f"{FOLDER}/appendonly.aof.2.incr.aof"]
-    server = Oracle(tmp_path, "--appendonly", "yes")
-    try:
-        wait_until("the load to end", lambda: _loading(server), 20.0)
+    with Oracle(tmp_path, appendonly=True) as server:
         assert server.raw("FCALL", "one", 0) == b":1\r\n"
-    finally:
-        server.stop()
 
 
 LATER_MS = 4_000_000_000_000
@@ -174,24 +142,21 @@ def test_keys_do_not_expire_while_an_aof_is_loaded(tmp_path: Path) -> None:
     single.world.kill()
     single.disk.contents.update(contents)
     single.start(appendonly="yes")
-    server, ours = Oracle(tmp_path, "--appendonly", "yes"), single.connect()
-    try:
-        wait_until("the load to end", lambda: _loading(server), 20.0)
+    ours = single.connect()
+    with Oracle(tmp_path, appendonly=True) as server:
         for database in (0, 1):
             for key in sorted({argv[1] for argv in requests} | {b"other", b"copy"}):
                 for query in ((b"EXISTS", key), (b"PEXPIRETIME", key), (b"DUMP", key)):
                     expected = server.raw(*query)
                     assert ours.send(encode_command(query)) == expected, (database, query)
             assert ours.send(b"SELECT 1\r\n") == server.raw("SELECT", 1)
-    finally:
-        server.stop()
 
 
-def test_published_messages_are_not_written_to_the_aof(tmp_path: Path) -> None:
+def test_published_messages_are_not_written_to_the_aof(launch: Launch) -> None:
     written = []
     for kind in ("redis-server", "starling"):
         # With everysec, Redis replies before it writes while an fsync is slow.
-        server = ServerProcess(kind, tmp_path / kind, "--appendonly", "yes", "--appendfsync", "always")
+        server = launch(kind, "--appendonly", "yes", "--appendfsync", "always")
         for request in (
             ("PUBLISH", "a", "b"),
             ("SET", "k", "v"),
@@ -204,6 +169,6 @@ def test_published_messages_are_not_written_to_the_aof(tmp_path: Path) -> None:
         ):
             assert not server.do(*request).startswith(b"-")
         server.kill()
-        written.append((tmp_path / kind / FOLDER / "appendonly.aof.1.incr.aof").read_bytes())
+        written.append((server.folder / FOLDER / "appendonly.aof.1.incr.aof").read_bytes())
     assert b"PUBLISH" not in written[1].upper()
     assert written[0] == written[1]

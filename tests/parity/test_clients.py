@@ -7,9 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.support.oracle import Connection
-from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
-from tests.support.waiting import until
+from tests.support.server_process import ServerProcess
 
 pytestmark = pytest.mark.parity
 
@@ -27,7 +25,7 @@ pytestmark = pytest.mark.parity
 def test_a_second_pause_only_adds_to_the_first(
     server: ServerProcess, first: str, second: str, request_: str
 ) -> None:
-    with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+    with closing(server.connect()) as client:
         began_s = time.monotonic()
         # Use one transaction, because PAUSE ALL would block the second command.
         client.raw("MULTI")
@@ -50,11 +48,11 @@ def test_paused_clients_resume_immediately(server: ServerProcess) -> None:
     """After CLIENT UNPAUSE, a paused client must get its reply at once, not at the next server cron tick,
     which is up to 100 ms away.
     """
-    with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+    with closing(server.connect()) as client:
         for number in range(7):
             server.ok("CLIENT", "PAUSE", 100_000, "WRITE")
             client.send("SET", "k", number)
-            until("the client to wait", lambda: server.info("clients", "blocked_clients") == "1")
+            server.wait_for("clients", "blocked_clients", "1")
             server.ok("CLIENT", "UNPAUSE")
             server.do("PING")  # The event loop has now finished the iteration that ran UNPAUSE.
             assert server.do("GET", "k") == b"$1\r\n%d\r\n" % number
@@ -64,7 +62,7 @@ def test_paused_clients_resume_immediately(server: ServerProcess) -> None:
 def test_a_tiny_limit_for_all_clients_locks_nobody_out(server: ServerProcess) -> None:
     for limit in (64, "1%"):
         server.ok("CONFIG", "SET", "maxmemory", "1000", "maxmemory-clients", limit)
-        with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+        with closing(server.connect()) as client:
             assert client.raw("PING") == b"+PONG\r\n"
             client.send("ECHO", b"x" * 200_000)
             with pytest.raises(ConnectionError):
@@ -72,16 +70,13 @@ def test_a_tiny_limit_for_all_clients_locks_nobody_out(server: ServerProcess) ->
 
 
 def test_timeout_does_not_apply_to_monitor_clients(server: ServerProcess) -> None:
-    with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+    with closing(server.connect()) as client:
         client.raw("MONITOR")
         server.ok("CONFIG", "SET", "timeout", 1)
         # The second of these clients connects a whole timeout after the MONITOR client's last command.
         for _ in range(2):
-            with (
-                closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as idle,
-                pytest.raises(ConnectionError),
-            ):
-                idle.next_reply()
-        with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as other:
-            other.raw("ECHO", "still here")
+            with pytest.raises(ConnectionError):
+                server.connect().next_reply()
+        other = server.connect()
+        other.raw("ECHO", "still here")
         assert client.next_reply().endswith(b'"ECHO" "still here"\r\n')

@@ -76,9 +76,8 @@ def newer() -> set[str]:
 
 @pytest.fixture(scope="module")
 def redis_7_4(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Oracle]:
-    server = Oracle(tmp_path_factory.mktemp("redis-7.4"), program=peer_program("redis-7.4"))
-    yield server
-    server.stop()
+    with Oracle(tmp_path_factory.mktemp("redis-7.4"), program=peer_program("redis-7.4")) as server:
+        yield server
 
 
 @pytest.fixture(scope="module")

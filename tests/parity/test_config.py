@@ -4,26 +4,21 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
 from starling.tools.up.ports import free_port
 from tests.support.platforms import needs_other_loopbacks
-from tests.support.server_process import ServerProcess
+from tests.support.server_process import Launch, ServerProcess
 
-pytestmark = [pytest.mark.parity, pytest.mark.parametrize("kind", ["starling", "redis-server"])]
+pytestmark = pytest.mark.parity
 OTHER_LOOPBACK = "127.0.0.2"
 
 
 @pytest.fixture
-def server(kind: str, tmp_path: Path) -> Iterator[ServerProcess]:
+def server(make: Launch) -> ServerProcess:
     """A Starling or redis-server process that listens on all addresses, as it does by default."""
-    wildcards = ("--bind", "*", "-::*", "--protected-mode", "no", "--enable-protected-configs", "yes")
-    running = ServerProcess(kind, tmp_path / kind, *wildcards)
-    yield running
-    running.kill()
+    return make("--bind", "*", "-::*", "--protected-mode", "no", "--enable-protected-configs", "yes")
 
 
 def answers(host: str, port: int) -> bool:
@@ -50,12 +45,11 @@ def test_bind(server: ServerProcess) -> None:
     assert answers(OTHER_LOOPBACK, server.port)
 
 
-def test_port(server: ServerProcess, tmp_path: Path, kind: str) -> None:
-    other = ServerProcess(kind, tmp_path / "other")
+def test_port(server: ServerProcess, make: Launch) -> None:
+    other = make()
     failed = refusal("port", "Unable to listen on this port. Check server logs.")
     assert server.do("CONFIG", "SET", "port", other.port) == failed
     assert answers("127.0.0.1", server.port)
-    other.kill()
     port = free_port()
     server.ok("CONFIG", "SET", "port", port)
     assert answers("127.0.0.1", port)

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 
-from tests.support.oracle import Connection
-from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
+from tests.support.server_process import Launch, ServerProcess
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.parity
@@ -30,9 +28,9 @@ def test_reads_and_writes_are_counted(server: ServerProcess) -> None:
     assert all(count(name) < REQUESTS for name in names)
 
 
-def test_the_traffic_of_replication_is_counted(server: ServerProcess, tmp_path: Path) -> None:
-    replica = ServerProcess(server.kind, tmp_path / "replica", "--replicaof", f"127.0.0.1 {server.port}")
-    until("the link", lambda: replica.info("replication", "master_link_status") == "up")
+def test_the_traffic_of_replication_is_counted(server: ServerProcess, make: Launch) -> None:
+    replica = make("--replicaof", f"127.0.0.1 {server.port}")
+    replica.wait_for("replication", "master_link_status", "up")
     server.ok("SET", "key", b"x" * VALUE_BYTES)
     for each, way in ((server, "output"), (replica, "input")):
 
@@ -42,13 +40,12 @@ def test_the_traffic_of_replication_is_counted(server: ServerProcess, tmp_path: 
         until("the write to pass", has_come)
         total = int(each.info("stats", f"total_net_{way}_bytes"))
         assert total > int(each.info("stats", f"total_net_repl_{way}_bytes"))
-    replica.kill()
 
 
 def test_clients_blocked_with_a_timeout_are_counted(server: ServerProcess) -> None:
-    with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+    with closing(server.connect()) as client:
         client.send("BLPOP", "nokey", 100)
-        until("it to wait", lambda: server.info("clients", "clients_in_timeout_table") == "1")
+        server.wait_for("clients", "clients_in_timeout_table", "1")
 
 
 def test_latencystats_say_nothing_while_latency_is_not_tracked(server: ServerProcess) -> None:

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from pathlib import Path
-
 import pytest
 
-from tests.conftest import NO_SERVER
 from tests.support.frames import parse_reply
-from tests.support.oracle import SERVER, Connection
-from tests.support.server_process import ServerProcess
+from tests.support.oracle import Connection
+from tests.support.server_process import Launch, ServerProcess
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("e2e")]
@@ -22,23 +18,17 @@ BUSY = b"-BUSY Redis is busy running a script. You can only call %b KILL or SHUT
 NOT_BUSY = b"-NOTBUSY No scripts in execution right now.\r\n"
 
 
-@pytest.fixture(params=["starling", "redis-server"])
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
-    if SERVER is None:
-        pytest.skip(NO_SERVER)
-    server = ServerProcess(request.param, tmp_path / request.param, "--busy-reply-threshold", "50")
-    yield server
-    server.kill()
+@pytest.fixture
+def server(make: Launch) -> ServerProcess:
+    return make("--busy-reply-threshold", "50")
 
 
 @pytest.fixture
-def other(server: ServerProcess) -> Iterator[Connection]:
+def other(server: ServerProcess) -> Connection:
     """A second connection to the server. It runs the long script, while the first connection observes or
     kills it.
     """
-    other = Connection(server.port, timeout_s=30.0)
-    yield other
-    other.close()
+    return server.connect()
 
 
 def begin(server: ServerProcess, other: Connection, *argv: str) -> None:
@@ -99,7 +89,7 @@ def test_a_script_that_has_written_cannot_be_killed(server: ServerProcess, other
             b"-UNKILLABLE Sorry the script already executed write commands"
         )
     server.client.send("SHUTDOWN", "NOSAVE")
-    assert server.process.wait(30) == 0
+    assert server.exit_code() == 0
 
 
 def test_other_requests_wait_until_the_script_ends(server: ServerProcess, other: Connection) -> None:
@@ -122,7 +112,7 @@ def test_a_transaction_continues_after_its_script_is_killed(server: ServerProces
     assert reply.endswith(b":2\r\n")
 
 
-@pytest.mark.parametrize("server", ["starling"], indirect=True)
+@pytest.mark.parametrize("make", ["starling"], indirect=True)
 def test_a_client_can_set_up_its_connection_to_kill_a_script(
     server: ServerProcess, other: Connection
 ) -> None:

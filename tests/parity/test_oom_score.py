@@ -7,44 +7,33 @@ from pathlib import Path
 import pytest
 
 from starling.tools.up.ports import free_port
-from tests.conftest import NO_SERVER, REQUIRED
 from tests.parity.test_saving import child, fill
-from tests.support.oracle import SERVER
 from tests.support.platforms import needs_linux
-from tests.support.server_process import ServerProcess
+from tests.support.server_process import Launch
 from tests.support.waiting import until
 
-pytestmark = [
-    pytest.mark.parity,
-    needs_linux,
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = [pytest.mark.parity, needs_linux]
 
 
-@pytest.mark.parametrize("kind", ["starling", "redis-server"])
-def test_the_score_follows_the_settings_and_the_role(kind: str, tmp_path: Path) -> None:
-    args = ("--oom-score-adj", "relative", "--oom-score-adj-values", "10", "200", "800")
-    server = ServerProcess(kind, tmp_path / kind, *args, "--enable-debug-command", "yes")
+def test_the_score_follows_the_settings_and_the_role(make: Launch) -> None:
+    server = make("--oom-score-adj", "relative", "--oom-score-adj-values", "10", "200", "800")
     before = int(Path("/proc/self/oom_score_adj").read_text())
 
     def score(pid: int = server.process.pid) -> int:
         return int(Path(f"/proc/{pid}/oom_score_adj").read_text()) - before
 
-    try:
-        assert score() == 10
-        server.ok("REPLICAOF", "127.0.0.1", free_port())
-        assert score() == 200
-        server.ok("CONFIG", "SET", "oom-score-adj-values", "10 300 800")
-        assert score() == 300
-        server.ok("REPLICAOF", "NO", "ONE")
-        assert score() == 10
-        fill(server)
-        server.do("BGSAVE")
-        pid = child(server, "Background saving started")
-        until("the child's", lambda: score(pid) == 800)
-        server.ok("CONFIG", "SET", "oom-score-adj", "absolute")
-        assert score() + before == 10
-        server.ok("CONFIG", "SET", "oom-score-adj", "no")
-        assert score() == 0
-    finally:
-        server.kill()
+    assert score() == 10
+    server.ok("REPLICAOF", "127.0.0.1", free_port())
+    assert score() == 200
+    server.ok("CONFIG", "SET", "oom-score-adj-values", "10 300 800")
+    assert score() == 300
+    server.ok("REPLICAOF", "NO", "ONE")
+    assert score() == 10
+    fill(server)
+    server.do("BGSAVE")
+    pid = child(server, "Background saving started")
+    until("the child's", lambda: score(pid) == 800)
+    server.ok("CONFIG", "SET", "oom-score-adj", "absolute")
+    assert score() + before == 10
+    server.ok("CONFIG", "SET", "oom-score-adj", "no")
+    assert score() == 0

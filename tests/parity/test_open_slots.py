@@ -3,26 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.up.processes import NODE_COMMAND
-from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e.cluster import RunningCluster
-from tests.support.oracle import SERVER, Connection
+from tests.support.oracle import Connection
 from tests.support.server_process import ServerProcess
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.xdist_group("open-slots"),
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("open-slots")]
 
-LONG_TIMEOUT = {"cluster-node-timeout": "60000"}
-"""A long node timeout, so that a busy test machine causes no node to be marked as failed."""
 SLOT = key_slot(b"t2")
 HOST = "127.0.0.1"
 SOURCE, TARGET, THIRD = "source", "target", "third"
@@ -57,22 +47,6 @@ class Shards:
     def close(self) -> None:
         for connection in self._connections.values():
             connection.close()
-
-
-@pytest.fixture(scope="module")
-def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[RunningCluster, RunningCluster]]:
-    """A Starling cluster and a redis-server cluster."""
-    assert SERVER is not None
-    with ExitStack() as stack:
-        running = []
-        for name, command in (("starling", NODE_COMMAND), ("redis", [SERVER])):
-            running.append(
-                RunningCluster(
-                    tmp_path_factory.mktemp(name), 3, 0, tls=False, command=command, **LONG_TIMEOUT
-                )
-            )
-            stack.callback(running[-1].stop)
-        yield running[0], running[1]
 
 
 @pytest.fixture
@@ -185,31 +159,22 @@ def test_a_slot_is_deleted_at_its_owner_only(both: tuple[Shards, Shards]) -> Non
     assert replies[5] == replies[6] == f"-MOVED {SLOT} {HOST}:source-port\r\n"
 
 
-@pytest.mark.parametrize("kind", ["starling", "redis-server"])
-def test_a_restored_file_with_keys_of_other_slots_is_noticed(kind: str, tmp_path: Path) -> None:
+def test_a_restored_file_with_keys_of_other_slots_is_noticed(server: ServerProcess) -> None:
     """A node that loads an RDB file with keys in another node's slot must mark that slot as importing.
     Otherwise `redis-cli --cluster fix` would never find those keys.
     """
-    server = ServerProcess(kind, tmp_path / "node")
-    try:
-        server.ok("MSET", "{t2}1", "a", "{t2}2", "b", "x", "c", "foo", "d")
-        server.shutdown()
-        me, other = "a" * 40, "b" * 40
-        (server.folder / "nodes.conf").write_text(
-            f"{me} 127.0.0.1:7000@17000 myself,master - 0 0 3 connected {key_slot(b'foo')}\n"
-            f"{other} 127.0.0.1:7001@17001 master - 0 0 4 connected {SLOT}\n"
-            "vars currentEpoch 4 lastVoteEpoch 2\n"
-        )
-        server.start("--cluster-enabled", "yes")
-        nodes = server.do("CLUSTER", "NODES").decode().splitlines()
-        (line,) = (line for line in nodes if "myself" in line)
-        assert line.endswith(f" connected {key_slot(b'foo')} {key_slot(b'x')} [{SLOT}-<-{other}]")
-        assert (
-            f"I have keys for unassigned slot {key_slot(b'x')}. Taking responsibility for it." in server.log
-        )
-        text = (
-            f"I have keys for slot {SLOT}, but the slot is assigned to another node. Setting it to importing"
-        )
-        assert text in server.log
-    finally:
-        server.kill()
+    server.ok("MSET", "{t2}1", "a", "{t2}2", "b", "x", "c", "foo", "d")
+    server.shutdown()
+    me, other = "a" * 40, "b" * 40
+    (server.folder / "nodes.conf").write_text(
+        f"{me} 127.0.0.1:7000@17000 myself,master - 0 0 3 connected {key_slot(b'foo')}\n"
+        f"{other} 127.0.0.1:7001@17001 master - 0 0 4 connected {SLOT}\n"
+        "vars currentEpoch 4 lastVoteEpoch 2\n"
+    )
+    server.start("--cluster-enabled", "yes")
+    nodes = server.do("CLUSTER", "NODES").decode().splitlines()
+    (line,) = (line for line in nodes if "myself" in line)
+    assert line.endswith(f" connected {key_slot(b'foo')} {key_slot(b'x')} [{SLOT}-<-{other}]")
+    assert f"I have keys for unassigned slot {key_slot(b'x')}. Taking responsibility for it." in server.log
+    text = f"I have keys for slot {SLOT}, but the slot is assigned to another node. Setting it to importing"
+    assert text in server.log

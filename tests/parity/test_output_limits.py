@@ -4,19 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from pathlib import Path
 
 import pytest
 
 from starling.protocol.resp.primitives import encode_command
-from tests.conftest import NO_SERVER, REQUIRED
-from tests.support.oracle import SERVER, Connection
-from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
+from tests.support.server_process import REDIS_7_0, SERVER_TIMEOUT_S, STARLING, Launch, ServerProcess
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = pytest.mark.parity
 LIMIT_BYTES = 100_000
 LIMITS = f"normal {LIMIT_BYTES} 0 0 pubsub {LIMIT_BYTES} 0 0"
 REQUESTS: tuple[tuple[tuple[bytes, ...], ...], ...] = (
@@ -49,7 +43,7 @@ def outcomes(server: ServerProcess) -> list[object]:
     server.ok("SET", "small", b"x" * 2_000)
     server.ok("CONFIG", "SET", "client-output-buffer-limit", LIMITS)
     found: list[object] = [(sent(server, each), server.do("GET", "done")) for each in REQUESTS]
-    with contextlib.closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+    with contextlib.closing(server.connect()) as client:
         client.call("SUBSCRIBE", "channel")
         found.append(server.do("PUBLISH", "channel", b"x" * 2 * LIMIT_BYTES))
         with pytest.raises(ConnectionError):
@@ -60,27 +54,20 @@ def outcomes(server: ServerProcess) -> list[object]:
     return [*found, sent(server, REQUESTS[0])]
 
 
-def test_a_client_over_the_hard_limit_is_closed_however_fast_it_reads(tmp_path: Path) -> None:
-    with contextlib.ExitStack() as stack:
-        found = []
-        for kind in ("starling", "redis-server"):
-            server = ServerProcess(kind, tmp_path / kind)
-            stack.callback(server.kill)
-            found.append(outcomes(server))
-    assert found[0] == found[1]
+def test_a_client_over_the_hard_limit_is_closed_however_fast_it_reads(launch: Launch) -> None:
+    assert outcomes(launch(STARLING)) == outcomes(launch(REDIS_7_0))
 
 
-def test_a_tiny_limit_lets_small_replies_through(tmp_path: Path) -> None:
+def test_a_tiny_limit_lets_small_replies_through(launch: Launch) -> None:
     found = []
     for kind in ("starling", "redis-server"):
-        server = ServerProcess(kind, tmp_path / kind)
+        server = launch(kind)
         for limits in ("normal 256 64 60", "normal 1 0 0", "normal 20000 0 0", "normal 30000 0 0"):
             for size_bytes in (100, 16_000, 17_000, 30_000, 60_000):
                 server.ok("SET", "value", b"x" * size_bytes)
                 server.ok("CONFIG", "SET", "client-output-buffer-limit", limits)
                 found.append((kind, limits, size_bytes, sent(server, ((b"GET", b"value"),)) is not None))
                 assert server.do("INFO", "server").startswith(b"$")
-        server.kill()
     half = len(found) // 2
     assert [each[1:] for each in found[:half]] == [each[1:] for each in found[half:]]
 
@@ -98,17 +85,15 @@ LARGE_REPLIES = (
 )
 
 
-def test_one_reply_over_the_hard_limit_closes_the_client(tmp_path: Path) -> None:
+def test_one_reply_over_the_hard_limit_closes_the_client(launch: Launch) -> None:
     found: dict[str, dict[object, bool]] = {"starling": {}, "redis-server": {}}
     for kind, is_sent in found.items():
-        server = ServerProcess(kind, tmp_path / kind)
-        with contextlib.ExitStack() as stack:
-            stack.callback(server.kill)
-            for limit_bytes, count in ((1000, 20), (LIMIT_BYTES, 500), (LIMIT_BYTES, 950)):
-                server.ok("FLUSHALL")
-                server.do("EVAL", FILL, 0, count)
-                server.ok("CONFIG", "SET", "client-output-buffer-limit", f"normal {limit_bytes} 0 0")
-                for line in LARGE_REPLIES:
-                    requests = tuple(tuple(each.encode().split()) for each in line.split(";"))
-                    is_sent[limit_bytes, count, line] = sent(server, requests) is not None
+        server = launch(kind)
+        for limit_bytes, count in ((1000, 20), (LIMIT_BYTES, 500), (LIMIT_BYTES, 950)):
+            server.ok("FLUSHALL")
+            server.do("EVAL", FILL, 0, count)
+            server.ok("CONFIG", "SET", "client-output-buffer-limit", f"normal {limit_bytes} 0 0")
+            for line in LARGE_REPLIES:
+                requests = tuple(tuple(each.encode().split()) for each in line.split(";"))
+                is_sent[limit_bytes, count, line] = sent(server, requests) is not None
     assert found["starling"] == found["redis-server"]

@@ -5,45 +5,22 @@ redis-server in each role.
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing
-from pathlib import Path
+from contextlib import closing
 
 import pytest
 
-from tests.conftest import NO_SERVER, REQUIRED
-from tests.support.oracle import SERVER
 from tests.support.proxy import Proxy
-from tests.support.server_process import ServerProcess
+from tests.support.server_process import Launch, ServerProcess
 from tests.support.waiting import until
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = pytest.mark.parity
 OURS, THEIRS = "starling", "redis-server"
 PAIRS = [(OURS, THEIRS), (THEIRS, OURS), (OURS, OURS)]
-
-Make = Callable[[str], ServerProcess]
-
-
-@pytest.fixture
-def make(tmp_path: Path) -> Iterator[Make]:
-    """Returns a function that starts a Starling or redis-server process. All are killed after the test."""
-    with ExitStack() as stack:
-        count = iter(range(9))
-
-        def made(kind: str) -> ServerProcess:
-            server = ServerProcess(kind, tmp_path / f"{next(count)}", "--enable-debug-command", "yes")
-            stack.callback(server.kill)
-            return server
-
-        yield made
 
 
 def replicate(replica: ServerProcess, port: int) -> None:
     replica.ok("REPLICAOF", "127.0.0.1", port)
-    until("the link to be up", lambda: replica.info("replication", "master_link_status") == "up")
+    replica.wait_for("replication", "master_link_status", "up")
 
 
 def write(primary: ServerProcess, mark: str) -> None:
@@ -57,9 +34,9 @@ def write(primary: ServerProcess, mark: str) -> None:
     primary.do("EXEC")
 
 
-def primary_and_replica(make: Make, first: str, second: str) -> tuple[ServerProcess, ServerProcess]:
+def primary_and_replica(launch: Launch, first: str, second: str) -> tuple[ServerProcess, ServerProcess]:
     """Starts a primary with some data and a replica that is in sync with it."""
-    primary, replica = make(first), make(second)
+    primary, replica = launch(first), launch(second)
     replicate(replica, primary.port)
     write(primary, "before")
     wait_in_sync(primary, replica)
@@ -82,8 +59,8 @@ def syncs(server: ServerProcess) -> tuple[str, str]:
 
 
 @pytest.mark.parametrize(("first", "second"), PAIRS)
-def test_a_restarted_replica_resyncs_partially(make: Make, first: str, second: str) -> None:
-    primary, replica = primary_and_replica(make, first, second)
+def test_a_restarted_replica_resyncs_partially(launch: Launch, first: str, second: str) -> None:
+    primary, replica = primary_and_replica(launch, first, second)
     replica.shutdown()
     write(primary, "meanwhile")
     replica.start("--replicaof", f"127.0.0.1 {primary.port}")
@@ -94,8 +71,8 @@ def test_a_restarted_replica_resyncs_partially(make: Make, first: str, second: s
 
 
 @pytest.mark.parametrize(("first", "second"), PAIRS)
-def test_a_primarys_restart_needs_no_full_sync(make: Make, first: str, second: str) -> None:
-    primary, replica = primary_and_replica(make, first, second)
+def test_a_primarys_restart_needs_no_full_sync(launch: Launch, first: str, second: str) -> None:
+    primary, replica = primary_and_replica(launch, first, second)
     primary.shutdown()
     primary.start()
     wait_in_sync(primary, replica)
@@ -105,11 +82,11 @@ def test_a_primarys_restart_needs_no_full_sync(make: Make, first: str, second: s
 
 
 @pytest.mark.parametrize(("first", "second"), [(OURS, THEIRS), (THEIRS, OURS)])
-def test_the_other_servers_snapshot_allows_a_partial_resync(make: Make, first: str, second: str) -> None:
+def test_the_other_servers_snapshot_allows_a_partial_resync(launch: Launch, first: str, second: str) -> None:
     """A Starling replica is replaced by a redis-server that starts from its RDB file, or the reverse. The
     replacement must need only a partial resync.
     """
-    primary, replica, successor = make(THEIRS), make(first), make(second)
+    primary, replica, successor = launch(THEIRS), launch(first), launch(second)
     replicate(replica, primary.port)
     write(primary, "before")
     wait_in_sync(primary, replica)
@@ -123,8 +100,8 @@ def test_the_other_servers_snapshot_allows_a_partial_resync(make: Make, first: s
 
 
 @pytest.mark.parametrize("kinds", [(THEIRS, OURS, THEIRS), (OURS, THEIRS, OURS), (OURS, OURS, THEIRS)])
-def test_a_chain(make: Make, kinds: tuple[str, str, str]) -> None:
-    top, middle, end = map(make, kinds)
+def test_a_chain(launch: Launch, kinds: tuple[str, str, str]) -> None:
+    top, middle, end = map(launch, kinds)
     with closing(Proxy(top.port)) as upper, closing(Proxy(middle.port)) as lower:
         replicate(middle, upper.port)
         replicate(end, lower.port)

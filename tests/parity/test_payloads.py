@@ -14,17 +14,13 @@ import pytest
 from starling.protocol.checksum import crc64
 from starling.protocol.rdb import codes
 from starling.protocol.resp.types import ErrorReply
-from tests.conftest import NO_SERVER, REQUIRED
 from tests.parity.corrections import as_in_redis_7_0, digests_of_redis_7_0, for_redis7
 from tests.parity.drive import FIRST_SEED
 from tests.support.frames import parse_reply
 from tests.support.local import Local
-from tests.support.oracle import SERVER, Oracle, to_argv
+from tests.support.oracle import Oracle, to_argv
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = pytest.mark.parity
 
 VALUES = int(os.environ.get("STARLING_PARITY_VALUES", "25"))
 RESTORES = int(os.environ.get("STARLING_PARITY_RESTORES", "3000"))
@@ -234,9 +230,8 @@ def test_damaged_payloads(tmp_path: Path) -> None:
     local = Local()
     local.options.enable_debug_command = "yes"
     local.call("SET", "other", "untouched")
-    oracle: Oracle | None = None
     before_kib = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    try:
+    with Oracle(tmp_path, sanitize_dump_payload=True, crash_log_enabled=False) as oracle:
         while sent < RESTORES:
             rng = random.Random(number)
             payloads = [
@@ -244,17 +239,12 @@ def test_damaged_payloads(tmp_path: Path) -> None:
             ]
             number += 1
             sent += len(payloads)
-            if oracle is None:
-                oracle = Oracle(tmp_path, "--sanitize-dump-payload", "yes", "--crash-log-enabled", "no")
             theirs = _their_verdicts(oracle, payloads)
             if theirs is None:
                 oracle.stop()
-                oracle = None  # redis-server crashed; restart it for the next batch.
+                oracle.start()  # redis-server crashed; restart it for the next batch.
             for at, payload in enumerate(payloads):
                 both += _is_judged_alike(local, payload, None if theirs is None else theirs[at])
-    finally:
-        if oracle is not None:
-            oracle.stop()
     assert both > RESTORES // 100, "hardly anything was still a value: too much damage to find anything"
     assert local.call("DBSIZE") == 1
     assert local.call("GET", "other") == b"untouched"

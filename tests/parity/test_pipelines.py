@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from starling.tools.admin.common.waiting import wait_until
 from tests.support.oracle import Connection, Oracle
-from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
+from tests.support.server_process import STARLING, ServerProcess
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.parity
 
@@ -18,13 +18,9 @@ EXPIRED_KEY = ("SET k v PX 100 | GET k | DEBUG SLEEP 0.12",)
 
 
 @pytest.fixture(scope="module")
-def node(oracle: Oracle, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
-    del oracle  # Requested only to skip the tests when there is no redis-server.
-    started = ServerProcess(
-        "starling", tmp_path_factory.mktemp("node") / "data", "--enable-debug-command", "yes"
-    )
-    yield started
-    started.kill()
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
+    with ServerProcess(STARLING, tmp_path_factory.mktemp("node")) as started:
+        yield started
 
 
 def play(port: int, parts: tuple[str, ...]) -> list[bytes]:
@@ -100,11 +96,7 @@ def paused_client_info(port: int) -> list[tuple[bytes, ...]]:
     number = client.call("CLIENT", "ID").text.decode()
     control.raw("CLIENT", "PAUSE", 100_000, "WRITE")
     client._socket.sendall(b"SET k v\r\n")
-
-    def waits() -> str:
-        return "" if b"\r\nblocked_clients:1\r\n" in control.raw("INFO", "clients") else "nobody is blocked"
-
-    wait_until("the client to wait", waits, SERVER_TIMEOUT_S)
+    until("the client to wait", lambda: b"\r\nblocked_clients:1\r\n" in control.raw("INFO", "clients"))
     seen = [control.raw("CLIENT", "LIST", "ID", number)]
     control.raw("CLIENT", "UNPAUSE")
     seen += [client.next_reply(), control.raw("CLIENT", "LIST", "ID", number)]

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import random
 import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -17,21 +16,16 @@ import pytest
 
 from starling.cluster.node.persistence.rdb import PART_BYTES
 from starling.protocol.rdb import codes
-from starling.tools.up.ports import free_port
-from tests.conftest import NO_SERVER, REQUIRED
 from tests.protocol.rdb.kinds import EVERY_KIND
 from tests.protocol.rdb.test_decode import file
 from tests.protocol.rdb.test_streams import HEAD as ONE_ENTRY
 from tests.support.data_sets import Reader, data_set, differences
 from tests.support.frames import parse_reply
-from tests.support.oracle import SERVER, Oracle, to_argv
-from tests.support.process import Process
+from tests.support.oracle import to_argv
+from tests.support.process import output_of
+from tests.support.server_process import REDIS_7_0, STARLING, ServerProcess
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.xdist_group("rdb-files"),
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("rdb-files")]
 DERIVED = frozenset([b"lag"])
 """A group's lag is not in the file, and Redis 7.0 computes it wrongly after a trim."""
 DATA_SETS = int(os.environ.get("STARLING_DATA_SETS", "8"))
@@ -39,7 +33,6 @@ PARTS = 4
 """The random datasets that each server saves are divided among this many test cases."""
 PENDING_BYTES = 25
 """The RDB size of a pending stream entry: its id, delivery time and delivery count."""
-CHECK_RDB = shutil.which("redis-check-rdb")
 FILE = "dump.rdb"
 SETTINGS = {
     "rdbcompression": ("yes", "no"),
@@ -52,55 +45,33 @@ SETTINGS = {
 }
 
 
-class Side:
+class Side(ServerProcess):
     """A Starling or redis-server process, with the path of its RDB file."""
 
-    def __init__(self, folder: Path, port: int) -> None:
-        self.file = folder / FILE
-        self.reader = Reader(port)
-
-    def do(self, *argv: bytes | str | int) -> None:
-        """Sends a command and asserts that the reply is OK."""
-        (reply,) = self.reader.ask(to_argv(argv))
-        assert reply == b"+OK\r\n", (argv, reply)
-
-    def digest(self) -> bytes:
-        return self.reader.ask([b"DEBUG", b"DIGEST"])[0]
+    def __init__(self, kind: str, folder: Path) -> None:
+        super().__init__(kind, folder)
+        self.file, self.reader = folder / FILE, Reader(self.client)
 
 
 @pytest.fixture(scope="module")
 def ours(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Side]:
-    folder, port = tmp_path_factory.mktemp("ours"), free_port()
-    process = Process(folder, ["--port", str(port), "--save", "", "--enable-debug-command", "yes"])
-    process.wait_for("Ready to accept connections")
-    side = Side(folder, port)
-    yield side
-    side.reader.close()
-    process.process.kill()
-    process.end()
-    assert process.process.stdout is not None
-    process.process.stdout.close()
+    with Side(STARLING, tmp_path_factory.mktemp("ours")) as side:
+        yield side
 
 
 @pytest.fixture(scope="module")
 def theirs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Side]:
-    folder = tmp_path_factory.mktemp("theirs")
-    server = Oracle(folder)
-    side = Side(folder, server.port)
-    # Makes large list elements plain quicklist nodes, which by default takes a gigabyte.
-    side.do("DEBUG", "QUICKLIST-PACKED-THRESHOLD", 5000)
-    yield side
-    side.reader.close()
-    server.stop()
+    with Side(REDIS_7_0, tmp_path_factory.mktemp("theirs")) as side:
+        # Makes large list elements plain quicklist nodes, which by default takes a gigabyte.
+        side.ok("DEBUG", "QUICKLIST-PACKED-THRESHOLD", 5000)
+        yield side
 
 
 @pytest.mark.parametrize("part", range(PARTS))
 def test_redis_server_loads_our_file(ours: Side, theirs: Side, part: int) -> None:
     for seed in range(part, DATA_SETS, PARTS):
         carry(ours, theirs, seed)
-        assert CHECK_RDB is not None
-        done = subprocess.run([CHECK_RDB, str(theirs.file)], capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stdout
+        output_of("redis-check-rdb", theirs.file)
 
 
 @pytest.mark.parametrize("part", range(PARTS))
@@ -113,15 +84,15 @@ def test_a_value_that_spans_several_reads_is_loaded(ours: Side, theirs: Side) ->
     """Starling reads an RDB file in chunks. This stream is so large that a chunk boundary falls within its
     consumer group's pending entries.
     """
-    theirs.do("FLUSHALL")
+    theirs.ok("FLUSHALL")
     entries = [to_argv(("XADD", "s", f"{ms}-0", "f", ms)) for ms in range(1, 2 * PART_BYTES // PENDING_BYTES)]
     theirs.reader.ask(*entries, to_argv(("XGROUP", "CREATE", "s", "g", "0")))
     theirs.reader.ask(to_argv(("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")))
-    theirs.do("SAVE")
+    theirs.ok("SAVE")
     shutil.copy(theirs.file, ours.file)
-    ours.do("DEBUG", "RELOAD", "NOSAVE")
+    ours.ok("DEBUG", "RELOAD", "NOSAVE")
     assert not differences(theirs.reader.content(), ours.reader.content())
-    assert ours.digest() == theirs.digest()
+    assert ours.do("DEBUG", "DIGEST") == theirs.do("DEBUG", "DIGEST")
 
 
 @pytest.mark.parametrize("version", [1, 2, 4, 5, 6, 7, 8, 9, 10])
@@ -140,9 +111,9 @@ def test_files_of_older_rdb_versions_load_identically(ours: Side, theirs: Side, 
                 body += bytes((codes.EXPIRE_S,)) + (2_000_000_000 + number).to_bytes(4, "little")
             body += kind[:1] + b"\xc0" + bytes((number,)) + kind[1:]
     for side in (ours, theirs):
-        side.do("CONFIG", "SET", "maxmemory-policy", "noeviction")
+        side.ok("CONFIG", "SET", "maxmemory-policy", "noeviction")
         side.file.write_bytes(file(body, version))
-        side.do("DEBUG", "RELOAD", "NOSAVE")
+        side.ok("DEBUG", "RELOAD", "NOSAVE")
     found = ours.reader.content()
     assert len(found) == 2 * len(kinds)
     assert not differences(found, theirs.reader.content())[:3]
@@ -151,15 +122,15 @@ def test_files_of_older_rdb_versions_load_identically(ours: Side, theirs: Side, 
 def test_function_libraries_survive_a_round_trip(ours: Side, theirs: Side) -> None:
     code = b"#!lua name=mine\nredis.register_function('one', function() return 1 end)"
     theirs.reader.ask(to_argv(("FLUSHALL",)), to_argv(("FUNCTION", "LOAD", "REPLACE", code)))
-    theirs.do("SAVE")
-    theirs.do("FUNCTION", "FLUSH")
+    theirs.ok("SAVE")
+    theirs.ok("FUNCTION", "FLUSH")
     shutil.copy(theirs.file, ours.file)
-    ours.do("DEBUG", "RELOAD", "NOSAVE")
-    ours.do("SAVE")
+    ours.ok("DEBUG", "RELOAD", "NOSAVE")
+    ours.ok("SAVE")
     shutil.copy(ours.file, theirs.file)
-    theirs.do("DEBUG", "RELOAD", "NOSAVE")
+    theirs.ok("DEBUG", "RELOAD", "NOSAVE")
     assert theirs.reader.ask(to_argv(("FCALL", "one", 0))) == [b":1\r\n"]
-    theirs.do("FUNCTION", "FLUSH")
+    theirs.ok("FUNCTION", "FLUSH")
 
 
 @pytest.mark.parametrize("source", ["ours", "theirs"])
@@ -170,15 +141,15 @@ def test_lru_and_lfu_data_survive_a_save_and_load(ours: Side, theirs: Side, sour
         ("volatile-lru", "IDLETIME", 5000, "IDLETIME"),
     ):
         for side in (saving, loading):
-            side.do("CONFIG", "SET", "maxmemory-policy", policy)
-            side.do("CONFIG", "SET", "lfu-decay-time", 0)
-        saving.do("FLUSHALL")
-        saving.do("SET", "from", "text")
+            side.ok("CONFIG", "SET", "maxmemory-policy", policy)
+            side.ok("CONFIG", "SET", "lfu-decay-time", 0)
+        saving.ok("FLUSHALL")
+        saving.ok("SET", "from", "text")
         (payload,) = saving.reader.ask(to_argv(("DUMP", "from")))
-        saving.do("RESTORE", "used", 0, parse_reply(payload).text, option, value)
-        saving.do("SAVE")
+        saving.ok("RESTORE", "used", 0, parse_reply(payload).text, option, value)
+        saving.ok("SAVE")
         shutil.copy(saving.file, loading.file)
-        loading.do("DEBUG", "RELOAD", "NOSAVE")
+        loading.ok("DEBUG", "RELOAD", "NOSAVE")
         (found,) = loading.reader.ask(to_argv(("OBJECT", question, "used")))
         assert value <= int(parse_reply(found).text) < value + 100
 
@@ -193,15 +164,15 @@ def carry(source: Side, target: Side, seed: int) -> None:
     for name, values in SETTINGS.items():
         value = rng.choice(values)
         for side in (source, target):
-            side.do("CONFIG", "SET", name, value)
-    source.do("FLUSHALL")
+            side.ok("CONFIG", "SET", name, value)
+    source.ok("FLUSHALL")
     source.reader.ask(*data_set(rng))
-    source.do("SAVE")
+    source.ok("SAVE")
     written = source.reader.content(without=DERIVED)
     shutil.copy(source.file, target.file)
-    target.do("DEBUG", "RELOAD", "NOSAVE")
+    target.ok("DEBUG", "RELOAD", "NOSAVE")
     loaded = target.reader.content(without=DERIVED)
     found = differences(written, loaded, encodings=False)
-    source.do("DEBUG", "RELOAD", "NOSAVE")
+    source.ok("DEBUG", "RELOAD", "NOSAVE")
     found += differences(source.reader.content(without=DERIVED), loaded)
     assert not found, f"seed {seed}: {found[:3]}"

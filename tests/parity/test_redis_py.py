@@ -2,48 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 from redis.cluster import RedisCluster
 
 from starling.tools.up.local import HOST
-from starling.tools.up.processes import NODE_COMMAND
-from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e.cluster import RunningCluster
 from tests.parity.drive import names_of_data_commands
 from tests.parity.redis_py_calls import FAMILIES, RecordedCall, Recorder
 from tests.parity.redis_py_newer_calls import newer_commands
-from tests.support.oracle import SERVER
 
 pytestmark = [
     pytest.mark.parity,
     pytest.mark.xdist_group("redis-py"),
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
     # Methods for commands that Redis has deprecated.
     pytest.mark.filterwarnings("ignore::DeprecationWarning"),
     pytest.mark.filterwarnings("ignore:Call to:UserWarning"),  # Methods that redis-py marks as experimental.
 ]
 
-LONG_TIMEOUT = {"cluster-node-timeout": "60000"}
-"""A long node timeout, so that a busy test machine causes no node to be marked as failed."""
 SENT_AS_ANOTHER = {"incr", "decr", "sort_ro"}
 """Commands that the tests must send with execute_command, because redis-py's incr(), decr() and sort_ro()
 actually send INCRBY, DECRBY and SORT.
 """
 
 
-@pytest.fixture(scope="module")
-def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[int, int]]:
-    """The ports of a Starling cluster and of a redis-server cluster."""
-    assert SERVER is not None
-    running = [
-        RunningCluster(tmp_path_factory.mktemp(name), 3, 0, tls=False, command=command, **LONG_TIMEOUT)
-        for name, command in (("starling", NODE_COMMAND), ("redis", [SERVER]))
-    ]
-    yield running[0].port, running[1].port
-    for cluster in running:
-        cluster.stop()
+@pytest.fixture
+def both(clusters: tuple[RunningCluster, RunningCluster]) -> tuple[int, int]:
+    return clusters[0].port, clusters[1].port
 
 
 def recorded(port: int, protocol: int) -> Recorder:

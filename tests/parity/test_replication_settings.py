@@ -6,36 +6,22 @@ import contextlib
 import re
 import socket
 import threading
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.up.ports import free_port
-from tests.conftest import NO_SERVER, REQUIRED
-from tests.support.oracle import SERVER, Connection
+from tests.support.oracle import Connection
 from tests.support.proxy import stop_accepting
 from tests.support.raw_replica import RawReplica
 from tests.support.rdb_files import decode_file, encode_file
-from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
+from tests.support.server_process import KINDS, SERVER_TIMEOUT_S, STARLING, Launch, ServerProcess
 from tests.support.waiting import until
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
-KINDS = ("starling", "redis-server")
+pytestmark = pytest.mark.parity
 MEGABYTE = 1 << 20
 REFUSED = b"-NOREPLICAS Not enough good replicas to write.\r\n"
-
-
-@pytest.fixture(params=KINDS)
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
-    made = ServerProcess(request.param, tmp_path / "data")
-    yield made
-    made.kill()
 
 
 class Primary:
@@ -85,7 +71,7 @@ def test_writes_need_good_replicas(server: ServerProcess) -> None:
     assert server.do("EXEC").startswith(b"-EXECABORT ")
     assert server.info("replication", "min_slaves_good_slaves") == "0"
     with contextlib.closing(RawReplica(server)) as replica:
-        until("it to be good", lambda: server.info("replication", "min_slaves_good_slaves") == "1")
+        server.wait_for("replication", "min_slaves_good_slaves", "1")
         replica.acknowledge()
         until("writes to be taken", lambda: server.do("SET", "a", 1) == b"+OK\r\n")
         # Without further acks the replica soon exceeds min-replicas-max-lag, although it stays connected.
@@ -106,14 +92,13 @@ HANDSHAKES: tuple[tuple[tuple[str, ...], ...], ...] = (
 )
 
 
-def test_replies_to_unusual_handshakes(tmp_path: Path) -> None:
+def test_replies_to_unusual_handshakes(launch: Launch) -> None:
     replies = []
     for kind in KINDS:
-        server = ServerProcess(kind, tmp_path / kind)
+        server = launch(kind)
         for requests in HANDSHAKES:
             with contextlib.closing(Connection(server.port)) as replica:
                 replies.append([(args, replica.raw(*args)) for args in requests])
-        server.kill()
     assert replies[: len(HANDSHAKES)] == replies[len(HANDSHAKES) :]
 
 
@@ -137,39 +122,33 @@ def test_a_replica_that_never_had_a_link_says_so(server: ServerProcess) -> None:
     assert [server.info("replication", name) for name in names] == ["-1", "0", "0"]
     with contextlib.closing(Primary(mute=False)) as primary:
         server.ok("REPLICAOF", "127.0.0.1", primary.port)
-        until("a link", lambda: server.info("replication", "master_link_status") == "up")
-    until("its end", lambda: server.info("replication", "master_link_status") == "down")
+        server.wait_for("replication", "master_link_status", "up")
+    server.wait_for("replication", "master_link_status", "down")
     assert int(server.info("replication", names[0])) >= 0
     assert server.info("replication", names[1]) == "1"
 
 
-def test_redis_server_is_refused_a_full_sync_that_it_could_not_load(tmp_path: Path) -> None:
-    with contextlib.ExitStack() as stack:
-        ours, theirs, also_ours = (
-            ServerProcess(kind, tmp_path / name)
-            for name, kind in (("0", KINDS[0]), ("1", KINDS[1]), ("2", KINDS[0]))
-        )
-        for each in (ours, theirs, also_ours):
-            stack.callback(each.kill)
-        ours.do("HSET", "hash", "field", "value", "other", "value")
-        ours.do("HEXPIRE", "hash", 1000, "FIELDS", 1, "field")
-        theirs.ok("SET", "kept", 1)
-        theirs.ok("REPLICAOF", "127.0.0.1", ours.port)
-        ours.wait_for_log("cannot be synced: it has not announced support for hash field expiry")
-        theirs.wait_for_log("Master is currently unable to PSYNC but should be in the future")
-        assert theirs.do("EXISTS", "kept") == b":1\r\n"
-        assert ours.info("stats", "total_forks") == "0"
-        also_ours.ok("REPLICAOF", "127.0.0.1", ours.port)
-        until("the copy", lambda: also_ours.do("HTTL", "hash", "FIELDS", 1, "field") > b"*1\r\n:9")
-        assert ours.do("HPERSIST", "hash", "FIELDS", 1, "field") == b"*1\r\n:1\r\n"
-        until("the copy", lambda: theirs.do("EXISTS", "hash") == b":1\r\n")
+def test_redis_server_is_refused_a_full_sync_that_it_could_not_load(launch: Launch) -> None:
+    ours, theirs, also_ours = map(launch, (*KINDS, STARLING))
+    ours.do("HSET", "hash", "field", "value", "other", "value")
+    ours.do("HEXPIRE", "hash", 1000, "FIELDS", 1, "field")
+    theirs.ok("SET", "kept", 1)
+    theirs.ok("REPLICAOF", "127.0.0.1", ours.port)
+    ours.wait_for_log("cannot be synced: it has not announced support for hash field expiry")
+    theirs.wait_for_log("Master is currently unable to PSYNC but should be in the future")
+    assert theirs.do("EXISTS", "kept") == b":1\r\n"
+    assert ours.info("stats", "total_forks") == "0"
+    also_ours.ok("REPLICAOF", "127.0.0.1", ours.port)
+    until("the copy", lambda: also_ours.do("HTTL", "hash", "FIELDS", 1, "field") > b"*1\r\n:9")
+    assert ours.do("HPERSIST", "hash", "FIELDS", 1, "field") == b"*1\r\n:1\r\n"
+    until("the copy", lambda: theirs.do("EXISTS", "hash") == b":1\r\n")
 
 
 def test_a_silent_replica_is_dropped(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-timeout", 1)
     with contextlib.closing(RawReplica(server)):
         server.wait_for_log("Disconnecting timedout replica (streaming sync): 127.0.0.1:1")
-        until("it to be gone", lambda: server.info("replication", "connected_slaves") == "0")
+        server.wait_for("replication", "connected_slaves", "0")
 
 
 @pytest.mark.parametrize("mute", [True, False])
@@ -205,7 +184,7 @@ def test_a_stuck_replica_is_dropped_at_the_soft_limit_too(server: ServerProcess)
     with contextlib.closing(RawReplica(server)):
         for _ in range(24):  # More than the kernel's socket buffers hold.
             server.ok("SET", "key", b"x" * MEGABYTE)
-        until("it to be gone", lambda: server.info("replication", "connected_slaves") == "0")
+        server.wait_for("replication", "connected_slaves", "0")
         assert "overcoming of output buffer limits." in server.log
 
 
@@ -214,7 +193,7 @@ def test_an_unused_backlog_is_freed(server: ServerProcess) -> None:
     RawReplica(server).close()
     assert server.info("replication", "repl_backlog_active") == "1"
     history = server.info("replication", "master_replid")
-    until("it to be freed", lambda: server.info("replication", "repl_backlog_active") == "0")
+    server.wait_for("replication", "repl_backlog_active", "0")
     server.wait_for_log("Replication backlog freed after 1 seconds without connected replicas.")
     assert server.info("replication", "master_replid") != history
     assert server.info("replication", "repl_backlog_histlen") == "0"
@@ -240,23 +219,21 @@ REQUESTS: tuple[tuple[str, ...], ...] = (
 
 
 @pytest.mark.parametrize("serves", ["yes", "no"])
-def test_what_is_served_without_a_primary(tmp_path: Path, serves: str) -> None:
+def test_what_is_served_without_a_primary(launch: Launch, serves: str) -> None:
     nobody = free_port()
-    with contextlib.ExitStack() as stack:
-        replies = []
-        for kind in KINDS:
-            server = ServerProcess(kind, tmp_path / kind)
-            stack.callback(server.kill)
-            server.ok("SET", "a", "stale")
-            server.ok("CONFIG", "SET", "replica-serve-stale-data", serves)
-            server.ok("REPLICAOF", "127.0.0.1", nobody)
-            replies.append([(args, server.do(*args)) for args in REQUESTS])
-        ours, theirs = replies
-        for our, their in zip(ours, theirs, strict=True):
-            if our[0] != ("COMMAND", "COUNT"):  # Starling has more commands than Redis 7.0.
-                assert re.sub(rb"^:1\d{9}", b":now", our[1]) == their[1], our[0]
-        refusals = sum(reply.startswith(b"-MASTERDOWN ") for _, reply in theirs)
-        assert refusals > 5 if serves == "no" else not refusals
+    replies = []
+    for kind in KINDS:
+        server = launch(kind)
+        server.ok("SET", "a", "stale")
+        server.ok("CONFIG", "SET", "replica-serve-stale-data", serves)
+        server.ok("REPLICAOF", "127.0.0.1", nobody)
+        replies.append([(args, server.do(*args)) for args in REQUESTS])
+    ours, theirs = replies
+    for our, their in zip(ours, theirs, strict=True):
+        if our[0] != ("COMMAND", "COUNT"):  # Starling has more commands than Redis 7.0.
+            assert re.sub(rb"^:1\d{9}", b":now", our[1]) == their[1], our[0]
+    refusals = sum(reply.startswith(b"-MASTERDOWN ") for _, reply in theirs)
+    assert refusals > 5 if serves == "no" else not refusals
 
 
 def test_sync_counters(server: ServerProcess) -> None:
@@ -292,8 +269,8 @@ def test_a_diskless_sync_waits_for_more_replicas(server: ServerProcess) -> None:
             assert replica.raw("REPLCONF", "capa", "eof") == b"+OK\r\n"
             replica._socket.sendall(encode_command([b"SYNC"]))
             until("it to come", lambda: server.info("stats", "sync_full") == str(count))  # noqa: B023
-        until("the copy", lambda: server.info("stats", "total_forks") == "1")
+        server.wait_for("stats", "total_forks", "1")
         assert server.log.count("Delay next BGSAVE for diskless SYNC") == 3
-    until("all to be gone", lambda: server.info("replication", "connected_slaves") == "0")
+    server.wait_for("replication", "connected_slaves", "0")
     server.ok("CONFIG", "SET", "repl-diskless-sync-delay", 1, "repl-diskless-sync-max-replicas", 0)
     RawReplica(server).close()

@@ -4,44 +4,16 @@ from __future__ import annotations
 
 import os
 import signal
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing
-from pathlib import Path
+from contextlib import closing
 
 import pytest
 
 from starling.protocol.resp.primitives import encode_command
-from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.frames import parse_reply
-from tests.support.oracle import SERVER, Connection
-from tests.support.server_process import ServerProcess
+from tests.support.server_process import Launch, ServerProcess
 from tests.support.waiting import until
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
-
-Make = Callable[..., ServerProcess]
-
-
-@pytest.fixture(params=["starling", "redis-server"])
-def make(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Make]:
-    """Returns a function that starts a Starling or redis-server process with the given arguments. The
-    processes are killed after the test.
-    """
-    with ExitStack() as stack:
-        count = iter(range(9))
-
-        def made(*args: str, config: str | None = None) -> ServerProcess:
-            folder = tmp_path / f"{next(count)}"
-            server = ServerProcess(
-                request.param, folder, "--enable-debug-command", "yes", *args, config=config
-            )
-            stack.callback(server.kill)
-            return server
-
-        yield made
+pytestmark = pytest.mark.parity
 
 
 def replicate(replica: ServerProcess, primary: ServerProcess) -> None:
@@ -51,7 +23,7 @@ def replicate(replica: ServerProcess, primary: ServerProcess) -> None:
 
 def wait_in_sync(replica: ServerProcess, primary: ServerProcess) -> None:
     """Waits until both ends report the replication link as up."""
-    until("the link to be up", lambda: replica.info("replication", "master_link_status") == "up")
+    replica.wait_for("replication", "master_link_status", "up")
     until("the replica to be online", lambda: "state=online" in primary.info("replication", "slave0"))
 
 
@@ -60,7 +32,7 @@ def configured_primary(server: ServerProcess) -> bytes:
     return server.do("CONFIG", "GET", "replicaof").split(b"\r\n")[4]
 
 
-def test_config_get_and_rewrite_show_the_current_primary(make: Make) -> None:
+def test_config_get_and_rewrite_show_the_current_primary(make: Launch) -> None:
     primary, replica = make(), make(config="maxmemory-samples 7\n")
     line = f"replicaof 127.0.0.1 {primary.port}"
     assert configured_primary(replica) == b""
@@ -69,9 +41,9 @@ def test_config_get_and_rewrite_show_the_current_primary(make: Make) -> None:
     replica.ok("CONFIG", "REWRITE")
     assert line in replica.config.read_text().splitlines()
     primary.ok("FAILOVER")
-    until("it to become a replica", lambda: primary.info("replication", "role") == "slave")
+    primary.wait_for("replication", "role", "slave")
     assert configured_primary(primary) == f"127.0.0.1 {replica.port}".encode()
-    until("it to be the primary", lambda: replica.info("replication", "role") == "master")
+    replica.wait_for("replication", "role", "master")
     assert configured_primary(replica) == b""
     replica.ok("CONFIG", "REWRITE")
     assert "replicaof " not in replica.config.read_text()
@@ -92,7 +64,7 @@ def came_back(replica: ServerProcess, primary: ServerProcess, times: int) -> Non
 FIELDS = ["id", "addr", "flags", "db", "multi", "cmd", "user", "resp"]
 
 
-def test_the_link_to_the_primary_is_a_client(make: Make) -> None:
+def test_the_link_to_the_primary_is_a_client(make: Launch) -> None:
     primary, replica = make(), make()
     primary.ok("SELECT", 3)
     primary.ok("SET", "key", 1)
@@ -119,7 +91,7 @@ def test_the_link_to_the_primary_is_a_client(make: Make) -> None:
     assert not described(replica, "master")
 
 
-def test_a_replica_that_is_cut_off_comes_back_at_once(make: Make) -> None:
+def test_a_replica_that_is_cut_off_comes_back_at_once(make: Launch) -> None:
     primary, replica = make(), make()
     replicate(replica, primary)
     assert primary.do("CLIENT", "KILL", "TYPE", "replica") == b":1\r\n"
@@ -129,7 +101,7 @@ def test_a_replica_that_is_cut_off_comes_back_at_once(make: Make) -> None:
     assert replica.log.count("Connecting to MASTER") == 1
 
 
-def test_a_writable_replica_expires_the_keys_of_its_own_clients(make: Make) -> None:
+def test_a_writable_replica_expires_the_keys_of_its_own_clients(make: Launch) -> None:
     primary, replica = make(), make("--replica-read-only", "no")
     primary.ok("DEBUG", "SET-ACTIVE-EXPIRE", 0)
     primary.ok("SET", "theirs", 1, "PX", 100)
@@ -171,7 +143,7 @@ LOGGED = (
 )
 
 
-def test_a_failover_is_logged_as_redis_does(make: Make) -> None:
+def test_a_failover_is_logged_as_redis_does(make: Launch) -> None:
     primary, replica = make(), make()
     replicate(replica, primary)
     name = f"127.0.0.1:{replica.port}"
@@ -187,7 +159,7 @@ def test_a_failover_is_logged_as_redis_does(make: Make) -> None:
     os.kill(replica.process.pid, signal.SIGCONT)
     wait_in_sync(replica, primary)
     primary.ok("FAILOVER")
-    until("it to become a replica", lambda: primary.info("replication", "master_link_status") == "up")
+    primary.wait_for("replication", "master_link_status", "up")
     logs = primary.log + replica.log
     assert [line for line in LOGGED if line.format(replica=name) not in logs] == []
 
@@ -196,16 +168,16 @@ NO_KEY_IS_VALID = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
 
 
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])
-def test_a_full_sync_invalidates_tracked_and_watched_keys(make: Make, load: str) -> None:
+def test_a_full_sync_invalidates_tracked_and_watched_keys(make: Launch, load: str) -> None:
     primary, replica = make(), make("--repl-diskless-load", load)
     primary.ok("SET", "theirs", 1)
     replica.ok("SET", "mine", 1)
-    readers = [Connection(replica.port, 3) for _ in range(2)]
+    readers = [replica.connect(3) for _ in range(2)]
     for reader, args in zip(readers, ((), ("BCAST",)), strict=True):
         assert reader.raw("CLIENT", "TRACKING", "ON", *args) == b"+OK\r\n"
         reader.raw("GET", "mine")
     watched = ("mine", "neither", *(("theirs",) if load == "swapdb" else ()))
-    watchers = [Connection(replica.port, 3) for _ in watched]
+    watchers = [replica.connect(3) for _ in watched]
     for watcher, key in zip(watchers, watched, strict=True):
         assert watcher.raw("WATCH", key) == b"+OK\r\n"
     replicate(replica, primary)
@@ -218,14 +190,12 @@ def test_a_full_sync_invalidates_tracked_and_watched_keys(make: Make, load: str)
         watcher.raw("PING")
         found.append(watcher.raw("EXEC"))
     assert found == [b"_\r\n", b"*1\r\n+PONG\r\n", *([b"_\r\n"] * (load == "swapdb"))]
-    for connection in (*readers, *watchers):
-        connection.close()
 
 
-def test_debug_reload_invalidates_tracked_keys(make: Make) -> None:
+def test_debug_reload_invalidates_tracked_keys(make: Launch) -> None:
     server = make()
     server.ok("SET", "key", 1)
-    with closing(Connection(server.port, 3)) as reader:
+    with closing(server.connect(3)) as reader:
         reader.raw("CLIENT", "TRACKING", "ON")
         reader.raw("GET", "key")
         server.ok("DEBUG", "RELOAD")
@@ -235,7 +205,7 @@ def test_debug_reload_invalidates_tracked_keys(make: Make) -> None:
         assert reader.next_reply() == NO_KEY_IS_VALID
 
 
-def shard(make: Make) -> tuple[ServerProcess, ServerProcess]:
+def shard(make: Launch) -> tuple[ServerProcess, ServerProcess]:
     """Starts a cluster of one primary and one replica."""
     args = ("--cluster-enabled", "yes", "--cluster-node-timeout", "2000")
     primary, replica = make(*args), make(*args, config="maxmemory-samples 7\n")
@@ -253,7 +223,7 @@ def shard(make: Make) -> tuple[ServerProcess, ServerProcess]:
     return primary, replica
 
 
-def test_in_cluster_mode_replicaof_is_shown_but_not_rewritten(make: Make) -> None:
+def test_in_cluster_mode_replicaof_is_shown_but_not_rewritten(make: Launch) -> None:
     primary, replica = shard(make)
     assert configured_primary(replica) == f"127.0.0.1 {primary.port}".encode()
     replica.ok("CONFIG", "REWRITE")
@@ -263,28 +233,26 @@ def test_in_cluster_mode_replicaof_is_shown_but_not_rewritten(make: Make) -> Non
     )
 
 
-def test_shard_subscribers_are_unsubscribed_from_a_demoted_primary(make: Make) -> None:
+def test_shard_subscribers_are_unsubscribed_from_a_demoted_primary(make: Launch) -> None:
     primary, replica = shard(make)
-    listeners = [Connection(server.port) for server in (primary, replica)]
+    listeners = [server.connect() for server in (primary, replica)]
     for listener in listeners:
         assert listener.raw("SSUBSCRIBE", "channel").startswith(b"*3\r\n$10\r\nssubscribe")
     replica.ok("CLUSTER", "FAILOVER")
-    until("it to become a replica", lambda: primary.info("replication", "role") == "slave")
+    primary.wait_for("replication", "role", "slave")
     assert listeners[0].next_reply() == b"*3\r\n$12\r\nsunsubscribe\r\n$7\r\nchannel\r\n:0\r\n"
     assert primary.do("PUBSUB", "SHARDCHANNELS") == b"*0\r\n"
     assert replica.do("PUBSUB", "SHARDCHANNELS") == b"*1\r\n$7\r\nchannel\r\n"
-    for listener in listeners:
-        listener.close()
 
 
 @pytest.mark.parametrize("args", [("WAIT", 1, 0), ("BLPOP", "list", 0)])
 def test_blocked_clients_are_disconnected_from_a_demoted_primary(
-    make: Make, args: tuple[str | int, ...]
+    make: Launch, args: tuple[str | int, ...]
 ) -> None:
     primary, server = make(), make()
-    with closing(Connection(server.port)) as waiting:
+    with closing(server.connect()) as waiting:
         waiting._socket.sendall(encode_command([str(arg).encode() for arg in args]))
-        until("it to wait", lambda: server.info("clients", "blocked_clients") == "1")
+        server.wait_for("clients", "blocked_clients", "1")
         server.ok("REPLICAOF", "127.0.0.1", primary.port)
         assert waiting.next_reply() == (
             b"-UNBLOCKED force unblock from blocking operation, instance state changed "

@@ -5,55 +5,36 @@ from __future__ import annotations
 import os
 import re
 import signal
-from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import psutil
 import pytest
 
-from tests.conftest import NO_SERVER
-from tests.support.oracle import SERVER, Connection
-from tests.support.server_process import ServerProcess
+from tests.support.oracle import Connection
+from tests.support.server_process import Launch, ServerProcess
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.xdist_group("e2e")
-Start = Callable[..., ServerProcess]
-SLOW = ("--enable-debug-command", "yes", "--save", "3600 1")
+SLOW = ("--save", "3600 1")
 LARGE = {"starling": 5_000_000, "redis-server": 100_000_000}
 """For Starling and for redis-server, a string size in bytes that takes that server a noticeable time to
 save.
 """
 
 
-@pytest.fixture(params=["starling", "redis-server"])
-def start(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Start]:
-    if SERVER is None:
-        pytest.skip(NO_SERVER)
-    started: list[ServerProcess] = []
-
-    def begin(*args: str) -> ServerProcess:
-        started.append(ServerProcess(request.param, tmp_path / request.param, *args))
-        return started[-1]
-
-    yield begin
-    for each in started:
-        each.kill()
-
-
 def fill(server: ServerProcess) -> None:
     """Writes enough data that a BGSAVE or BGREWRITEAOF child process is still running when the test
     interrupts it.
     """
-    if server.folder.name == "starling":
+    if server.kind == "starling":
         # The compiled build saves this data in milliseconds.
         server.do("CONFIG", "SET", "rdb-key-save-delay", 400_000)
     for number in range(4):
-        server.do("SETRANGE", f"large{number}", LARGE[server.folder.name], "x")
+        server.do("SETRANGE", f"large{number}", LARGE[server.kind], "x")
 
 
 def files(server: ServerProcess) -> list[str]:
-    """Returns the names of the files in the server's folder, except for the log."""
-    return sorted(each.name for each in server.folder.rglob("*") if each.is_file() and each.name != "log")
+    """Returns the names of the files in the server's folder, except for the log and the pidfile."""
+    return sorted(each.name for each in server.folder.rglob("*") if each.is_file() and each.stem != "node")
 
 
 def stopped(server: ServerProcess) -> list[str]:
@@ -61,11 +42,6 @@ def stopped(server: ServerProcess) -> list[str]:
     server.kill()
     server.start()
     return server.do("KEYS", "*").decode().split("\r\n")[2::2]
-
-
-def wait_for_field(server: ServerProcess, name: str, value: str) -> None:
-    """Waits until the INFO persistence field `name` equals `value`."""
-    until(f"{name} to be {value}", lambda: server.info("persistence", name) == value)
 
 
 def child(server: ServerProcess, message: str) -> int:
@@ -83,9 +59,9 @@ def child(server: ServerProcess, message: str) -> int:
     ],
 )
 def test_a_child_killed_by_a_signal_leaves_no_files(
-    start: Start, command: str, message: str, status: str
+    make: Launch, command: str, message: str, status: str
 ) -> None:
-    server = start(*SLOW)
+    server = make(*SLOW)
     fill(server)
     for number, verdict in ((signal.SIGUSR1, "ok"), (signal.SIGKILL, "err")):
         server.do(command)
@@ -102,12 +78,12 @@ def test_a_child_killed_by_a_signal_leaves_no_files(
         ("BGREWRITEAOF", "There is a child rewriting the AOF. Killing it!"),
     ],
 )
-def test_a_shutdown_kills_the_child_and_leaves_no_files(start: Start, command: str, message: str) -> None:
-    server = start(*SLOW)
+def test_a_shutdown_kills_the_child_and_leaves_no_files(make: Launch, command: str, message: str) -> None:
+    server = make(*SLOW)
     fill(server)
     server.do(command)
     server.client._socket.sendall(b"SHUTDOWN NOSAVE\r\n")
-    assert server.process.wait(30) == 0
+    assert server.exit_code() == 0
     assert message in server.log
     assert files(server) == []
 
@@ -119,8 +95,8 @@ def test_a_shutdown_kills_the_child_and_leaves_no_files(start: Start, command: s
         ("BGREWRITEAOF", "Background append only file rewriting started"),
     ],
 )
-def test_a_child_does_not_outlive_a_server_that_was_killed(start: Start, command: str, message: str) -> None:
-    server = start(*SLOW)
+def test_a_child_does_not_outlive_a_server_that_was_killed(make: Launch, command: str, message: str) -> None:
+    server = make(*SLOW)
     fill(server)
     server.do(command)
     pid = child(server, message)
@@ -128,7 +104,7 @@ def test_a_child_does_not_outlive_a_server_that_was_killed(start: Start, command
     server.kill()
     until("the child to end", lambda: has_ended(pid))
     # redis-server's child leaves a partial temporary file.
-    assert [name for name in files(server) if server.folder.name == "starling" or "temp-" not in name] == []
+    assert [name for name in files(server) if server.kind == "starling" or "temp-" not in name] == []
 
 
 def has_ended(pid: int) -> bool:
@@ -139,8 +115,8 @@ def has_ended(pid: int) -> bool:
         return True
 
 
-def test_an_aborted_rewrite_leaves_no_files(start: Start) -> None:
-    server = start(*SLOW)
+def test_an_aborted_rewrite_leaves_no_files(make: Launch) -> None:
+    server = make(*SLOW)
     fill(server)
     server.ok("CONFIG", "SET", "appendonly", "yes")
     server.ok("CONFIG", "SET", "appendonly", "no")
@@ -148,8 +124,8 @@ def test_an_aborted_rewrite_leaves_no_files(start: Start) -> None:
 
 
 @pytest.mark.parametrize("args", [("FLUSHALL",), ("FLUSHALL", "ASYNC"), ("MULTI", "FLUSHALL", "EXEC")])
-def test_what_was_flushed_does_not_come_back(start: Start, args: tuple[str, ...]) -> None:
-    server = start("--save", "3600 1")
+def test_what_was_flushed_does_not_come_back(make: Launch, args: tuple[str, ...]) -> None:
+    server = make("--save", "3600 1")
     server.ok("SET", "a", "1")
     server.ok("SAVE")
     server.ok("SET", "b", "2")
@@ -163,8 +139,8 @@ def test_what_was_flushed_does_not_come_back(start: Start, args: tuple[str, ...]
     assert stopped(server) == []
 
 
-def test_without_save_points_flushing_saves_nothing_nor_does_flushing_one_database(start: Start) -> None:
-    server = start("--save", "3600 1")
+def test_without_save_points_flushing_saves_nothing_nor_does_flushing_one_database(make: Launch) -> None:
+    server = make("--save", "3600 1")
     server.ok("SET", "a", "1")
     server.ok("SAVE")
     server.ok("FLUSHDB")
@@ -175,8 +151,8 @@ def test_without_save_points_flushing_saves_nothing_nor_does_flushing_one_databa
     assert stopped(server) == ["a"]
 
 
-def test_flushall_aborts_a_running_bgsave(start: Start) -> None:
-    server = start(*SLOW)
+def test_flushall_aborts_a_running_bgsave(make: Launch) -> None:
+    server = make(*SLOW)
     fill(server)
     server.do("BGSAVE")
     server.ok("FLUSHALL")
@@ -186,8 +162,8 @@ def test_flushall_aborts_a_running_bgsave(start: Start) -> None:
     assert stopped(server) == []
 
 
-def test_a_rewrite_continues_after_flushall(start: Start) -> None:
-    server = start(*SLOW, "--appendonly", "yes")
+def test_a_rewrite_continues_after_flushall(make: Launch) -> None:
+    server = make(*SLOW, "--appendonly", "yes")
     fill(server)
     server.do("BGREWRITEAOF")
     server.ok("FLUSHALL")
@@ -202,8 +178,8 @@ def unwritable(server: ServerProcess) -> None:
     (server.folder / "dump.rdb").mkdir()
 
 
-def test_only_a_failed_background_save_blocks_writes(start: Start) -> None:
-    server = start("--save", "3600 1")
+def test_only_a_failed_background_save_blocks_writes(make: Launch) -> None:
+    server = make("--save", "3600 1")
     unwritable(server)
     server.ok("SET", "a", "1")
     assert server.do("SAVE").startswith(b"-ERR")
@@ -225,11 +201,11 @@ def test_only_a_failed_background_save_blocks_writes(start: Start) -> None:
 
 
 @pytest.mark.parametrize(("name", "off"), [("stop-writes-on-bgsave-error", "no"), ("save", "")])
-def test_config_set_blocks_and_unblocks_writes_immediately(start: Start, name: str, off: str) -> None:
-    server = start("--save", "3600 1")
+def test_config_set_blocks_and_unblocks_writes_immediately(make: Launch, name: str, off: str) -> None:
+    server = make("--save", "3600 1")
     unwritable(server)
     server.do("BGSAVE")
-    until("the failure to be reported", lambda: server.info("persistence", "rdb_last_bgsave_status") == "err")
+    server.wait_for("persistence", "rdb_last_bgsave_status", "err")
     on = server.do("CONFIG", "GET", name).split(b"\r\n")[-2]
     replies = [
         server.client.pipeline([(b"CONFIG", b"SET", name.encode(), value), (b"SET", b"a", b"1")])
@@ -238,8 +214,8 @@ def test_config_set_blocks_and_unblocks_writes_immediately(start: Start, name: s
     assert [b"MISCONF" in reply for reply in replies] == [False, True, False]
 
 
-def test_shutdown_abort_releases_all_waiting_shutdowns(start: Start) -> None:
-    server = start("--shutdown-timeout", "60")
+def test_shutdown_abort_releases_all_waiting_shutdowns(make: Launch) -> None:
+    server = make("--shutdown-timeout", "60")
     replica = Connection(server.port)
     replica.raw("REPLCONF", "listening-port", 7777)
     replica._socket.sendall(b"SYNC\r\n")
@@ -249,7 +225,7 @@ def test_shutdown_abort_releases_all_waiting_shutdowns(start: Start) -> None:
     for each, args in zip(waiting, (b"SHUTDOWN NOSAVE", b"SHUTDOWN NOW"), strict=True):
         each._socket.sendall(args + b"\r\nECHO end\r\n")
         until("it to wait", lambda: server.info("clients", "blocked_clients") != "0")
-    until("both to wait", lambda: server.info("clients", "blocked_clients") == "2")
+    server.wait_for("clients", "blocked_clients", "2")
     assert 0 < int(server.info("server", "shutdown_in_milliseconds")) <= 60_000
     server.ok("SHUTDOWN", "ABORT")
     for each in waiting:
@@ -262,8 +238,8 @@ def test_shutdown_abort_releases_all_waiting_shutdowns(start: Start) -> None:
 
 
 @pytest.mark.parametrize("appendonly", ["yes", "no"])
-def test_without_rdbchecksum_a_wrong_checksum_is_not_seen(start: Start, appendonly: str) -> None:
-    server = start("--appendonly", appendonly, "--appendfsync", "no")
+def test_without_rdbchecksum_a_wrong_checksum_is_not_seen(make: Launch, appendonly: str) -> None:
+    server = make("--appendonly", appendonly, "--appendfsync", "no")
     server.ok("SET", "a", "1")
     if appendonly == "yes":
         server.do("BGREWRITEAOF")
@@ -280,24 +256,24 @@ def test_without_rdbchecksum_a_wrong_checksum_is_not_seen(start: Start, appendon
     assert server.do("GET", "a") == b"$1\r\n1\r\n"
 
 
-def test_rewrite_counters(start: Start) -> None:
-    server = start(*SLOW)
+def test_rewrite_counters(make: Launch) -> None:
+    server = make(*SLOW)
     fill(server)
     for number, failures in ((signal.SIGKILL, "1"), (signal.SIGUSR1, "1"), (signal.SIGKILL, "2")):
         server.do("BGREWRITEAOF")
         os.kill(child(server, "Background append only file rewriting started"), number)
-        wait_for_field(server, "aof_rewrite_in_progress", "0")
+        server.wait_for("persistence", "aof_rewrite_in_progress", "0")
         assert server.info("persistence", "aof_rewrites_consecutive_failures") == failures
         assert server.info("persistence", "aof_last_bgrewrite_status") == "err"
     server.ok("FLUSHALL")
     server.do("BGREWRITEAOF")
-    wait_for_field(server, "aof_rewrite_in_progress", "0")
+    server.wait_for("persistence", "aof_rewrite_in_progress", "0")
     assert server.info("persistence", "aof_rewrites") == "4"
     assert server.info("persistence", "aof_rewrites_consecutive_failures") == "0"
 
 
-def test_a_rewrite_that_cannot_begin_is_not_counted(start: Start) -> None:
-    server = start()
+def test_a_rewrite_that_cannot_begin_is_not_counted(make: Launch) -> None:
+    server = make()
     (server.folder / "appendonlydir").write_text("a file")
     assert server.do("BGREWRITEAOF").startswith(b"-ERR Can't execute an AOF background rewriting.")
     assert server.info("persistence", "aof_rewrites") == "0"
@@ -305,8 +281,8 @@ def test_a_rewrite_that_cannot_begin_is_not_counted(start: Start) -> None:
     assert server.info("persistence", "aof_last_bgrewrite_status") == "err"
 
 
-def test_in_a_transaction_the_rewrite_starts_before_the_bgsave(start: Start) -> None:
-    server = start("--appendonly", "yes")
+def test_in_a_transaction_the_rewrite_starts_before_the_bgsave(make: Launch) -> None:
+    server = make("--appendonly", "yes")
     server.ok("MULTI")
     for args in ("BGSAVE", "BGREWRITEAOF", "EXEC"):
         server.do(args)
@@ -317,15 +293,15 @@ def test_in_a_transaction_the_rewrite_starts_before_the_bgsave(start: Start) -> 
     assert rewrite < save
 
 
-def test_debug_reload_fails_without_a_file(start: Start) -> None:
-    server = start("--enable-debug-command", "yes")
+def test_debug_reload_fails_without_a_file(make: Launch) -> None:
+    server = make()
     server.ok("SET", "a", "1")
     assert server.do("DEBUG", "RELOAD", "NOSAVE") == b"-ERR Error trying to load the RDB dump\r\n"
     assert server.do("DBSIZE") == b":0\r\n"
 
 
-def test_forks_are_counted_and_timed(start: Start) -> None:
-    server = start("--save", "")
+def test_forks_are_counted_and_timed(make: Launch) -> None:
+    server = make("--save", "")
     assert [server.info("stats", name) for name in ("total_forks", "latest_fork_usec")] == ["0", "0"]
     server.do("BGSAVE")
     assert server.info("stats", "total_forks") == "1"

@@ -6,11 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import NO_SERVER
 from tests.parity.compare import Command, play
 from tests.support.frames import Frame
-from tests.support.oracle import SERVER, Oracle
-from tests.support.server_process import ServerProcess
+from tests.support.oracle import Oracle
+from tests.support.server_process import KINDS, Launch
 
 pytestmark = pytest.mark.parity
 
@@ -290,17 +289,11 @@ redis.register_function{
 """
 
 
-def test_scripts_refused_by_server_state(tmp_path: Path) -> None:
-    if SERVER is None:
-        pytest.skip(NO_SERVER)
-    ours, theirs = (ServerProcess(kind, tmp_path / kind) for kind in ("starling", "redis-server"))
-    try:
-        assert ours.do("FUNCTION", "LOAD", WRITER) == theirs.do("FUNCTION", "LOAD", WRITER)
-        for change in ([], *STATES):
-            for argv in change:
-                assert ours.do(*argv) == theirs.do(*argv)
-            for request in STATE_REQUESTS:
-                assert ours.do(*request) == theirs.do(*request), (change, request)
-    finally:
-        ours.kill()
-        theirs.kill()
+def test_scripts_refused_by_server_state(launch: Launch) -> None:
+    ours, theirs = map(launch, KINDS)
+    assert ours.do("FUNCTION", "LOAD", WRITER) == theirs.do("FUNCTION", "LOAD", WRITER)
+    for change in ([], *STATES):
+        for argv in change:
+            assert ours.do(*argv) == theirs.do(*argv)
+        for request in STATE_REQUESTS:
+            assert ours.do(*request) == theirs.do(*request), (change, request)

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
-from pathlib import Path
+import signal
 
 import pytest
 
 from starling.protocol.resp.primitives import encode_command
 from tests.support.oracle import Connection
 from tests.support.raw_replica import RawReplica
-from tests.support.server_process import ServerProcess
+from tests.support.server_process import STARLING, Launch, ServerProcess
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.parity
@@ -19,18 +18,9 @@ pytestmark = pytest.mark.parity
 LIBRARY = "#!lua name=one\nredis.register_function('f', function() return 1 end)"
 
 
-@pytest.fixture(params=["starling", "redis-server"])
-def debuggable(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
-    made = ServerProcess(request.param, tmp_path / "data", "--enable-debug-command", "yes")
-    yield made
-    made.kill()
-
-
 @pytest.fixture
-def node(tmp_path: Path) -> Iterator[ServerProcess]:
-    made = ServerProcess("starling", tmp_path / "data")
-    yield made
-    made.kill()
+def node(launch: Launch) -> ServerProcess:
+    return launch(STARLING)
 
 
 def test_many_different_scripts_evict_no_key(node: ServerProcess) -> None:
@@ -63,30 +53,29 @@ def test_writes_buffered_for_a_paused_replica_evict_nothing(
 
 
 @pytest.mark.parametrize("request_", ["SCAN 0", "RANDOMKEY"])
-def test_expired_keys_found_by_a_scan_are_propagated_singly(debuggable: ServerProcess, request_: str) -> None:
-    debuggable.ok("DEBUG", "SET-ACTIVE-EXPIRE", 0)
-    with contextlib.closing(RawReplica(debuggable)):
+def test_expired_keys_found_by_a_scan_are_propagated_singly(server: ServerProcess, request_: str) -> None:
+    server.ok("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    with contextlib.closing(RawReplica(server)):
         for key in "ab":
-            debuggable.ok("PSETEX", key, 1, "v")
-        until("the keys to expire", lambda: debuggable.do("KEYS", "*") == b"*0\r\n")
-        before = int(debuggable.info("replication", "master_repl_offset"))
-        debuggable.do(*request_.split())
-        sent = int(debuggable.info("replication", "master_repl_offset")) - before
+            server.ok("PSETEX", key, 1, "v")
+        until("the keys to expire", lambda: server.do("KEYS", "*") == b"*0\r\n")
+        before = int(server.info("replication", "master_repl_offset"))
+        server.do(*request_.split())
+        sent = int(server.info("replication", "master_repl_offset")) - before
         deletes = 2 * len(encode_command([b"DEL", b"a"]))
         assert sent in (deletes, deletes + len(encode_command([b"PING"])))
 
 
-def test_debug_lets_scripts_call_noscript_commands(debuggable: ServerProcess) -> None:
+def test_debug_lets_scripts_call_noscript_commands(server: ServerProcess) -> None:
     script = "return {redis.call('debug', 'protocol', 'true'), redis.call('config', 'resetstat')}"
-    assert b"not allowed from script" in debuggable.do("EVAL", script, 0)
-    debuggable.ok("DEBUG", "SET-DISABLE-DENY-SCRIPTS", 1)
-    assert debuggable.do("EVAL", script, 0) == b"*2\r\n:1\r\n+OK\r\n"
-    debuggable.ok("DEBUG", "SET-DISABLE-DENY-SCRIPTS", 0)
-    assert b"not allowed from script" in debuggable.do("EVAL", script, 0)
+    assert b"not allowed from script" in server.do("EVAL", script, 0)
+    server.ok("DEBUG", "SET-DISABLE-DENY-SCRIPTS", 1)
+    assert server.do("EVAL", script, 0) == b"*2\r\n:1\r\n+OK\r\n"
+    server.ok("DEBUG", "SET-DISABLE-DENY-SCRIPTS", 0)
+    assert b"not allowed from script" in server.do("EVAL", script, 0)
 
 
-def test_reload_with_noflush_keeps_keys_functions_and_watches(debuggable: ServerProcess) -> None:
-    server = debuggable
+def test_reload_with_noflush_keeps_keys_functions_and_watches(server: ServerProcess) -> None:
     server.ok("SET", "saved", 1)
     server.ok("SAVE")
     server.ok("MSET", "saved", 2, "later", 3)
@@ -122,10 +111,10 @@ def test_a_replica_redirects_clients_that_can_follow(node: ServerProcess, server
     with contextlib.closing(Connection(node.port)) as client:
         client.raw("CLIENT", "CAPA", "REDIRECT")
         client.send("BLPOP", "list", 0)
-        until("the client to block", lambda: node.info("clients", "blocked_clients") == "1")
+        node.wait_for("clients", "blocked_clients", "1")
         node.ok("REPLICAOF", "127.0.0.1", server.port)
         assert client.next_reply() == redirect
-        until("the sync", lambda: node.info("replication", "master_link_status") == "up")
+        node.wait_for("replication", "master_link_status", "up")
         assert [client.raw(*each.split()) for each in ("GET a", "PING", "READONLY", "GET a", "SET a 1")] == [
             redirect, b"+PONG\r\n", b"+OK\r\n", b"$-1\r\n", redirect,
         ]  # fmt: skip
@@ -148,26 +137,22 @@ def test_the_queue_of_a_transaction_counts_toward_the_query_buffer_limit(node: S
     assert node.do("DBSIZE") == b":0\r\n"
 
 
-def test_newer_options_in_cluster_mode(tmp_path: Path) -> None:
-    node = ServerProcess("starling", tmp_path / "data", "--cluster-enabled", "yes", "--appendonly", "yes")
-    try:
-        node.ok("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-        until("the cluster to be up", lambda: b"cluster_state:ok" in node.do("CLUSTER", "INFO"))
-        node.ok("MSET", *(f"{{a}}{number // 2}" for number in range(5000)))
-        node.ok("SET", "b", 1)
-        assert node.do("CLUSTER", "FLUSHSLOT", 15495, "NOW") == b"-ERR syntax error\r\n"
-        node.ok("CLUSTER", "FLUSHSLOT", 15495, "ASYNC")
-        node.ok("CLUSTER", "SETSLOT", 5, "STABLE", "TIMEOUT", 100)
-        assert node.do("CLUSTER", "SETSLOT", 5, "STABLE", "TIMEOUT", -1) == b"-ERR timeout is negative\r\n"
-        assert node.do("SHUTDOWN", "SAFE") == b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n"
-        node.ok("CONFIG", "SET", "shutdown-on-sigterm", "safe")
-        node.process.terminate()
-        node.wait_for_log("Ignoring SIGTERM")
-        assert node.do("PING") == b"+PONG\r\n"
-        node.client.send("SHUTDOWN", "SAFE", "FORCE")
-        assert node.process.wait(30) == 0
-        node.client.close()
-        node.start()
-        assert node.do("DBSIZE") == b":1\r\n"
-    finally:
-        node.kill()
+def test_newer_options_in_cluster_mode(launch: Launch) -> None:
+    node = launch(STARLING, "--cluster-enabled", "yes", "--appendonly", "yes")
+    node.ok("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    until("the cluster to be up", lambda: b"cluster_state:ok" in node.do("CLUSTER", "INFO"))
+    node.ok("MSET", *(f"{{a}}{number // 2}" for number in range(5000)))
+    node.ok("SET", "b", 1)
+    assert node.do("CLUSTER", "FLUSHSLOT", 15495, "NOW") == b"-ERR syntax error\r\n"
+    node.ok("CLUSTER", "FLUSHSLOT", 15495, "ASYNC")
+    node.ok("CLUSTER", "SETSLOT", 5, "STABLE", "TIMEOUT", 100)
+    assert node.do("CLUSTER", "SETSLOT", 5, "STABLE", "TIMEOUT", -1) == b"-ERR timeout is negative\r\n"
+    assert node.do("SHUTDOWN", "SAFE") == b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n"
+    node.ok("CONFIG", "SET", "shutdown-on-sigterm", "safe")
+    node.process.send_signal(signal.SIGTERM)
+    node.wait_for_log("Ignoring SIGTERM")
+    assert node.do("PING") == b"+PONG\r\n"
+    node.client.send("SHUTDOWN", "SAFE", "FORCE")
+    assert node.exit_code() == 0
+    node.start()
+    assert node.do("DBSIZE") == b":1\r\n"

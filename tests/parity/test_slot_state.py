@@ -5,22 +5,16 @@ this state.
 
 from __future__ import annotations
 
-import shutil
-
 import pytest
 
 from starling.tools.admin.members.form import view
 from starling.tools.up.local import HOST
-from tests.conftest import NO_SERVER, REQUIRED
+from tests.conftest import needs_redis
 from tests.e2e.cluster import RunningCluster
-from tests.support.oracle import SERVER, Oracle
+from tests.support.server_process import REDIS_7_0
 from tests.support.waiting import until
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.xdist_group("open-slots"),
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("open-slots"), needs_redis]
 
 KEY, OTHER = "{06S}k", "{06S}other"
 
@@ -39,8 +33,9 @@ def half_move(cluster):
 
 
 def test_redis_cli_finishes_a_migration_after_both_sides_have_failed_over(tmp_path):
-    cluster = RunningCluster(tmp_path, 3, 1, **{"cluster-write-acks": "1", "cluster-node-timeout": "5000"})
-    try:
+    with RunningCluster(
+        tmp_path, 3, 1, **{"cluster-write-acks": "1", "cluster-node-timeout": "5000"}
+    ) as cluster:
         half_move(cluster)
         third = str(cluster.port + 2)
         assert cluster.redis_cli("-c", "-p", third, "RPUSH", KEY, "three").split()[-1] == "3"
@@ -56,27 +51,19 @@ def test_redis_cli_finishes_a_migration_after_both_sides_have_failed_over(tmp_pa
         until("the slot to close", lambda: cluster.health().agreed and not cluster.health().open_slots)
         assert (client.lrange(KEY, 0, -1), client.get(OTHER)) == ([b"one", b"two", b"three"], None)
         client.close()
-    finally:
-        cluster.stop()
 
 
 @pytest.mark.parametrize("preamble", ["yes", "no"])
-def test_redis_server_replicates_and_loads_data_with_open_slots(tmp_path, request, preamble):
+def test_redis_server_replicates_and_loads_data_with_open_slots(tmp_path, request, launch, preamble):
     options = {"appendonly": "yes", "aof-use-rdb-preamble": preamble, "cluster-node-timeout": "60000"}
     options["appendfsync"] = "always"  # The files are copied while the node runs.
     cluster = RunningCluster(tmp_path / "cluster", 3, 0, **options)
     request.addfinalizer(cluster.stop)
 
-    def oracle(name, *arguments):
-        (tmp_path / name).mkdir(exist_ok=True)
-        server = Oracle(tmp_path / name, *arguments)
-        request.addfinalizer(server.stop)
-        return server
-
     def replica_of(port):
         strict = "--propagation-error-behavior", "panic"
-        server = oracle(f"replica-{port}", "--replicaof", HOST, str(port), *strict)
-        until("the first sync", lambda: b"master_link_status:up" in server.raw("INFO"))
+        server = launch(REDIS_7_0, "--replicaof", HOST, str(port), *strict)
+        until("the first sync", lambda: b"master_link_status:up" in server.do("INFO"))
         return server
 
     replicas = replica_of(cluster.port), replica_of(cluster.port + 1)
@@ -85,12 +72,9 @@ def test_redis_server_replicates_and_loads_data_with_open_slots(tmp_path, reques
     until("the rewrite", lambda: b"aof_rewrite_in_progress:0" in source.call("INFO"))
     source.call("MIGRATE", HOST, cluster.port + 1, OTHER, 0, 5000)
     source.call_all([("SET", "b", "last"), ("SAVE",)])
-    until("the stream", lambda: replicas[0].raw("GET", "b") == b"$4\r\nlast\r\n")
-    until("the stream", lambda: replicas[1].raw("EXISTS", KEY, OTHER) == b":2\r\n")
-    assert replicas[0].raw("DBSIZE") == b":1\r\n"
-    for name, is_aof in (("from-aof", "yes"), ("from-rdb", "no")):
-        folder = cluster.node_dir(cluster.port).folder
-        shutil.copytree(folder / "appendonlydir", tmp_path / name / "appendonlydir")
-        shutil.copy(folder / "dump.rdb", tmp_path / name)
-        server = oracle(name, "--appendonly", is_aof)
-        until("the load", lambda server=server: server.raw("KEYS", "*") == b"*1\r\n$1\r\nb\r\n")
+    until("the stream", lambda: replicas[0].do("GET", "b") == b"$4\r\nlast\r\n")
+    until("the stream", lambda: replicas[1].do("EXISTS", KEY, OTHER) == b":2\r\n")
+    assert replicas[0].do("DBSIZE") == b":1\r\n"
+    for is_aof in ("yes", "no"):
+        server = launch(REDIS_7_0, "--appendonly", is_aof, files=cluster.node_dir(cluster.port).folder)
+        assert server.do("KEYS", "*") == b"*1\r\n$1\r\nb\r\n"

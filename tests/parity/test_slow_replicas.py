@@ -3,30 +3,16 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
 from starling.protocol.resp.primitives import encode_command
-from tests.conftest import NO_SERVER, REQUIRED
-from tests.support.oracle import SERVER
 from tests.support.raw_replica import RawReplica
 from tests.support.server_process import ServerProcess
 from tests.support.waiting import until
 
-pytestmark = [
-    pytest.mark.parity,
-    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-]
+pytestmark = pytest.mark.parity
 MEGABYTE = 1 << 20
-
-
-@pytest.fixture(params=["starling", "redis-server"])
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
-    made = ServerProcess(request.param, tmp_path / "data")
-    yield made
-    made.kill()
 
 
 def write(server: ServerProcess, key: bytes, count: int, value_bytes: int) -> None:
@@ -62,7 +48,7 @@ def test_a_replica_that_comes_back_may_be_sent_the_whole_backlog(server: ServerP
     server.ok("CONFIG", "SET", "repl-backlog-size", 16 * MEGABYTE)
     server.ok("CONFIG", "SET", "client-output-buffer-limit", "replica 512kb 0 0")
     RawReplica(server).close()
-    until("it to be gone", lambda: server.info("replication", "connected_slaves") == "0")
+    server.wait_for("replication", "connected_slaves", "0")
     left_at = int(server.info("replication", "master_repl_offset"))
     write(server, b"key", 600, 20_000)
     server.ok("SET", "last", "the end")

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.support.server_process import ServerProcess
-from tests.support.waiting import until
+from tests.support.server_process import Launch, ServerProcess
 
-pytestmark = [pytest.mark.parity, pytest.mark.parametrize("kind", ["starling", "redis-server"])]
+pytestmark = pytest.mark.parity
 
 
 @pytest.fixture
-def server(kind: str, tmp_path: Path) -> Iterator[ServerProcess]:
+def server(make: Launch, tmp_path: Path) -> ServerProcess:
     (tmp_path / "conf.d").mkdir()
     (tmp_path / "conf.d" / "1.conf").write_text("timeout 1\nmaxmemory 1mb\n")
     (tmp_path / "conf.d" / "2.conf").write_text("timeout 2\n")
@@ -25,9 +23,7 @@ def server(kind: str, tmp_path: Path) -> Iterator[ServerProcess]:
         include {tmp_path}/conf.d/[4-9].*
         include nosuch/*.conf
     """
-    running = ServerProcess(kind, tmp_path / kind, config=config)
-    yield running
-    running.kill()
+    return make(config=config)
 
 
 def test_all_files_that_a_pattern_names_are_included(server: ServerProcess) -> None:
@@ -52,5 +48,5 @@ def test_an_empty_dbfilename_disables_loading_and_fails_saves(server: ServerProc
     server.ok("SET", "key", "value")
     assert server.do("SAVE").startswith(b"-ERR")
     assert server.do("BGSAVE") == b"+Background saving started\r\n"
-    until("the save to fail", lambda: server.info("persistence", "rdb_last_bgsave_status") == "err")
+    server.wait_for("persistence", "rdb_last_bgsave_status", "err")
     assert [path.name for path in server.folder.glob("*.rdb")] == ["dump.rdb"]

@@ -8,8 +8,7 @@ import pytest
 
 from starling.hot_path import IS_COMPILED
 from starling.protocol.resp.primitives import encode_command
-from tests.support.oracle import Connection
-from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
+from tests.support.server_process import ServerProcess
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.parity
@@ -45,7 +44,7 @@ def test_disconnected_clients_leave_no_memory(server: ServerProcess) -> None:
     before = used(server)
     for what, sent in GONE.items():
         for _ in range(8):
-            with contextlib.closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+            with contextlib.closing(server.connect()) as client:
                 client.call("PING")
                 client._socket.sendall(sent)
         until(f"the memory of each {what}", lambda: used(server) < before + 3 * MEGABYTE)
@@ -81,7 +80,7 @@ def test_flushes_free_their_memory(server: ServerProcess) -> None:
     server.ok("SET", "key", LARGE)
     before = used(server)
     for what, flush in FLUSHES.items():
-        with contextlib.closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+        with contextlib.closing(server.connect()) as client:
             client._socket.sendall((encoded((b"SET", b"key", LARGE)) + flush) * 8)
             client.call("PING")
         until(f"the memory after {what}", lambda: used(server) < before + 3 * MEGABYTE)
@@ -89,7 +88,7 @@ def test_flushes_free_their_memory(server: ServerProcess) -> None:
 
 def test_many_flushes_in_a_row_do_not_pile_up(server: ServerProcess) -> None:
     before = used(server)
-    with contextlib.closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+    with contextlib.closing(server.connect()) as client:
         client._socket.sendall(
             encoded((b"SET", b"key", b"v"), (b"FLUSHALL", b"ASYNC"), (b"INFO", b"memory")) * 300
         )

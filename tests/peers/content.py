@@ -10,7 +10,7 @@ import redis
 from tests.support.server_process import ServerProcess
 
 _STREAM_FIELDS = (b"length", b"last-generated-id", b"entries-added", b"entries")
-_PRODUCER_DEFAULTS = {b"idmp-duration": 100, b"idmp-maxsize": 100, b"pids-tracked": 0, b"iids-tracked": 0}
+PRODUCER_DEFAULTS = {b"idmp-duration": 100, b"idmp-maxsize": 100, b"pids-tracked": 0, b"iids-tracked": 0}
 DATABASES = 4
 
 
@@ -75,7 +75,7 @@ def _value(ask: Any, key: bytes, counters: bool) -> Any:
     return (
         {name: info[name] for name in _STREAM_FIELDS},
         info[b"max-deleted-entry-id"] if counters else None,
-        {name: info.get(name, default) for name, default in _PRODUCER_DEFAULTS.items()},
+        {name: info.get(name, default) for name, default in PRODUCER_DEFAULTS.items()},
         [_group(_map(group), counters) for group in info[b"groups"]],
     )
 

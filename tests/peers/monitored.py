@@ -13,9 +13,9 @@ from contextlib import ExitStack, closing, suppress
 
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.up.ports import free_port
-from tests.peers.servers import Launch, Server
 from tests.support.frames import parse_reply
 from tests.support.oracle import Connection
+from tests.support.server_process import Launch, ServerProcess
 from tests.support.waiting import until
 
 _PER_ITEM = re.compile(r"^(db|slave|listener)\d+$|^(cmdstat|errorstat|latency_percentiles_usec)_.*")
@@ -44,7 +44,7 @@ def _memory_fields(pairs):
             yield name.text.decode(), value.text.decode()
 
 
-def _writer(server: Server):
+def _writer(server: ServerProcess):
     return lambda: server.do("SET", "a", "b")
 
 
@@ -73,19 +73,19 @@ class Workload:
             self._reset(other)
             self._cluster()
 
-    def _start(self, *args: str) -> Server:
+    def _start(self, *args: str) -> ServerProcess:
         server = self._launch(self._kind, "--latency-monitor-threshold", "1", *args)
         self._read(server)
         return server
 
-    def _client(self, server: Server, *commands: str) -> Connection:
+    def _client(self, server: ServerProcess, *commands: str) -> Connection:
         """Opens a connection and sends commands without reading their replies."""
         client = self._connections.enter_context(closing(Connection(server.port, timeout_s=_TIMEOUT_S)))
         for command in commands:
             client.send(*command.split())
         return client
 
-    def _read(self, server: Server, *, is_loading: bool = False) -> None:
+    def _read(self, server: ServerProcess, *, is_loading: bool = False) -> None:
         call = server.client.call
         found = info_fields(call("INFO", "everything", "debug").text)
         if not is_loading:
@@ -100,7 +100,9 @@ class Workload:
         for name, value in fields:
             self.seen[name].add(value)
 
-    def _await(self, server: Server, names: str, repeat=lambda: None, *, is_loading: bool = False) -> None:
+    def _await(
+        self, server: ServerProcess, names: str, repeat=lambda: None, *, is_loading: bool = False
+    ) -> None:
         """Reads the fields until all of `names` have moved. `repeat` is called before each try."""
 
         def unmoved() -> str:
@@ -110,11 +112,11 @@ class Workload:
 
         wait_until(f"fields to move on {self._kind}", unmoved, _TIMEOUT_S)
 
-    def _reach(self, server: Server, section: str, name: str, value: str) -> None:
-        until(f"{name}:{value} on {self._kind}", lambda: server.info(section, name) == value)
+    def _reach(self, server: ServerProcess, section: str, name: str, value: str) -> None:
+        server.wait_for(section, name, value)
         self._read(server)
 
-    def _reset(self, server: Server) -> None:
+    def _reset(self, server: ServerProcess) -> None:
         """Compares the fields before and after CONFIG RESETSTAT, with no other work in between."""
         reads = ["INFO everything debug"] + ["CLUSTER INFO"] * int(server.info("cluster", "cluster_enabled"))
         server.run("MULTI", *reads, "CONFIG RESETSTAT", *reads)
@@ -135,7 +137,7 @@ class Workload:
 
     # Steps
 
-    def _clients(self, server: Server) -> None:
+    def _clients(self, server: ServerProcess) -> None:
         server.run("XGROUP CREATE stream group $ MKSTREAM", "ACL SETUSER few on nopass ~a &a +@all -ping")
         self._client(server, "SUBSCRIBE a", "PSUBSCRIBE b", "SSUBSCRIBE c")
         self._client(server, "SELECT 1", "WATCH a", "MULTI", "SET a b")
@@ -159,7 +161,7 @@ class Workload:
             "instantaneous_eventloop_duration_usec uptime_in_seconds lru_clock",
         )
 
-    def _limits(self, server: Server) -> None:
+    def _limits(self, server: ServerProcess) -> None:
         def twice(field: str, directive: str, low: str, default: str, request: bytes) -> None:
             server.ok("CONFIG", "SET", directive, low)
             for _ in range(2):
@@ -184,7 +186,7 @@ class Workload:
             b"GET large\r\n" * 16,
         )
 
-    def _commands(self, server: Server) -> None:
+    def _commands(self, server: ServerProcess) -> None:
         server.run(
             "CONFIG SET sanitize-dump-payload yes hz 20", "HSET hash a 1", "GET missing", "GET missing"
         )
@@ -202,7 +204,7 @@ class Workload:
         self._note(info_fields(server.client.call("EXEC").children[1].text))
         self._await(server, "lazyfreed_objects")
 
-    def _expiry(self, server: Server) -> None:
+    def _expiry(self, server: ServerProcess) -> None:
         server.run("SET lasting value EX 1000", "HSET fields a 1 b 2 c 3", "HEXPIRE fields 1000 FIELDS 1 a")
         server.run("HPEXPIRE fields 1 FIELDS 2 b c")
         self._await(server, "db.avg_ttl db.subexpiry expired_subkeys")
@@ -217,14 +219,14 @@ class Workload:
 
         until(f"active expiry to be measured on {self._kind}", has_moved)
 
-    def _eviction(self, server: Server) -> None:
+    def _eviction(self, server: ServerProcess) -> None:
         server.run("CONFIG SET maxmemory 1")
         self._await(server, "current_eviction_exceeded_time total_eviction_exceeded_time", _writer(server))
         server.run("CONFIG SET maxmemory-policy allkeys-lru")
         self._await(server, "evicted_keys", _writer(server))
         server.run("CONFIG SET maxmemory 0", "FLUSHALL")
 
-    def _aof(self, server: Server) -> None:
+    def _aof(self, server: ServerProcess) -> None:
         server.run("DEBUG SET-ACTIVE-EXPIRE 0", "DEBUG POPULATE 3000")
         self._await(
             server, "rdb_last_load_keys_expired", lambda: server.run("SET gone value PX 1", "DEBUG RELOAD")
@@ -245,7 +247,7 @@ class Workload:
         self._await(server, "rdb_last_bgsave_time_sec rdb_last_cow_size")
         self._await(server, "used_cpu_sys_children used_cpu_user_children", lambda: server.do("BGSAVE"))
 
-    def _replication(self, primary: Server, replica: Server) -> None:
+    def _replication(self, primary: ServerProcess, replica: ServerProcess) -> None:
         self._reach(primary, "persistence", "rdb_bgsave_in_progress", "0")
         primary.run(f"MIGRATE 127.0.0.1 {replica.port} a 0 60000")
         primary.run("CONFIG SET repl-diskless-sync no repl-backlog-size 16kb min-replicas-to-write 1")
@@ -273,7 +275,7 @@ class Workload:
         stuck.close()
         replica.catch_up(primary)
 
-    def _slow_sync(self, primary: Server, replica: Server) -> None:
+    def _slow_sync(self, primary: ServerProcess, replica: ServerProcess) -> None:
         """Slows down a full sync until its progress has been seen."""
         replica.run("REPLICAOF NO ONE", "SET diverged yes")
         replica.run("CONFIG SET key-load-delay 1000 loading-process-events-interval-bytes 1024")
@@ -290,7 +292,7 @@ class Workload:
         replica.run("CONFIG SET key-load-delay 0")
         replica.catch_up(primary)
 
-    def _children(self, server: Server) -> None:
+    def _children(self, server: ServerProcess) -> None:
         """Watches a slow BGSAVE and a slow AOF rewrite, and kills their processes."""
         server.wait_for_bgsave()
         server.run("CONFIG SET stop-writes-on-bgsave-error no")

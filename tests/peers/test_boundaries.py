@@ -10,11 +10,11 @@ import pytest
 
 from starling.tools.cli import main
 from tests.peers.content import assert_equal, content
-from tests.peers.servers import REDIS_7_0, STARLING, Launch, Server
 from tests.peers.test_files import FORMATS
 from tests.peers.test_payloads import keys_of
 from tests.support.peers import PEERS
 from tests.support.releases import node_command
+from tests.support.server_process import REDIS_7_0, STARLING, Launch, ServerProcess
 
 pytestmark = pytest.mark.parity
 
@@ -44,7 +44,7 @@ def writes(name: str, elements: list[bytes]) -> Iterator[tuple[bytes | str | int
         yield "XADD", f"stream:{name}", f"{number}-2", each, "value"
 
 
-def fill(server: Server, sizes: list[int]) -> None:
+def fill(server: ServerProcess, sizes: list[int]) -> None:
     commands = [*writes("integers", INTEGERS)]
     for size in sizes:
         commands += writes(str(size), [Random(size).randbytes(min(size, 300)).ljust(size, b"x")])
@@ -56,29 +56,31 @@ def fill(server: Server, sizes: list[int]) -> None:
         assert not server.do(*command).startswith(b"-"), command[:2]
 
 
-def backwards(server: Server) -> list[bytes]:
+def backwards(server: ServerProcess) -> list[bytes]:
     """Reads each collection from its end, which uses the backlens."""
     reads = {b"list": "LINDEX {} -3", b"zset": "ZREVRANGE {} 0 -1", b"stream": "XREVRANGE {} + -"}
     keys = [(key.partition(b":")[0], key.decode()) for key in sorted(keys_of(server))]
     return [server.run(reads[kind].format(key)) for kind, key in keys if kind in reads]
 
 
-def start(launch: Launch, kind: str) -> Server:
+def start(launch: Launch, kind: str) -> ServerProcess:
     return launch(kind, *PACKED, *(STRICT[:2] if kind == REDIS_7_0 else STRICT))
 
 
 @pytest.fixture
-def node(launch: Launch) -> Server:
+def node(launch: Launch) -> ServerProcess:
     return launch(STARLING, *PACKED)
 
 
 @pytest.mark.parametrize("kind", [REDIS_7_0, *PEERS])
-def test_every_boundary_travels_both_ways(kind: str, launch: Launch, node: Server, tmp_path: Path) -> None:
+def test_every_boundary_travels_both_ways(
+    kind: str, launch: Launch, node: ServerProcess, tmp_path: Path
+) -> None:
     peer = start(launch, kind)
     fill(peer, SIZES if kind in ("redis-7.2", "redis-7.4") else [*SIZES, 2097146])
     expected = content(peer), backwards(peer)
 
-    def check(server: Server, way: str) -> None:
+    def check(server: ServerProcess, way: str) -> None:
         is_same = (content(server), backwards(server)) == expected
         assert is_same, way
 
@@ -95,12 +97,12 @@ def test_every_boundary_travels_both_ways(kind: str, launch: Launch, node: Serve
     peer.replicate(node)
     check(peer, "a full sync")
     peer.reset()
-    assert main(["restore", f"127.0.0.1:{peer.port}", str(node.files / "dump.rdb"), "--yes"]) == 0
+    assert main(["restore", f"127.0.0.1:{peer.port}", str(node.folder / "dump.rdb"), "--yes"]) == 0
     check(peer, "starling restore")
 
 
 @pytest.mark.parametrize("kind", [REDIS_7_0, *PEERS])
-def test_only_streams_need_rdb_format(kind: str, launch: Launch, node: Server) -> None:
+def test_only_streams_need_rdb_format(kind: str, launch: Launch, node: ServerProcess) -> None:
     peer, commands = start(launch, kind), [*writes("k", [b"x" * AMBIGUOUS])]
     for command in commands:
         node.do(*command)
@@ -116,13 +118,9 @@ def test_only_streams_need_rdb_format(kind: str, launch: Launch, node: Server) -
 
 @pytest.mark.parametrize("release", ["41037ec", "e662a7c9"])
 def test_earlier_releases_read_what_arrived_in_the_short_form(
-    release: str, launch: Launch, node: Server, tmp_path: Path
+    release: str, launch: Launch, node: ServerProcess
 ) -> None:
-    peer, old = start(launch, "redis-8.8"), launch(STARLING)
-    old.kill()
-    (tmp_path / "release").mkdir()
-    old.command = node_command(release, tmp_path / "release")
-    old.start()
+    peer, old = start(launch, "redis-8.8"), launch(STARLING, command=node_command(release))
     for command in writes("k", [b"x" * AMBIGUOUS]):
         peer.do(*command)
     peer.ok("MIGRATE", "127.0.0.1", node.port, "", 0, 30_000, "COPY", "KEYS", *keys_of(peer))
@@ -134,7 +132,7 @@ def test_earlier_releases_read_what_arrived_in_the_short_form(
     assert_equal(peer, old)
 
 
-def test_redis_8_8_loads_a_stream_whose_node_was_trimmed_empty(launch: Launch, native: Server) -> None:
+def test_redis_8_8_loads_a_stream_whose_node_was_trimmed_empty(launch: Launch, native: ServerProcess) -> None:
     peer = launch("redis-8.8")
     native.run("XADD k 1 f v", "XADD k 2 f v", "XDEL k 2", "XTRIM k MINID 2", "COPY k idempotent")
     native.run("XCFGSET idempotent IDMP-MAXSIZE 100", "SAVE")

@@ -8,12 +8,11 @@ from pathlib import Path
 import pytest
 
 from starling.tools.cli import main
-from tests.peers.content import assert_equal, content
-from tests.peers.servers import REDIS_7_0, STARLING, Launch, Server
+from tests.peers.content import PRODUCER_DEFAULTS, assert_equal, content
 from tests.peers.workloads import EVERY_TYPE, FIELD_EXPIRY, STREAM_STATE
 from tests.support.extremes import LOWERED
 from tests.support.releases import node_command
-from tests.support.waiting import until
+from tests.support.server_process import REDIS_7_0, STARLING, Launch
 
 pytestmark = pytest.mark.parity
 
@@ -21,22 +20,13 @@ pytestmark = pytest.mark.parity
 SCORES = "ZADD scores 19.99 a 12345.1234567 b 1e-7 c 1e23 d 5e18 e 5e-324 f"
 
 
-def launch_release(launch: Launch, commit: str, tmp_path: Path, *args: str) -> Server:
-    old = launch(STARLING)
-    old.kill()
-    (tmp_path / commit).mkdir()
-    old.command = node_command(commit, tmp_path / commit)
-    old.start(*args)
-    return old
-
-
 @pytest.mark.parametrize("commit", ["41037ec", "e662a7c9"])
 def test_data_moves_to_and_from_an_earlier_release(launch: Launch, tmp_path: Path, commit: str) -> None:
-    ours, old = launch(STARLING), launch_release(launch, commit, tmp_path)
+    ours, old = launch(STARLING), launch(STARLING, command=node_command(commit))
     old.run(*EVERY_TYPE, "PERSIST number", SCORES, *FIELD_EXPIRY, *STREAM_STATE, "SAVE")
     retry = "XADD idempotent IDMPAUTO other * f v g w f v"
     added, expected = old.run(retry), content(old)
-    loaded = launch(STARLING, files=old.files)
+    loaded = launch(STARLING, files=old.folder)
     assert (content(loaded), loaded.run(retry)) == (expected, added)
 
     for primary, replica in ((old, ours), (ours, old)):
@@ -51,7 +41,11 @@ def test_data_moves_to_and_from_an_earlier_release(launch: Launch, tmp_path: Pat
     expected = content(ours)
     ours.run("SAVE")
     old.load(ours)
-    assert content(old) == expected
+    kept = content(ours)
+    if commit == "41037ec":  # See "After a downgrade" in docs/reference/upgrading.md.
+        (_, _, producers, _), _ = kept[0, b"idempotent"]
+        producers.update(PRODUCER_DEFAULTS)
+    assert content(old) == kept
 
     old.reset()
     keys = [key[1] for key in expected if key != "functions"]
@@ -64,13 +58,13 @@ def test_data_moves_to_and_from_an_earlier_release(launch: Launch, tmp_path: Pat
         backup = str(tmp_path / f"backup-{source.port}")
         assert main(["backup", f"127.0.0.1:{source.port}", backup]) == 0
         assert main(["restore", f"127.0.0.1:{target.port}", backup, "--yes"]) == 0
-        assert content(target) == expected
+        assert content(target) == kept
 
 
 def test_the_restore_of_release_e662a7c9_reaches_older_replicas(launch: Launch, tmp_path: Path) -> None:
     """That tool sends Redis 7.4's format to this release, and neither of these replicas reads it."""
-    source, ours = launch_release(launch, "e662a7c9", tmp_path), launch(STARLING)
-    replicas = [launch_release(launch, "41037ec", tmp_path), launch(REDIS_7_0)]
+    source, ours = launch(STARLING, command=node_command("e662a7c9")), launch(STARLING)
+    replicas = [launch(STARLING, command=node_command("41037ec")), launch(REDIS_7_0)]
     for replica in replicas:
         replica.replicate(ours)
     source.run(*EVERY_TYPE, SCORES)
@@ -86,7 +80,7 @@ def test_the_restore_of_release_e662a7c9_reaches_older_replicas(launch: Launch, 
     assert ours.info("stats", "sync_full") == "2"
 
     replicas.pop().reset()
-    until("Redis 7.0 to leave", lambda: ours.info("replication", "connected_slaves") == "1")
+    ours.wait_for("replication", "connected_slaves", "1")
     ours.run(*FIELD_EXPIRY, *STREAM_STATE)
     expected = content(ours)
     run_old_tool("backup", f"127.0.0.1:{ours.port}", "second")
@@ -96,11 +90,11 @@ def test_the_restore_of_release_e662a7c9_reaches_older_replicas(launch: Launch, 
         assert content(target) == expected
 
 
-def test_a_stream_whose_nodes_overlap_in_release_e662a7c9_opens_whole(launch: Launch, tmp_path: Path) -> None:
+def test_a_stream_whose_nodes_overlap_in_release_e662a7c9_opens_whole(launch: Launch) -> None:
     aof = ("--appendonly", "yes", "--aof-use-rdb-preamble", "no")
-    old = launch_release(launch, "e662a7c9", tmp_path, "--stream-node-max-entries", "3", *aof)
+    old = launch(STARLING, "--stream-node-max-entries", "3", *aof, command=node_command("e662a7c9"))
     old.run(*LOWERED, "SAVE")
     old.rewrite_aof()
-    for ours in (launch(STARLING, files=old.files), launch(STARLING, *aof, files=old.files)):
+    for ours in (launch(STARLING, files=old.folder), launch(STARLING, *aof, files=old.folder)):
         entries = ours.client.call("XRANGE", "k", "-", "+").children
         assert [entry.children[0].text for entry in entries] == [b"2-0", b"5-0", b"6-0"]

@@ -10,9 +10,9 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.peers.monitored import Workload
-from tests.peers.servers import STARLING, Launch
 from tests.support.monitoring_fields import LATENCY_EVENTS, not_applicable
 from tests.support.peers import peer_program
+from tests.support.server_process import STARLING, Launch
 
 REDIS = "redis-7.4"
 

@@ -11,20 +11,20 @@ from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.errors import CorruptFile, CorruptPayload
 from starling.protocol.rdb.file_reader import FileReader
 from tests.peers.content import DATABASES, content
-from tests.peers.servers import Launch, Server
 from tests.peers.test_files import FORMATS
 from tests.peers.workloads import FIELD_EXPIRY, STREAM_STATE, commands_for, fill
 from tests.support.local import Local
 from tests.support.rdb_files import decode_file
+from tests.support.server_process import Launch, ServerProcess
 
 pytestmark = pytest.mark.parity
 
 
-def keys_of(server: Server) -> list[bytes]:
+def keys_of(server: ServerProcess) -> list[bytes]:
     return [child.text for child in server.client.call("KEYS", "*").children]
 
 
-def move_all(source: Server, target: Server) -> None:
+def move_all(source: ServerProcess, target: ServerProcess) -> None:
     target.ok("CONFIG", "SET", "requirepass", "secret")
     for database in reversed(range(DATABASES)):
         source.ok("SELECT", database)
@@ -36,14 +36,14 @@ def move_all(source: Server, target: Server) -> None:
     target.ok("FUNCTION", "RESTORE", source.client.call("FUNCTION", "DUMP").text, "FLUSH")
 
 
-def values(server: Server) -> dict[object, object]:
+def values(server: ServerProcess) -> dict[object, object]:
     """Returns the data without the exact expiry times, because MIGRATE sends them as relative TTLs."""
     return {
         key: each if key == "functions" else (each[0], each[1] > 0) for key, each in content(server).items()
     }
 
 
-def test_keys_arrive_by_migrate_and_go_back(kind: str, launch: Launch, native: Server) -> None:
+def test_keys_arrive_by_migrate_and_go_back(kind: str, launch: Launch, native: ServerProcess) -> None:
     peer = launch(kind, "--sanitize-dump-payload", "yes")
     fill(peer, kind)
     expected = values(peer)
@@ -64,7 +64,9 @@ def test_keys_arrive_by_migrate_and_go_back(kind: str, launch: Launch, native: S
     assert (values(peer), keys_of(native)) == (expected, [])
 
 
-def test_migrate_keeps_a_hash_whose_field_ttls_the_target_cannot_hold(launch: Launch, native: Server) -> None:
+def test_migrate_keeps_a_hash_whose_field_ttls_the_target_cannot_hold(
+    launch: Launch, native: ServerProcess
+) -> None:
     peer = launch("redis-7.2")
     native.run("HSETEX h EX 5000 FIELDS 1 f v", "SET s 1")
     reply = native.do("MIGRATE", "127.0.0.1", peer.port, "", 0, 30_000, "KEYS", "h", "s")
@@ -102,7 +104,7 @@ def test_damage_to_the_newer_encodings_is_an_error_or_a_usable_value(kind: str, 
                 else:
                     assert reply.startswith(b"ERR Bad data format")
     peer.ok("SAVE")
-    data = (peer.files / "dump.rdb").read_bytes()
+    data = (peer.folder / "dump.rdb").read_bytes()
     for size in range(len(data)):
         with pytest.raises(CorruptFile):
             list(decode_file(data[:size] + bytes((data[size] ^ 0x81,)) + data[size + 1 :]))

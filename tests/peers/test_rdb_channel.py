@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.peers.servers import STARLING, Launch
+from tests.support.server_process import STARLING, Launch
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.parity

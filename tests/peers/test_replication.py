@@ -11,8 +11,8 @@ import pytest
 from tests.parity.drive import LATER, SOON, Family
 from tests.parity.test_families import families
 from tests.peers.content import assert_equal
-from tests.peers.servers import STARLING, Launch, Server
 from tests.peers.workloads import FIELD_EXPIRY, fill, newer_writes
+from tests.support.server_process import STARLING, Launch, ServerProcess
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.parity
@@ -31,11 +31,11 @@ RARE_WRITES = (
 )
 
 
-def syncs(primary: Server) -> tuple[str, str]:
+def syncs(primary: ServerProcess) -> tuple[str, str]:
     return primary.info("stats", "sync_full"), primary.info("stats", "sync_partial_ok")
 
 
-def test_data_arrives_by_replication_and_goes_back(kind: str, launch: Launch, ours: Server) -> None:
+def test_data_arrives_by_replication_and_goes_back(kind: str, launch: Launch, ours: ServerProcess) -> None:
     peer, chained = launch(kind), launch(kind)
     fill(peer, kind)
     for diskless, load in (("yes", "disabled"), ("no", "swapdb")):
@@ -66,13 +66,13 @@ def test_data_arrives_by_replication_and_goes_back(kind: str, launch: Launch, ou
     assert "CRITICAL" not in peer.log
 
 
-def _online(primary: Server) -> str:
+def _online(primary: ServerProcess) -> str:
     is_primary = primary.info("replication", "role") == "master"
     return str(is_primary * primary.do("INFO", "replication").count(b"state=online"))
 
 
 def test_a_peer_that_needs_a_password_gets_data_created_in_starling(
-    kind: str, launch: Launch, native: Server
+    kind: str, launch: Launch, native: ServerProcess
 ) -> None:
     peer = launch(kind)
     fill(native, kind)
@@ -91,7 +91,7 @@ def _sent(script: Iterable[Sequence[bytes]]) -> Iterator[Sequence[bytes]]:
             yield argv
 
 
-def test_every_write_command_is_applied(kind: str, launch: Launch, ours: Server) -> None:
+def test_every_write_command_is_applied(kind: str, launch: Launch, ours: ServerProcess) -> None:
     peer, theirs = launch(kind), launch(kind)
     ours.replicate(peer)
     theirs.replicate(peer)
@@ -110,7 +110,7 @@ def test_every_write_command_is_applied(kind: str, launch: Launch, ours: Server)
     assert "Failed to apply" not in ours.log
 
 
-def test_redis_8_8_applies_the_newer_commands_from_starling(launch: Launch, native: Server) -> None:
+def test_redis_8_8_applies_the_newer_commands_from_starling(launch: Launch, native: ServerProcess) -> None:
     peer = launch("redis-8.8")
     peer.replicate(native)
     for seed in range(RUNS):
@@ -123,7 +123,9 @@ def test_redis_8_8_applies_the_newer_commands_from_starling(launch: Launch, nati
     assert "CRITICAL" not in peer.log
 
 
-def test_a_retried_xadd_is_recognised_after_a_move_in_either_direction(launch: Launch, ours: Server) -> None:
+def test_a_retried_xadd_is_recognised_after_a_move_in_either_direction(
+    launch: Launch, ours: ServerProcess
+) -> None:
     peer = launch("redis-8.8")
     for primary, replica in ((peer, ours), (ours, peer)):
         primary.reset()
@@ -138,7 +140,7 @@ def test_a_retried_xadd_is_recognised_after_a_move_in_either_direction(launch: L
         assert replica.run("XLEN s") == b":2\r\n"
 
 
-def test_redis_7_2_is_disconnected_rather_than_lose_field_ttls(launch: Launch, native: Server) -> None:
+def test_redis_7_2_is_disconnected_rather_than_lose_field_ttls(launch: Launch, native: ServerProcess) -> None:
     peer = launch("redis-7.2")
     native.run("SET kept 1")
     peer.replicate(native)
@@ -151,7 +153,7 @@ def test_redis_7_2_is_disconnected_rather_than_lose_field_ttls(launch: Launch, n
     assert_equal(native, peer)
 
 
-def test_rdb_format_names_a_replica_that_cannot_be_probed(launch: Launch, native: Server) -> None:
+def test_rdb_format_names_a_replica_that_cannot_be_probed(launch: Launch, native: ServerProcess) -> None:
     peer = launch("redis-7.4", "--replica-announce-ip", "localhost")
     native.run(*FIELD_EXPIRY)
     peer.run(f"REPLICAOF 127.0.0.1 {native.port}")
@@ -161,7 +163,9 @@ def test_rdb_format_names_a_replica_that_cannot_be_probed(launch: Launch, native
     assert_equal(native, peer)
 
 
-def test_a_field_ttl_beyond_our_range_is_loaded_as_the_latest_time(launch: Launch, ours: Server) -> None:
+def test_a_field_ttl_beyond_our_range_is_loaded_as_the_latest_time(
+    launch: Launch, ours: ServerProcess
+) -> None:
     peer = launch("valkey-9.1")
     peer.run("HSET h a 1 b 2", f"HPEXPIREAT h {2**62} FIELDS 1 a")
     ours.replicate(peer)
@@ -179,5 +183,5 @@ def test_the_primary_is_not_bound_by_our_proto_max_bulk_len(launch: Launch) -> N
     ours.catch_up(peer)
     assert_equal(peer, ours)
     assert_equal(
-        peer, launch(STARLING, "--proto-max-bulk-len", "1mb", "--appendonly", "yes", files=peer.files)
+        peer, launch(STARLING, "--proto-max-bulk-len", "1mb", "--appendonly", "yes", files=peer.folder)
     )

@@ -2,17 +2,15 @@
 
 import signal
 import socket
-import subprocess
-import sys
-from contextlib import ExitStack, suppress
+from functools import partial
 
 import pytest
 import redis
 
 from starling.tools.up.ports import free_port
+from starling.tools.up.processes import NODE_COMMAND
 from tests.apps.test_sentinel import HOST, NAME, PASSWORD, wait_for_instances
 from tests.support.peers import is_expected, peer_program
-from tests.support.process import PROGRAM, ROOT
 from tests.support.waiting import until
 
 pytestmark = [
@@ -29,21 +27,17 @@ COMMON = (
 class Server:
     """A process. Sentinel clients are given its `listed_port`."""
 
-    def __init__(self, stack, parent, command, port, config, listed_port=0):
+    def __init__(self, start, parent, command, port, config, listed_port=0):
         self.port, self.listed_port, self.folder = port, listed_port or port, parent / str(port)
         self.folder.mkdir()
         path = self.folder / "server.conf"
         path.write_text(f"port {port}\nbind {HOST}\ndir {self.folder}\n{config}\n")
-        self._command = [*command, path, *(["--sentinel"] if config.startswith("sentinel") else [])]
+        mode = ["--sentinel"] if config.startswith("sentinel") else []
+        self._start = partial(start, path, *mode, command=command)
         self.start()
-        stack.callback(self.kill)
 
     def start(self, *arguments):
-        self.process = subprocess.Popen([*self._command, *arguments], cwd=ROOT, stdout=subprocess.DEVNULL)
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait(60)
+        self.running = self._start(*arguments)
 
     def call(self, request):
         return call(self.port, request, PASSWORD)
@@ -59,13 +53,13 @@ def call(port, request, password=None, username=None):
 class WithSentinels:
     """`replica` is made unhealthy, `sentinel_port` is asked, and killing `voters` leaves no quorum."""
 
-    def __init__(self, stack, folder):
+    def __init__(self, start, folder):
         command, port = [peer_program("redis-8.8")], free_port()
-        self.primary = Server(stack, folder, command, port, COMMON)
-        self.replica = Server(stack, folder, command, free_port(), f"{COMMON}replicaof {HOST} {port}")
+        self.primary = Server(start, folder, command, port, COMMON)
+        self.replica = Server(start, folder, command, free_port(), f"{COMMON}replicaof {HOST} {port}")
         expect("the link", lambda: "link_status:up" in self.replica.call("INFO"), True)
         config = f"sentinel monitor {NAME} {HOST} {port} 2\nsentinel auth-pass {NAME} {PASSWORD}"
-        asked, *self.voters = (Server(stack, folder, command, free_port(), config) for _ in range(3))
+        asked, *self.voters = (Server(start, folder, command, free_port(), config) for _ in range(3))
         self.sentinel_port = asked.port
         wait_for_instances(asked.port, 1, 2)
         call(asked.port, "SENTINEL DEBUG info-period 100")
@@ -75,15 +69,15 @@ class WithSentinels:
 class WithStarling:
     """Has the attributes of WithSentinels."""
 
-    def __init__(self, stack, folder):
-        command, ports = [sys.executable, "-c", PROGRAM], [free_port(4) for _ in range(3)]
+    def __init__(self, start, folder):
+        command, ports = NODE_COMMAND, [free_port(4) for _ in range(3)]
         config = f"{COMMON}cluster-enabled yes\ncluster-unsharded yes\ncluster-settle-ms 300\n"
         config += "cluster-node-timeout 5000\ncluster-script-timeout-ms 1000\ncluster-sick-failover no\n"
         config += "cluster-seeds " + " ".join(f"{HOST}:{port}@{port + 1}" for port in ports)
         nodes = []
         for port in ports:
             own = f"\ncluster-port {port + 1}\nstandalone-port {port + 2}\nsentinel-port {port + 3}"
-            nodes.append(Server(stack, folder, command, port, config + own, port + 2))
+            nodes.append(Server(start, folder, command, port, config + own, port + 2))
         wait_for_instances(ports[0] + 3, 2, 2)
         self.primary, *self.voters = sorted(nodes, key=lambda each: each.call("ROLE")[0])
         self.replica, self.sentinel_port = self.voters[0], self.primary.port + 3
@@ -92,17 +86,11 @@ class WithStarling:
 
 
 def expect(what, read, wanted):
-    seen = [None]
-
     def matches():
-        with suppress(redis.ConnectionError):
-            seen[0] = read()
-        return seen[0] == wanted
+        assert read() == wanted
+        return True
 
-    try:
-        until(what, matches, 60, pause_s=0.1)
-    finally:
-        assert seen[0] == wanted, what
+    until(what, matches, pause_s=0.1, despite=(AssertionError, redis.ConnectionError))
 
 
 def shows(side, server, **wanted):
@@ -171,13 +159,13 @@ def failed_save(side):
 
 
 def suspended(side):
-    side.replica.process.send_signal(signal.SIGSTOP)
+    side.replica.running.process.send_signal(signal.SIGSTOP)
     shows(side, side.replica, is_down=True)
-    side.replica.process.send_signal(signal.SIGCONT)
+    side.replica.running.process.send_signal(signal.SIGCONT)
 
 
 def dead_then_syncing_and_loading(side):
-    side.replica.kill()
+    side.replica.running.kill()
     shows(side, side.replica, flags="s_down,slave,disconnected")
     (side.replica.folder / "dump.rdb").unlink(missing_ok=True)
     side.primary.call("CONFIG SET repl-diskless-sync-delay 600 rdbcompression no")
@@ -194,24 +182,23 @@ def dead_then_syncing_and_loading(side):
 
 
 @pytest.mark.parametrize("deployment", [WithSentinels, WithStarling])
-def test_unhealthy_states_are_reported_alike(tmp_path, deployment):
-    with ExitStack() as stack:
-        side = deployment(stack, tmp_path)
-        for state in (
-            wrong_masterauth,
-            priorities,
-            busy,
-            failed_save,
-            suspended,
-            dead_then_syncing_and_loading,
-        ):
-            state(side)
-            shows(side, side.primary, flags="master")
-            shows(side, side.replica, flags="slave", master_link_status="ok", has_down_time=False)
-        for voter in side.voters:
-            voter.kill()
-        no_quorum = (
-            "NOQUORUM 1 usable Sentinels. Not enough available Sentinels to reach the specified quorum for "
-            "this master. Not enough available Sentinels to reach the majority and authorize a failover"
-        )
-        expect("the lost quorum", lambda: refusal(side, "CKQUORUM"), no_quorum)
+def test_unhealthy_states_are_reported_alike(start, tmp_path, deployment):
+    side = deployment(start, tmp_path)
+    for state in (
+        wrong_masterauth,
+        priorities,
+        busy,
+        failed_save,
+        suspended,
+        dead_then_syncing_and_loading,
+    ):
+        state(side)
+        shows(side, side.primary, flags="master")
+        shows(side, side.replica, flags="slave", master_link_status="ok", has_down_time=False)
+    for voter in side.voters:
+        voter.running.kill()
+    no_quorum = (
+        "NOQUORUM 1 usable Sentinels. Not enough available Sentinels to reach the specified quorum for "
+        "this master. Not enough available Sentinels to reach the majority and authorize a failover"
+    )
+    expect("the lost quorum", lambda: refusal(side, "CKQUORUM"), no_quorum)

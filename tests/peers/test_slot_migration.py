@@ -9,8 +9,8 @@ import pytest
 from starling.protocol.keyslot import key_slot
 from starling.tools.cli import main
 from starling.tools.up.ports import free_port
-from tests.peers.servers import STARLING, Launch, Server
 from tests.support.peers import NEWEST
+from tests.support.server_process import STARLING, Launch, ServerProcess
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.parity
@@ -20,11 +20,11 @@ SLOT = key_slot(b"b")
 MOVING = {b"{b}%d" % number for number in range(100)}
 
 
-def keys_of(server: Server) -> set[bytes]:
+def keys_of(server: ServerProcess) -> set[bytes]:
     return {child.text for child in server.client.call("KEYS", "*").children}
 
 
-def two_shards(kind: str, launch: Launch) -> list[Server]:
+def two_shards(kind: str, launch: Launch) -> list[ServerProcess]:
     """The first shard has the MOVING keys and "f", the second has "a"."""
     buses = [str(free_port()), str(free_port())]
     nodes = [launch(kind, "--cluster-enabled", "yes", "--cluster-port", bus, *AOF) for bus in buses]
@@ -37,7 +37,7 @@ def two_shards(kind: str, launch: Launch) -> list[Server]:
     return nodes
 
 
-def migrate(source: Server, target: Server) -> None:
+def migrate(source: ServerProcess, target: ServerProcess) -> None:
     if source.kind.startswith("redis"):
         target.run(f"CLUSTER MIGRATION IMPORT {SLOT} {SLOT}")
     else:
@@ -47,7 +47,7 @@ def migrate(source: Server, target: Server) -> None:
 
 @pytest.mark.parametrize("kind", NEWEST)
 def test_a_cancelled_and_a_completed_migration(
-    kind: str, launch: Launch, ours: Server, tmp_path: Path
+    kind: str, launch: Launch, ours: ServerProcess, tmp_path: Path
 ) -> None:
     source, target = two_shards(kind, launch)
     of_source, of_target = ours, launch(STARLING)
@@ -73,7 +73,7 @@ def test_a_cancelled_and_a_completed_migration(
     until("the keys to leave", lambda: keys_of(of_source) == {b"f"})
     of_target.catch_up(target)
     assert keys_of(of_target) == {b"a", *MOVING}
-    assert keys_of(launch(STARLING, *AOF, files=target.files)) == {b"a", *MOVING}
+    assert keys_of(launch(STARLING, *AOF, files=target.folder)) == {b"a", *MOVING}
 
     if kind == "valkey-9.1":
         target.run(f"CLUSTER FLUSHSLOT {SLOT}")

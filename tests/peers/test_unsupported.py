@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import subprocess
-from pathlib import Path
-
 import pytest
 
 from starling.tools.check_rdb import check_rdb
-from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
-from tests.peers.servers import Launch, Server
+from tests.support.server_process import STARLING, Launch, ServerProcess
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.parity
@@ -18,23 +13,17 @@ pytestmark = pytest.mark.parity
 COMMANDS = {"vectorset": "VADD odd VALUES 2 1 2 e", "array": "ARINSERT odd text 3.5 7 " + "x" * 40}
 
 
-def failed_start(folder: Path, *args: str) -> str:
-    command = [*NODE_COMMAND, "--port", str(free_port()), "--dir", str(folder), *args]
-    ended = subprocess.run(command, capture_output=True, text=True, timeout=60)
-    assert ended.returncode == 1
-    return ended.stdout + ended.stderr
-
-
 @pytest.mark.parametrize("type_name", COMMANDS)
-def test_the_key_and_its_type_are_named(type_name: str, launch: Launch, ours: Server) -> None:
+def test_the_key_and_its_type_are_named(type_name: str, launch: Launch, ours: ServerProcess) -> None:
     peer = launch("redis-8.8", "--appendonly", "yes", "--appendfsync", "always")
     peer.run("SET a 1", COMMANDS[type_name], "SET b 2", "SAVE")
     reason = f"key 'odd' in DB 0 has type {type_name}"
-    assert reason in failed_start(peer.files)
-    assert f"key 'odd' of the unsupported type {type_name}" in failed_start(peer.files, "--appendonly", "yes")
+    for appendonly, text in (("no", reason), ("yes", f"key 'odd' of the unsupported type {type_name}")):
+        failed = launch(STARLING, "--appendonly", appendonly, files=peer.folder, wait=False)
+        assert (failed.exit_code(), text in failed.log) == (1, True)
 
     lines: list[str] = []
-    found = check_rdb(peer.files / "dump.rdb", 0, lines.append)
+    found = check_rdb(peer.folder / "dump.rdb", 0, lines.append)
     assert (found.keys, found.unsupported) == (2, 1)
     assert all(text in "\n".join(lines) for text in (reason, "Checksum OK"))
     assert "--- RDB ERROR DETECTED ---" not in lines
@@ -52,7 +41,7 @@ def test_the_key_and_its_type_are_named(type_name: str, launch: Launch, ours: Se
         assert ours.run("MGET odd a") == b"*2\r\n$4\r\nmine\r\n$-1\r\n"
 
 
-def test_an_unknown_command_in_the_stream_is_reported(launch: Launch, ours: Server) -> None:
+def test_an_unknown_command_in_the_stream_is_reported(launch: Launch, ours: ServerProcess) -> None:
     peer = launch("redis-8.8")
     ours.replicate(peer)
     peer.run(COMMANDS["vectorset"])

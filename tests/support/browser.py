@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -18,6 +17,7 @@ from starling.tools.up.ports import free_port
 from starling.tools.up.processes import environment
 from tests.conftest import NO_BROWSER
 from tests.e2e.cluster import RunningCluster
+from tests.support.process import CLI
 
 _NAMES = ("chromium", "chromium-browser", "google-chrome")
 CHROMIUM = next(filter(None, map(shutil.which, _NAMES)), None)
@@ -52,27 +52,22 @@ def browsing(**options: Any) -> Iterator[Page]:
     assert not errors, errors
 
 
-@contextmanager
-def dashboard(cluster: RunningCluster, *options: str) -> Iterator[str]:
+def dashboard(cluster: RunningCluster, *options: str):
     """Runs `starling dashboard` against the cluster and yields its URL."""
-    command = [*cluster.command_of("starling", "dashboard"), cluster.address, "--port", f"{free_port()}"]
-    with subprocess.Popen([*command, *options], stdout=subprocess.PIPE, text=True) as process:
-        try:
-            assert process.stdout is not None
-            line = process.stdout.readline()
-            assert f"http://{HOST}:" in line
-            yield line.split()[-1]
-        finally:
-            process.kill()
+    return _serving(*cluster.command_of("starling", "dashboard"), cluster.address, *options)
+
+
+def playground():
+    """Runs `starling dashboard --play`, which starts its own cluster, and yields its URL."""
+    return _serving(*CLI, "dashboard", "--play")
 
 
 @contextmanager
-def playground() -> Iterator[str]:
-    """Runs `starling dashboard --play`, which starts its own cluster, and yields its URL."""
-    command = [sys.executable, "-m", "starling.tools.cli", "dashboard", "--play", "--port", f"{free_port()}"]
+def _serving(*arguments: str) -> Iterator[str]:
+    command = [*arguments, "--port", f"{free_port()}"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment()) as process:
         try:
             assert process.stdout is not None
-            yield next(line.split()[-1] for line in process.stdout if "http://" in line)
+            yield next(line.split()[-1] for line in process.stdout if f"http://{HOST}:" in line)
         finally:
             process.terminate()

@@ -14,7 +14,6 @@ DATABASES: Final = 4
 """The number of databases in which the random test data is created. Comparisons of servers read all 16."""
 FAR_MS: Final = 4_000_000_000_000
 """Random keys get expiry times after this Unix time in milliseconds, so that none expires during a test."""
-_TIMEOUT_S: Final = 100.0
 """The reply timeout. It is long because SAVE competes with other tests for the disk."""
 Command = list[bytes]
 Content = dict[tuple[int, bytes], list[bytes | Frame]]
@@ -198,15 +197,12 @@ _MAKERS: Final[tuple[_Maker, ...]] = (_string, _string, _list, _set, _sorted_set
 class Reader:
     """A connection that pipelines requests, used to read a server's whole contents."""
 
-    def __init__(self, port: int) -> None:
-        self._connection = Connection(port, timeout_s=_TIMEOUT_S)
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
 
     def ask(self, *commands: Command) -> list[bytes]:
         """Pipelines the commands and returns the raw bytes of each reply."""
         return self._connection.many(b"".join(map(encode_command, commands)), len(commands))
-
-    def close(self) -> None:
-        self._connection.close()
 
     def settle(self, soon_ms: int, databases: int = 16) -> bool:
         """Runs PERSIST on the keys that expire within `soon_ms`, so that the server's data stops changing.

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import random
-import threading
-import time
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing
 from typing import Final
 
 from tests.support.data_sets import DATABASES, Command, Reader, Texts, score
-from tests.support.oracle import to_argv
-from tests.support.waiting import until
+from tests.support.oracle import Connection, to_argv
+from tests.support.waiting import repeating, until
 
 _KEYS: Final = 40
 """The number of distinct keys per data type. It is small so that each key changes often."""
@@ -192,40 +191,22 @@ _Maker = Callable[[random.Random, Texts], Iterator[Command]]
 _MAKERS: Final[tuple[_Maker, ...]] = (_string, _string, _list, _set, _sorted_set, _hash, _stream, _any)
 
 
-class MixedLoad:
+class MixedLoad(ExitStack):
     """A context manager that runs a thread sending a few hundred writes per second to one server."""
 
     def __init__(self, port: int, seed: int) -> None:
+        super().__init__()
         self.sent = 0
-        self.failure: BaseException | None = None
-        self._port = port
         self._writes = writes(random.Random(seed))
-        self._stopping = threading.Event()
-        self._thread = threading.Thread(target=self._run)
-
-    def __enter__(self) -> MixedLoad:
-        self._thread.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._stopping.set()
-        self._thread.join()
+        self._reader = Reader(self.enter_context(closing(Connection(port, timeout_s=100))))
+        self.callback(self._reader.ask, [b"DISCARD"])
+        self.enter_context(repeating(self._send, _PAUSE_S))
 
     def wait_for(self, count: int, timeout_s: float = 30.0) -> None:
         """Waits until `count` more commands have been answered."""
         due = self.sent + count
-        until(f"{count} more commands", lambda: self.sent >= due or self.failure is not None, timeout_s)
-        assert self.sent >= due, self.failure
+        until(f"{count} more commands", lambda: self.sent >= due, timeout_s)
 
-    def _run(self) -> None:
-        reader = Reader(self._port)
-        try:
-            while not self._stopping.is_set():
-                reader.ask(*(next(self._writes) for _ in range(_BATCH)))
-                self.sent += _BATCH
-                time.sleep(_PAUSE_S)
-            reader.ask([b"DISCARD"])
-        except (OSError, AssertionError) as error:
-            self.failure = error
-        finally:
-            reader.close()
+    def _send(self) -> None:
+        self._reader.ask(*(next(self._writes) for _ in range(_BATCH)))
+        self.sent += _BATCH

@@ -2,21 +2,35 @@
 
 from __future__ import annotations
 
+import os
 import select
+import shlex
 import shutil
 import socket
-import subprocess
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+import pytest
+
 from starling.protocol.resp.primitives import encode_command
-from starling.tools.up.ports import free_port
+from starling.testing import Server
+from starling.tools.up.local import HOST
 from tests.support.frames import Frame, Incomplete, parse_frame, parse_reply
-from tests.support.waiting import until
 
 SERVER = shutil.which("redis-server")
+REQUIRED = os.environ.get("STARLING_REQUIRE_REDIS") == "1"
+NO_SERVER = "no redis-server is installed here"
 TIMEOUT_S = 10.0
 _END_MARKER = b"that was the last of the replies"
+
+
+def real_server() -> str:
+    """Returns the path of redis-server. If it is missing, skips the test, or fails it when it is required."""
+    if SERVER is None:
+        if REQUIRED:
+            pytest.fail(f"STARLING_REQUIRE_REDIS=1, but {NO_SERVER}")
+        pytest.skip(NO_SERVER)
+    return SERVER
 
 
 def to_argv(argv: tuple[bytes | str | int, ...]) -> list[bytes]:
@@ -89,17 +103,24 @@ class Connection:
         self._socket.close()
 
 
-class Oracle:
-    """A redis-server on a free port, with persistence off. `program` selects another release or Valkey."""
+class Oracle(Server):
+    """A redis-server with its own defaults and no persistence. `program` names another release or Valkey."""
 
-    def __init__(self, folder: Path, *arguments: str, program: str | None = SERVER) -> None:
-        assert program is not None
-        self.port = free_port()
-        command = [program, "--port", str(self.port), "--bind", "127.0.0.1", "--dir", str(folder)]
-        command += ["--save", "", "--appendonly", "no", "--enable-debug-command", "yes", *arguments]
-        self._process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
+    def __init__(self, folder: Path, program: str = "", **directives: object) -> None:
+        super().__init__(folder, server=shlex.quote(program or real_server()), directives=directives)
         self._connections: dict[int, Connection] = {}
-        self._await_start()
+
+    def _directives(self, _address: str, port: int) -> dict[str, str]:
+        return {
+            "bind": HOST,
+            "cluster-enabled": "no",
+            "save": "",
+            "enable-debug-command": "yes",
+        } | self._settings
+
+    def start(self) -> None:
+        super().start()
+        self._started().admin.close()  # Tests count the clients.
         self._first_config = self._config()
         self.is_redis_7_0 = b"redis_version:7.0." in self.raw("INFO", "server")
 
@@ -130,18 +151,8 @@ class Oracle:
         return dict(zip(pairs[::2], pairs[1::2], strict=True))
 
     def stop(self) -> None:
-        for connection in self._connections.values():
-            connection.close()
-        self._process.kill()  # There is nothing to save, and a clean shutdown would wait for replicas.
-        self._process.wait(timeout=TIMEOUT_S)
-
-    def _await_start(self) -> None:
-        def connects() -> Connection | None:
-            try:
-                return self.connection()
-            except ConnectionRefusedError:
-                if self._process.poll() is not None:
-                    raise
-                return None
-
-        until("redis-server to start", connects)
+        while self._connections:
+            self._connections.popitem()[1].close()
+        if self.is_running:
+            self.kill()  # There is nothing to save, and a clean shutdown would wait for replicas.
+        super().stop()

@@ -57,11 +57,8 @@ def _with_bytecode(commit: str) -> Path:
     return folder
 
 
-def node_command(commit: str, folder: Path) -> tuple[str, ...]:
-    """Links a release into the folder and returns the command that starts one of its nodes."""
-    for name in _PACKAGES:
-        (folder / name).unlink(missing_ok=True)
-        (folder / name).symlink_to(_with_bytecode(commit) / name)
+def node_command(commit: str) -> tuple[str, ...]:
+    """Returns the command that starts a node of a release. -P keeps it from importing this checkout."""
     # Without cached bytecode every start would compile the whole package.
-    environment = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={folder}")
-    return (*environment, sys.executable, "-m", "starling.tools.cli", "node")
+    environment = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={_with_bytecode(commit)}")
+    return (*environment, sys.executable, "-P", "-m", "starling.tools.cli", "node")

@@ -1,72 +1,81 @@
-"""Runs Starling or redis-server with the same arguments, so that one test can check both."""
+"""Runs Starling, Redis or Valkey with the same arguments, so that one test can check each."""
 
 from __future__ import annotations
 
-import subprocess
-from pathlib import Path
+import shutil
+import signal
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
+from typing import Self
 
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND
-from tests.conftest import real_server
-from tests.support.oracle import Connection
+from starling.tools.up.processes import NODE_COMMAND, NodeDir, start
+from tests.support.oracle import Connection, real_server
+from tests.support.peers import peer_program
 from tests.support.waiting import until
 
 SERVER_TIMEOUT_S = 30.0
+KINDS = STARLING, REDIS_7_0 = "starling", "redis-server"
+_DEFAULTS = {"cluster-enabled": "no", "save": "", "bind": HOST, "enable-debug-command": "yes"}
+# Start full syncs at once, and avoid PINGs that would advance the offset while a test compares offsets.
+_DEFAULTS |= {"repl-diskless-sync-delay": "0", "repl-ping-replica-period": "3600"}
+
+
+def command_of(kind: str) -> Sequence[str]:
+    """Returns the command of one of KINDS or of a peer. Skips the test if that is not installed."""
+    return NODE_COMMAND if kind == STARLING else [real_server() if kind == REDIS_7_0 else peer_program(kind)]
 
 
 class ServerProcess:
-    """A Starling or redis-server process with its own directory. Automatic RDB saves are off by default."""
+    """A server that gives raw replies, and can restart with other arguments or another `command`.
 
-    def __init__(self, kind: str, folder: Path, *args: str, config: str | None = None) -> None:
-        """`kind` is "starling" or "redis-server". `config` is the text of an optional config file."""
-        redis_server = real_server()
-        self.kind = kind
-        self.command = NODE_COMMAND if kind == "starling" else (redis_server,)
-        self.folder = folder
-        self.port = free_port()
-        self._args = args
-        folder.mkdir()
-        self.config = folder / "redis.conf"
+    `config` is the text of its config file, and `files` a folder with the data that it starts with.
+    """
+
+    def __init__(self, kind, folder, *args, config=None, files=None, command=None, wait=True) -> None:
+        self.kind, self.folder, self.port = kind, folder, free_port()
+        self.address = f"{HOST}:{self.port}"
+        self.command = command or command_of(kind)
+        self._args, self._dir, self._connections = args, NodeDir(folder, self.port), ExitStack()
+        self.config = self._dir.config
+        if files:
+            shutil.copytree(files, folder, ignore=shutil.ignore_patterns("node.*", "*.conf*"))
+        folder.mkdir(exist_ok=True)
+        self._dir.log.touch()
         if config is not None:
             self.config.write_text(config)
-        self.start()
+        self.start(wait=wait)
 
-    def start(self, *more: str) -> None:
-        """Starts or restarts the server with the files in its directory, and waits until it has loaded
-        them.
-        """
-        base_args = [str(self.config)] if self.config.exists() else []
-        base_args += [
-            "--port",
-            str(self.port),
-            "--dir",
-            str(self.folder),
-            "--save",
-            "",
-            "--bind",
-            "127.0.0.1",
-        ]
-        # Start full syncs at once, and avoid PINGs that would advance the offset while a test compares
-        # offsets.
-        base_args += ["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "3600"]
-        with (self.folder / "log").open("ab") as log:
-            self.process = subprocess.Popen(
-                [*self.command, *base_args, *self._args, *more], stdout=log, stderr=log
-            )
-        self.client: Connection
-        wait_until("the server to answer", self._why_not_ready, SERVER_TIMEOUT_S)
+    def __enter__(self) -> Self:
+        return self
 
-    def _why_not_ready(self) -> str:
-        assert self.process.poll() is None, self.log
-        try:
-            self.client = Connection(self.port, timeout_s=SERVER_TIMEOUT_S)
-        except OSError as error:
-            return str(error)
-        if self.do("PING").startswith(b"-LOADING"):
-            self.client.close()
-            return "still loading"
-        return ""
+    def __exit__(self, *_: object) -> None:
+        self.kill()
+
+    def start(self, *more: str, wait: bool = True) -> None:
+        """Starts or restarts the server with the files in its folder, and waits until it has loaded them."""
+        given: dict[str, list[str]] = {}
+        for arg in (*self._args, *more):
+            if arg.startswith("--"):
+                values = given[arg[2:]] = []
+            else:
+                values.append(arg)
+        self.process = start(
+            self._dir, _DEFAULTS | {name: " ".join(given[name]) for name in given}, self.command
+        )
+        if wait:
+            self.client = self.connect()
+            until("the load", lambda: not self.do("PING").startswith(b"-LOADING"))
+
+    def connect(self, protocol: int = 2) -> Connection:
+        """Returns a new connection as soon as the server listens. kill() closes it."""
+
+        def attempt() -> Connection:
+            assert self.process.poll() is None, self.log
+            return Connection(self.port, protocol, SERVER_TIMEOUT_S)
+
+        return self._connections.enter_context(closing(until("a connection", attempt, despite=OSError)))
 
     def do(self, *argv: bytes | str | int) -> bytes:
         """Sends a command and returns the raw bytes of its reply."""
@@ -85,23 +94,69 @@ class ServerProcess:
 
     @property
     def log(self) -> str:
-        return (self.folder / "log").read_text(errors="replace")
+        return self._dir.log.read_text(errors="replace")
 
     def wait_for_log(self, text: str) -> None:
-        until(f"the log to say {text!r}", lambda: text in self.log)
+        until(f"the log to say {text!r}", lambda: text in self.log or self.process.poll() is not None)
+        assert text in self.log, self.log
+
+    def wait_for(self, section: str, name: str, value: str) -> None:
+        """Waits until an INFO field has this value."""
+        until(f"{name}:{value} on {self.kind}", lambda: self.info(section, name) == value)
 
     def wait_for_bgsave(self) -> None:
         """Waits until SAVE is accepted. A primary may reap the child of a full sync after the link is up."""
-        until("the end of BGSAVE", lambda: self.info("persistence", "rdb_bgsave_in_progress") == "0")
+        self.wait_for("persistence", "rdb_bgsave_in_progress", "0")
+
+    def run(self, *commands: str) -> bytes:
+        """Sends commands whose arguments are separated by spaces, and returns the last reply."""
+        replies = [self.do(*command.split()) for command in commands]
+        assert not any(reply.startswith(b"-") for reply in replies), list(zip(commands, replies, strict=True))
+        return replies[-1]
+
+    def reset(self) -> None:
+        """Makes the server an empty primary."""
+        self.run("REPLICAOF NO ONE", "SELECT 0", "FLUSHALL", "FUNCTION FLUSH", "CONFIG RESETSTAT")
+
+    def replicate(self, primary: Self) -> None:
+        """Becomes a replica and waits until the data has arrived."""
+        self.run(f"REPLICAOF 127.0.0.1 {primary.port}")
+        self.catch_up(primary)
+        primary.wait_for_bgsave()
+
+    def catch_up(self, primary: Self) -> None:
+        """Waits until this replica has applied all that `primary` has propagated."""
+        self.wait_for("replication", "master_link_status", "up")
+        offset = int(primary.info("replication", "master_repl_offset"))
+        until("the stream", lambda: int(self.info("replication", "master_repl_offset")) >= offset)
+
+    def load(self, other: Self) -> None:
+        """Replaces the data with that of another server's RDB file."""
+        shutil.copy(other.folder / "dump.rdb", self.folder)
+        self.run("DEBUG RELOAD NOSAVE")
+
+    def rewrite_aof(self) -> None:
+        """Turns the AOF on or rewrites it, and waits until that is done."""
+        self.run(
+            "BGREWRITEAOF" if self.info("persistence", "aof_enabled") == "1" else "CONFIG SET appendonly yes"
+        )
+        busy = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
+        until("the rewrite", lambda: all(self.info("persistence", name) == "0" for name in busy))
+
+    def exit_code(self) -> int:
+        until("the server to exit", lambda: self.process.poll() is not None)
+        return self.process.wait()
 
     def shutdown(self) -> None:
         """Stops the server with SHUTDOWN SAVE and asserts a clean exit."""
         self.client._socket.sendall(b"SHUTDOWN SAVE\r\n")
-        assert self.process.wait(SERVER_TIMEOUT_S) == 0
-        self.client.close()
+        assert self.exit_code() == 0
 
     def kill(self) -> None:
         """Kills the server, whatever state it is in."""
-        self.client.close()
-        self.process.kill()
+        self._connections.close()
+        self.process.send_signal(signal.SIGKILL)
         self.process.wait()
+
+
+Launch = Callable[..., ServerProcess]

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import re
-import shutil
 import signal
 import socket
 import subprocess
 import sys
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -17,6 +15,7 @@ import redis
 
 from starling.cluster.node.process import main
 from starling.tools.up.ports import free_port
+from tests.support.oracle import real_server
 from tests.support.process import Start, client_of, ready
 from tests.support.waiting import until
 
@@ -58,9 +57,6 @@ def test_startup_and_sigterm_produce_the_redis_log_lines_and_files(start: Start,
 
 @pytest.mark.parity
 def test_redis_and_starling_read_each_others_dump(start: Start, tmp_path: Path) -> None:
-    server = shutil.which("redis-server")
-    if server is None:
-        pytest.skip("no redis-server")
     process, client = ready(start)
     client.set("string", "x" * 5000)
     client.rpush("list", *range(300))
@@ -71,18 +67,14 @@ def test_redis_and_starling_read_each_others_dump(start: Start, tmp_path: Path) 
     before = sorted(client.keys())
     client.shutdown(save=True)
     assert process.end()[0] == 0
-    port = free_port()
-    real = subprocess.Popen(
-        [server, "--port", str(port), "--bind", "127.0.0.1"], cwd=tmp_path, stdout=subprocess.DEVNULL
-    )
-    with client_of(port) as other:
-        until("the node to answer", lambda: answers(other))
+    real, other = ready(start, command=[real_server()])
+    with other:
         assert sorted(other.keys()) == before
         assert other.pexpiretime("string") == 33_000_000_000_000
         assert other.zscore("zset", "m1") == 1 / 3
         other.set("more", "from redis")
         other.shutdown(save=True)
-    assert real.wait(timeout=20) == 0
+    assert real.end()[0] == 0
     client.close()
     _, again = ready(start)
     assert sorted(again.keys()) == sorted([*before, "more"])
@@ -92,13 +84,6 @@ def test_redis_and_starling_read_each_others_dump(start: Start, tmp_path: Path) 
 
 def my_id(client: redis.Redis) -> str:
     return str(client.execute_command("CLUSTER MYID"))  # type: ignore[no-untyped-call]
-
-
-def answers(client: redis.Redis) -> bool:
-    try:
-        return bool(client.ping())
-    except redis.exceptions.RedisError:
-        return False
 
 
 def test_a_port_in_use_aborts_startup(start: Start, tmp_path: Path) -> None:
@@ -129,8 +114,7 @@ def test_a_data_directory_in_use_aborts_startup(start: Start) -> None:
     )
     assert client.ping()
     client.close()
-    process.process.kill()
-    process.end()
+    process.kill()
     # The lock is released when its process dies, even by SIGKILL.
     ready(start, "--cluster-enabled", "yes")[1].close()
 
@@ -168,8 +152,7 @@ def test_a_truncated_rdb_file_aborts_startup(start: Start, tmp_path: Path) -> No
 def test_the_node_keeps_its_id_across_a_restart(start: Start) -> None:
     process, client = ready(start, "--cluster-enabled", "yes")
     node_id = my_id(client)
-    process.process.kill()
-    process.end()
+    process.kill()
     client.close()
     process, client = ready(start, "--cluster-enabled", "yes")
     assert my_id(client) == node_id
@@ -246,10 +229,6 @@ def test_a_second_sigint_exits_at_once(start: Start) -> None:
     client.close()
 
 
-def is_another_run(client: redis.Redis, ended: str) -> bool:
-    return answers(client) and client.info("server")["run_id"] != ended
-
-
 def test_debug_subcommands_restart_or_crash_the_process(start: Start) -> None:
     process, client = ready(start, "--enable-debug-command", "yes", "--save", "900 1")
 
@@ -265,7 +244,9 @@ def test_debug_subcommands_restart_or_crash_the_process(start: Start) -> None:
     client.set("key", "saved")
     for subcommand in ("RESTART", "CRASH-AND-RECOVER"):
         ended = debug(subcommand)
-        until("the restart", partial(is_another_run, client, ended))
+        until(
+            "the restart", lambda old=ended: client.info("server")["run_id"] != old, despite=redis.RedisError
+        )
         assert client.get("key") == "saved"
         client.set("key", "lost")
     debug("SEGFAULT")

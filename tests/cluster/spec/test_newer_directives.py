@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -42,11 +43,9 @@ def config_of(server: Oracle) -> dict[str, str]:
 
 @pytest.fixture(scope="module")
 def peers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Oracle]]:
-    programs = {name: peer_program(name) for name in PEERS}
-    servers = {name: Oracle(tmp_path_factory.mktemp(name), program=path) for name, path in programs.items()}
-    yield servers
-    for server in servers.values():
-        server.stop()
+    servers = {name: Oracle(tmp_path_factory.mktemp(name), peer_program(name)) for name in PEERS}
+    with ExitStack() as stack:
+        yield {name: stack.enter_context(server) for name, server in servers.items()}
 
 
 @pytest.mark.parametrize("peer", PEERS)

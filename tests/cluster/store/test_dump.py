@@ -205,14 +205,11 @@ def test_redis_loads_a_file_saved_by_starling(oracle: Oracle, tmp_path: Path) ->
     path.write_bytes(b"".join(snapshot(ours, {b"redis-ver": b"7.0.15"})))
     checked = subprocess.run(["redis-check-rdb", path], capture_output=True, text=True, check=False)
     assert checked.returncode == 0, checked.stdout
-    theirs = Oracle(tmp_path)
-    try:
+    with Oracle(tmp_path) as theirs:
         for key, value in values().items():
             assert content(restore(theirs.call("DUMP", key).text)) == content(value), key
         theirs.call("SELECT", 1)
         assert theirs.call("PEXPIRETIME", "volatile").text == b"%d" % (NOW_MS + 1000)
-    finally:
-        theirs.stop()
 
 
 def test_field_ttls_survive_a_snapshot_and_still_expire_actively() -> None:

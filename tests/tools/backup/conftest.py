@@ -1,4 +1,4 @@
-"""Servers for the backup and restore tests, and a way to run the two subcommands."""
+"""Servers for the backup and restore tests."""
 
 from __future__ import annotations
 
@@ -8,10 +8,8 @@ from itertools import count
 import pytest
 
 from starling.testing import Cluster, Options
-from tests.conftest import real_server
-from tests.support.oracle import Oracle
-from tests.support.peers import peer_program
-from tests.support.server_process import ServerProcess
+from tests.support.oracle import real_server
+from tests.support.server_process import REDIS_7_0, STARLING, ServerProcess
 from tests.tools.backup.helpers import connect
 
 _PATIENT_MS = 60_000
@@ -25,14 +23,9 @@ def server(tmp_path):
 
         def start(*args, kind="redis-7.0"):
             folder = tmp_path / f"server{next(numbers)}"
-            if kind == "starling":
-                process = ServerProcess(kind, folder, *args)
-                stack.callback(process.kill)
-            else:
-                folder.mkdir()
-                program = real_server() if kind == "redis-7.0" else peer_program(kind)
-                process = Oracle(folder, "--repl-diskless-sync-delay", "0", *args, program=program)
-                stack.callback(process.stop)
+            pings = () if kind == STARLING else ("--repl-ping-replica-period", "10")
+            kind = REDIS_7_0 if kind == "redis-7.0" else kind
+            process = stack.enter_context(ServerProcess(kind, folder, *pings, *args))
             client = stack.enter_context(closing(connect(process.port)))
             client.port, client.folder = process.port, folder
             return client

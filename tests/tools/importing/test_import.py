@@ -29,10 +29,9 @@ from starling.tools.cli import main
 from starling.tools.importing import run, source
 from starling.tools.up.ports import free_port
 from tests.peers.content import assert_equal
-from tests.peers.servers import REDIS_7_0, Server
 from tests.peers.workloads import fill, newer_writes
-from tests.support.waiting import until
-from tests.tools.helpers import repeating
+from tests.support.server_process import REDIS_7_0
+from tests.support.waiting import repeating, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("import"), pytest.mark.timeout(900)]
 
@@ -85,21 +84,8 @@ def target(cluster):
 
 
 @pytest.fixture
-def launch(tmp_path):
-    with ExitStack() as stack:
-
-        def start(kind=REDIS_7_0, *args, config=""):
-            server = Server(kind, tmp_path / str(free_port()), *args, config=config)
-            stack.callback(server.kill)
-            server.address = f"{HOST}:{server.port}"
-            return server
-
-        yield start
-
-
-@pytest.fixture
 def old(launch):
-    server = launch()
+    server = launch(REDIS_7_0, config="")
     server.run("SET a 1", "RPUSH list a b")
     return server
 
@@ -144,14 +130,14 @@ def writer(port):
             (refusals if isinstance(reply, ServerError) else times).append(monotonic())
 
     with closing(Client((HOST, port), timeout_s=60)) as client, repeating(write, 0.001):
-        assert times
+        until("the first write", lambda: times)
         yield times
 
 
 @pytest.mark.parametrize("kind", [REDIS_7_0, "redis-7.4", "redis-8.8", "valkey-9.1"])
 def test_all_data_arrives_under_a_writer_and_goes_back(kind, launch, target, starling, before):
-    old = launch(kind, "--repl-diskless-sync", "no" if kind == "redis-7.4" else "yes")
-    twin = launch(kind)
+    old = launch(kind, "--repl-diskless-sync", "no" if kind == "redis-7.4" else "yes", config="")
+    twin = launch(kind, config="")
     fill(old, "redis-7.2" if kind == REDIS_7_0 else kind)
     old.run("SETRANGE large 900000 x", "SELECT 15", "SET last 1", "SELECT 0")
     twin.replicate(old)
@@ -189,12 +175,12 @@ def test_a_ttl_that_is_removed_during_the_copy_does_not_expire(old, target, star
 
 
 def test_unfit_sides_are_refused(old, launch, target, starling):
-    replica, primary = launch(), target.admin()
+    replica, primary = launch(REDIS_7_0, config=""), target.admin()
     replica.replicate(old)
     assert "import its primary" in starling("import", replica.address, target.address, "--yes", code=1)
     assert "unsharded" in starling("import", old.address, replica.address, "--yes", code=1)
     assert "--yes" in starling("import", old.address, target.address, code=1)
-    hosted = launch(config='rename-command REPLICAOF ""')
+    hosted = launch(REDIS_7_0, config='rename-command REPLICAOF ""')
     assert "does not allow REPLICAOF" in starling("import", hosted.address, target.address, code=1)
     old.run("ACL SETUSER weak on >w &* +@all -replicaof")
     assert "does not allow REPLICAOF" in starling(
@@ -275,14 +261,16 @@ def test_the_target_keeps_its_copy_if_the_source_dies_in_the_switch(old, target,
 
 def test_a_refused_way_back_is_reported(old, launch, target, starling, monkeypatch):
     monkeypatch.setattr(run, "_WAY_BACK_S", 1)
-    closed = launch(config="requirepass unknown")
+    closed = launch(REDIS_7_0, config="requirepass unknown")
     output = starling("import", old.address, target.address, "--yes", "--replicate-from", closed.address)
     assert "no way back" in output
     assert not accepts_writes(old.port)
 
 
-def test_sentinels_do_not_promote_a_replica_of_the_source(old, launch, target, starling, before, tmp_path):
-    replica, ports = launch(), [free_port(), free_port()]
+def test_sentinels_do_not_promote_a_replica_of_the_source(
+    old, launch, start, target, starling, before, tmp_path
+):
+    replica, ports = launch(REDIS_7_0, config=""), [free_port(), free_port()]
     replica.replicate(old)
     with ExitStack() as stack:
         for port in ports:
@@ -290,9 +278,7 @@ def test_sentinels_do_not_promote_a_replica_of_the_source(old, launch, target, s
             path.write_text(
                 f"port {port}\nbind {HOST}\nrequirepass s\nsentinel monitor app {HOST} {old.port} 1\n"
             )
-            process = subprocess.Popen([*old.command, path, "--sentinel"], stdout=subprocess.DEVNULL)
-            stack.callback(process.wait, 60)
-            stack.callback(process.kill)
+            start(path, "--sentinel", command=old.command)
         sentinels = [stack.enter_context(closing(Client((HOST, port), Access(("s",))))) for port in ports]
 
         def states(name):
@@ -321,7 +307,7 @@ def test_each_side_has_its_own_user_and_tls(launch, starling, tmp_path):
     ):
         tls, port, primary = target.tls, free_port(), target.admin()
         directives = tls.options(port) | {"tls-replication": "no", "tls-cluster": "no"}
-        old = launch(config="".join(f"{name} {value}\n" for name, value in directives.items()))
+        old = launch(REDIS_7_0, config="".join(f"{name} {value}\n" for name, value in directives.items()))
         old.run("SET a 1", f"ACL SETUSER old on >one {source.RULES}", "CONFIG SET requirepass other")
         primary.call("ACL", "SETUSER", "new", "on", ">two", *IMPORT_RULES.split())
         files = f"ssl_ca_certs={tls.ca_file}&ssl_certfile={tls.certificate}&ssl_keyfile={tls.key}"
@@ -335,7 +321,7 @@ def test_each_side_has_its_own_user_and_tls(launch, starling, tmp_path):
 @pytest.mark.skipif("STARLING_IMPORT_KEYS" not in os.environ, reason="set STARLING_IMPORT_KEYS")
 @pytest.mark.timeout(3600)
 def test_a_large_import(launch, target, capsys):
-    old, keys = launch("redis-8.8"), int(os.environ["STARLING_IMPORT_KEYS"])
+    old, keys = launch("redis-8.8", config=""), int(os.environ["STARLING_IMPORT_KEYS"])
     old.run(f"DEBUG POPULATE {keys} key 64")
     fill(old, "redis-7.2")
     # The way back would overwrite the source before it is compared.

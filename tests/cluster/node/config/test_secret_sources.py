@@ -120,10 +120,7 @@ def running(folder: Path, variable: str, password: str) -> Iterator[redis.Redis]
         with redis.Redis(port=port, password=password) as client:
             yield client
     finally:
-        node.process.kill()
-        node.end()
-        assert node.process.stdout is not None
-        node.process.stdout.close()
+        node.kill()
 
 
 @pytest.mark.slow

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import os
-import subprocess
+import shlex
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 import redis
 
+from starling.testing import Server
 from starling.tools.admin.common.waiting import wait_until
-from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
 from tests.support import portable
 from tests.support.process import ROOT
@@ -23,21 +23,12 @@ KB = b"x" * 1000
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[redis.Redis]:
-    port, path = free_port(), os.pathsep.join([str(ROOT), str(Path(portable.__file__).parent)])
-    command = [*NODE_COMMAND, "--port", str(port), "--bind", "127.0.0.1", "--save", ""]
-    with subprocess.Popen(
-        [*command, "--enable-debug-command", "yes"],
-        cwd=tmp_path_factory.mktemp("node"),
-        env=os.environ | {"PYTHONPATH": path},
-        stdout=subprocess.PIPE,
-    ) as process:
-        try:
-            assert any(b"Ready to accept" in line for line in process.stdout)
-            with redis.Redis("127.0.0.1", port, socket_timeout=60) as client:
-                yield client
-        finally:
-            process.kill()
+def node() -> Iterator[redis.Redis]:
+    path = os.pathsep.join([str(ROOT), str(Path(portable.__file__).parent)])
+    with Server(
+        server=shlex.join(["env", f"PYTHONPATH={path}", *NODE_COMMAND]), enable_debug_command=True
+    ) as server:
+        yield server.client(socket_timeout=60)
 
 
 @pytest.fixture

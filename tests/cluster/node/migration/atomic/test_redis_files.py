@@ -20,8 +20,7 @@ def test_redis_loads_what_the_source_and_the_target_have_logged(monkeypatch, tmp
     moving.move()
     moving.run(1100)
     for host in (moving.source, moving.target):
-        redis = ServerProcess("redis-server", tmp_path / host.host)
-        try:
+        with ServerProcess("redis-server", tmp_path / host.host) as redis:
             redis.shutdown()
             (redis.folder / "appendonlydir").mkdir()
             for name, data in host.disk.contents.items():
@@ -30,5 +29,3 @@ def test_redis_loads_what_the_source_and_the_target_have_logged(monkeypatch, tmp
             redis.start("--appendonly", "yes", "--enable-debug-command", "yes")
             with digests_of_redis_7_0():
                 assert redis.client.call("DEBUG", "DIGEST").text == host.call("DEBUG", "DIGEST")
-        finally:
-            redis.kill()

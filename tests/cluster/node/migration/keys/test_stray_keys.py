@@ -21,13 +21,12 @@ KEYS = [f"{{t2}}{number}" for number in range(10)]
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
     """A real cluster in which the second primary has imported seven of the first primary's ten keys."""
-    running = RunningCluster(tmp_path, 3, 1)
-    source, target = source_and_target(running)
-    source.call_all([("SET", key, "v") for key in KEYS])
-    target.call("CLUSTER", "SETSLOT", SLOT, "IMPORTING", view(source)[0].id)
-    source.call("MIGRATE", HOST, running.port + 1, "", 0, 5000, "KEYS", *KEYS[:7])
-    yield running
-    running.stop()
+    with RunningCluster(tmp_path, 3, 1) as running:
+        source, target = source_and_target(running)
+        source.call_all([("SET", key, "v") for key in KEYS])
+        target.call("CLUSTER", "SETSLOT", SLOT, "IMPORTING", view(source)[0].id)
+        source.call("MIGRATE", HOST, running.port + 1, "", 0, 5000, "KEYS", *KEYS[:7])
+        yield running
 
 
 def source_and_target(cluster: RunningCluster) -> tuple[Client, Client]:
