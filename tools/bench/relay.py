@@ -26,6 +26,7 @@ from starling.tools.bench.servers import (
     error_of,
     running,
     server_folder,
+    wait_until_ready,
 )
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
@@ -107,6 +108,8 @@ def _start_cluster(stack: ExitStack) -> tuple[int, Target]:
     if _lacks_replicas(primary):
         primary.client.call("CLUSTER", "FAILOVER")
         wait_until("the failover", lambda: _lacks_replicas(primary), WAIT_TIMEOUT_S)
+    for node in (primary, relay):
+        wait_until_ready(node.client)
     fill_strings(primary.client, KEYS)
     primary.client.call("WAIT", 2, int(WAIT_TIMEOUT_S * 1000))
     return first + 3, Target("relay", first + 4, relay.pid)
