@@ -3,19 +3,14 @@
 import pytest
 
 from starling.tools.cli import main
-from starling.tools.up.ports import free_port
+from tests.support.server_process import STARLING
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
 
-def test_create_and_check_say_what_would_make_a_failover_slow(start, tmp_path, starling, capsys):
-    ports = [str(free_port()) for _ in range(6)]
-    common = "--cluster-enabled", "yes", "--repl-diskless-sync-delay", "0", "--bind", "127.0.0.1"
-    for port in ports:
-        (tmp_path / port).mkdir()
-        start("--port", port, *common, folder=tmp_path / port).wait_for("Ready to accept connections")
-    addresses = [f"127.0.0.1:{port}" for port in ports]
+def test_create_and_check_say_what_would_make_a_failover_slow(launch, starling, capsys):
+    addresses = [launch(STARLING, "--cluster-enabled", "yes").address for _ in range(6)]
     created = starling("create", *addresses, "--replicas", "1", "--yes").out
     [advised] = (line.split()[1:] for line in created.splitlines() if line.startswith("  starling "))
     starling(*advised)

@@ -13,7 +13,7 @@ from starling.tools.admin.client import Client, show
 from starling.tools.admin.monitoring import sampling
 from starling.tools.admin.monitoring.sampling import parse_line
 from starling.tools.cli import main
-from tests.tools.helpers import repeating
+from tests.support.waiting import repeating
 
 pytestmark = pytest.mark.xdist_group("testing")
 
@@ -32,8 +32,10 @@ def test_monitor_lines_are_unescaped():
 @contextmanager
 def load(node, requests):
     """Repeats the requests during the block."""
-    with closing(Client(node.admin.address)) as client, repeating(lambda: client.call_all(requests), 0.001):
-        yield
+    with closing(Client(node.admin.address)) as client:
+        client.call_all(requests)
+        with repeating(lambda: client.call_all(requests), 0.001):
+            yield
 
 
 def hot(node, starling, *options):

@@ -14,8 +14,7 @@ from starling.tools.admin.client import NO_AUTH, Client, Clients, ServerError, c
 from starling.tools.admin.members.form import view
 from starling.tools.admin.nodes.keyspace import database_sizes, in_database
 from starling.tools.cli import main
-from tests.support.waiting import until
-from tests.tools.helpers import repeating
+from tests.support.waiting import repeating, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import itertools
 import random
 import sys
 from collections import defaultdict
 from contextlib import closing
+from threading import RLock
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Client, ServerError, as_dict, info
@@ -156,3 +158,16 @@ def assert_equal(found, expected):
     assert not wrong, (
         f"{len(wrong)} keys: {wrong[0]} {found.get(wrong[0])!s:.600} {expected.get(wrong[0])!s:.600}"
     )
+
+
+def before(monkeypatch, owner, name, action, call=0):
+    """Runs `action` before one call of a method, numbered from 0. Other threads' calls wait meanwhile."""
+    original, lock, calls = getattr(owner, name), RLock(), itertools.count()
+
+    def hooked(*args, **kwargs):
+        with lock:
+            if next(calls) == call:
+                action()
+        return original(*args, **kwargs)
+
+    monkeypatch.setattr(owner, name, hooked)

@@ -23,12 +23,13 @@ from starling.tools.backup.snapshot import SnapshotConnection
 from starling.tools.backup.subcommands import BACKUP_RULES
 from starling.tools.testing.node import key_in
 from tests.support.rdb_files import decode_file
-from tests.support.waiting import until
+from tests.support.waiting import repeating, until
 from tests.tools.backup.helpers import (
     COMMAND,
     TIMEOUT_S,
     assert_equal,
     at,
+    before,
     commands,
     connect,
     contents,
@@ -36,7 +37,6 @@ from tests.tools.backup.helpers import (
     fill,
     ports,
 )
-from tests.tools.helpers import before, repeating
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]
 
@@ -97,6 +97,7 @@ def test_consistent_snapshots_show_one_moment_whatever_the_sync_delay(nodes, del
     try:
         for node in nodes.nodes:
             node.admin.call("CONFIG", "SET", "repl-diskless-sync-delay", delay)
+        write_in_turn()
         with repeating(write_in_turn):
             assert "Writes were paused" in starling(
                 "backup", at(nodes.entry().port), tmp_path, "--consistent"

@@ -9,7 +9,7 @@ import os
 import re
 import shlex
 import subprocess
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
@@ -87,12 +87,7 @@ class Shell:
 
     def wait(self, port, holds):
         client = self.client(port)
-
-        def attempt():
-            with suppress(AdminError):
-                return holds(client)
-
-        until(f"the server on port {port}", attempt, TIMEOUT_S)
+        until(f"the server on port {port}", lambda: holds(client), TIMEOUT_S, despite=AdminError)
 
     def old_cluster(self):
         self.likewise("redis-server --port 6000 --cluster-enabled yes --save ''")

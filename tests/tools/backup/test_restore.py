@@ -32,13 +32,13 @@ from tests.tools.backup.helpers import (
     TIMEOUT_S,
     assert_equal,
     at,
+    before,
     commands,
     contents,
     fill,
     ports,
     stream,
 )
-from tests.tools.helpers import before
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup")]
 

@@ -70,11 +70,7 @@ def test_stderr_stays_empty_when_all_nodes_die(tmp_path: Path) -> None:
 def test_existing_cluster_gets_a_warning_and_no_scenes(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    cluster = RunningCluster(tmp_path)
-    try:
-        with play_session((HOST, cluster.port), NO_AUTH) as (entry, play):
-            assert entry == (HOST, cluster.port)
-            assert play.describe()["scenes"] == []
-            assert "Data that is only in memory is lost" in capsys.readouterr().out
-    finally:
-        cluster.stop()
+    with RunningCluster(tmp_path) as cluster, play_session((HOST, cluster.port), NO_AUTH) as (entry, play):
+        assert entry == (HOST, cluster.port)
+        assert play.describe()["scenes"] == []
+        assert "Data that is only in memory is lost" in capsys.readouterr().out

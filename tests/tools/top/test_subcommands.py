@@ -6,8 +6,7 @@ import sys
 
 import pytest
 
-from starling.tools.up.ports import free_port
-from tests.support.process import Start
+from tests.support.server_process import STARLING
 
 pytestmark = pytest.mark.slow
 
@@ -51,9 +50,8 @@ def _output_of_top(port: int, key: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("key", [b"q", b"\x03"])
-def test_top_restores_the_terminal_and_skips_the_slow_interpreter_shutdown(start: Start, key: bytes) -> None:
-    port = free_port()
-    start("--port", str(port), "--cluster-enabled", "yes").wait_for("Ready to accept connections")
+def test_top_restores_the_terminal_and_skips_the_slow_interpreter_shutdown(launch, key: bytes) -> None:
+    port = launch(STARLING, "--cluster-enabled", "yes").port
     shown = _output_of_top(port, key)
     assert b"\x1b[?1049l" in shown
     assert b"interpreter shutdown" not in shown

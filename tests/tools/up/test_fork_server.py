@@ -10,7 +10,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from starling.tools.admin.client import Client, UnreachableError
+from starling.tools.admin.client import Client, UnreachableError, info
 from starling.tools.up.fork_server import CAN_FORK, ForkedNode, ForkServer, Process
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, NodeDir, environment, start, stop, wait_until_serving
@@ -95,19 +95,12 @@ def test_exit_code_or_fatal_signal_of_a_forked_node_is_reported(
 def test_forked_node_supports_debug_restart(nodes: list[tuple[ForkedNode, Client]]) -> None:
     node, client = nodes[0]
     args = psutil.Process(node.pid).cmdline()
-    run_id = _run_id(client)
+    run_id = info(client)["run_id"]
     with pytest.raises(UnreachableError):
         client.call("DEBUG", "RESTART")
-    until("the node to be back", lambda: _run_id(client) not in ("", run_id))
+    until("the node to be back", lambda: info(client)["run_id"] != run_id, despite=UnreachableError)
     assert node.poll() is None
     assert " ".join(psutil.Process(node.pid).cmdline()).split() == " ".join(args).split()
-
-
-def _run_id(client: Client) -> str:
-    try:
-        return client.text("INFO", "server").partition("run_id:")[2][:40]
-    except UnreachableError:
-        return ""
 
 
 def test_nodes_outlive_the_server(server: ForkServer, nodes: list[tuple[ForkedNode, Client]]) -> None:
