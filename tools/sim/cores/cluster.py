@@ -11,10 +11,9 @@ restarted, except in clusters loaded with `KEEP_DISKS_MAX` nodes or more.
 from __future__ import annotations
 
 import copy
-import heapq
 import random
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -43,7 +42,8 @@ from starling.tools.sim.clock import BusyLoop
 from starling.tools.sim.cores import formed
 from starling.tools.sim.cores.autopilot import AutopilotServers
 from starling.tools.sim.cores.migrations import MigrationServers
-from starling.tools.sim.cores.network import CoreNetwork, LinkConditions
+from starling.tools.sim.cores.network import LinkConditions
+from starling.tools.sim.cores.simulation import BusSimulation
 
 START_MS = 1_000_000
 KEEP_DISKS_MAX = 100
@@ -85,7 +85,6 @@ class SimNode:
     link_down_since_ms: int = 0
     links_seen: int = -1
     view_hash: int = 0
-    bytes_sent: int = 0
     runs: int = 0
 
     @property
@@ -115,19 +114,7 @@ class SimNode:
         self.clock_rate = rate
 
 
-@dataclass(slots=True)
-class Traffic:
-    """Counts the messages and bytes sent, by message type."""
-
-    messages: Counter[str] = field(default_factory=Counter)
-    bytes: Counter[str] = field(default_factory=Counter)
-
-    def clear(self) -> None:
-        self.messages.clear()
-        self.bytes.clear()
-
-
-class CoreCluster:
+class CoreCluster(BusSimulation):
     """A simulated cluster whose nodes (n1, n2, ...) run only the gossip and failover state machine, without
     keys.
 
@@ -141,17 +128,13 @@ class CoreCluster:
     ) -> None:
         self.seed = seed
         # Changing this prefix would change every run, including the expected output of the scenarios.
-        self.rng = random.Random(f"flock {seed}")
+        super().__init__(random.Random(f"flock {seed}"), conditions or LinkConditions(), START_MS * 1000)
         self.settings = settings or Settings(node_timeout_ms=1000)
-        self.network = CoreNetwork(self.rng, conditions or LinkConditions())
-        self.now_us = START_MS * 1000
         self.nodes: dict[str, SimNode] = {}
         self.by_address: dict[Address, SimNode] = {}
         self.by_id: dict[str, SimNode] = {}
         self.views: Counter[int] = Counter()
-        self.traffic = Traffic()
         self.trace: list[str] | None = None
-        self.events = 0
         self.keeps_disks = True
         self.zones = 0
         """The number of availability zones, in which new nodes are placed in turn."""
@@ -161,13 +144,6 @@ class CoreCluster:
         self.migrations = MigrationServers(self)
         self.autopilot = AutopilotServers(self)
         self._links = 0
-        self._heap: list[tuple[int, int, Callable[..., object], tuple[object, ...]]] = []
-        self._count = 0
-
-    @property
-    def now_ms(self) -> int:
-        """The simulation time in milliseconds. The clocks of individual nodes can drift from it."""
-        return self.now_us // 1000
 
     # Creating nodes
 
@@ -227,12 +203,8 @@ class CoreCluster:
             host="" if saved is not None else host, port=7000, bus_port=formed.BUS_PORT, saved=saved,
         )  # fmt: skip
         node = SimNode(name, number, core, address, saved, saved, runs=runs)
-        node.clock_us, node.clock_set_us, node.clock_rate = (
-            clock.clock_us,
-            clock.clock_set_us,
-            clock.clock_rate,
-        )
-        node.fsync_us, node.offset = clock.fsync_us, clock.offset
+        node.clock_us, node.clock_set_us = clock.clock_us, clock.clock_set_us
+        node.clock_rate, node.fsync_us, node.offset = clock.clock_rate, clock.fsync_us, clock.offset
         self._register(node)
         self.migrations.restarted(node)
         return node
@@ -308,6 +280,10 @@ class CoreCluster:
     def running(self) -> list[SimNode]:
         return [node for node in self.nodes.values() if node.is_running]
 
+    def servers(self, slot: int) -> list[str]:
+        """Returns the names of the running nodes that would serve this slot."""
+        return [node.name for node in self.running() if node.core.serving[slot]]
+
     def agree(self) -> bool:
         """Returns whether all running nodes agree on membership and slot ownership."""
         running = self.running()
@@ -343,6 +319,22 @@ class CoreCluster:
         setattr(node.core.settings, setting, value)
         node.core.settings_changed(node.now_ms(self.now_us))
         self._after_input(node)
+
+    def set_offset(self, name: str, offset: int) -> None:
+        self.nodes[name].offset = offset
+        self.links_changed()
+
+    def split(self, *sides: Collection[str]) -> None:
+        self.network.split(*sides)
+        self.links_changed()
+
+    def cut(self, source: str, target: str) -> None:
+        self.network.cut(source, target)
+        self.links_changed()
+
+    def heal(self) -> None:
+        self.network.heal()
+        self.links_changed()
 
     def kill(self, name: str) -> None:
         """Kills a node like kill -9. Its nodes.conf is kept."""
@@ -415,42 +407,6 @@ class CoreCluster:
             node.core.receive(node.now_ms(self.now_us), source, message)
             self._after_input(node)
 
-    # Time
-
-    def at(self, when_ms: int, action: Callable[..., object], *arguments: object) -> None:
-        """Schedules a callback at the given simulation time."""
-        self._push(when_ms * 1000, action, arguments)
-
-    def run(self, duration_ms: int) -> None:
-        end_us = self.now_us + duration_ms * 1000
-        heap, pop = self._heap, heapq.heappop
-        while heap and heap[0][0] <= end_us:
-            self.now_us, _, action, arguments = pop(heap)
-            self.events += 1
-            action(*arguments)
-        self.now_us = end_us
-
-    def run_until(self, condition: Callable[[], bool], limit_ms: int) -> int | None:
-        """Runs until the condition holds. Returns the elapsed milliseconds, or None after `limit_ms`."""
-        start_us = self.now_us
-        end_us = start_us + limit_ms * 1000
-        heap, pop = self._heap, heapq.heappop
-        while not condition():
-            if not heap or heap[0][0] > end_us:
-                self.now_us = max(self.now_us, end_us)
-                return None
-            self.now_us, _, action, arguments = pop(heap)
-            self.events += 1
-            action(*arguments)
-        return (self.now_us - start_us) // 1000
-
-    def call_later(self, delay_ms: int, action: Callable[[], None]) -> None:
-        self._push(self.now_us + delay_ms * 1000, action, ())
-
-    def _push(self, when_us: int, action: Callable[..., object], arguments: tuple[object, ...]) -> None:
-        self._count += 1
-        heapq.heappush(self._heap, (when_us, self._count, action, arguments))
-
     # Driving the cores
 
     def _after_input(self, node: SimNode) -> None:
@@ -514,12 +470,7 @@ class CoreCluster:
         node.links_seen = self._links
         primary_id = node.core.me.primary_id
         primary = self.by_id.get(primary_id or "")
-        up = (
-            primary is not None
-            and primary.is_running
-            and not self.network.is_cut(primary.name, node.name, self.now_us)
-            and not self.network.is_cut(node.name, primary.name, self.now_us)
-        )
+        up = primary is not None and self.are_linked(primary, node)
         if up and primary is not None:
             node.offset = max(node.offset, primary.offset)
         if up or primary_id is None:
@@ -586,7 +537,6 @@ class CoreCluster:
         traffic = self.traffic
         traffic.messages[message.kind] += 1
         traffic.bytes[message.kind] += size
-        node.bytes_sent += size
         if self.on_send is not None:
             self.on_send(node, effect)
         target = self.by_address.get(effect.to)

@@ -169,6 +169,6 @@ def check_converged(cluster: CoreCluster, *, covered: bool = False) -> None:
     if covered and (busy := [node.name for node in running if node.core.slot_map.migrations]):
         raise InvariantBroken(f"atomic migrations never end on {' '.join(busy)}")
     for slot in range(0, 16384, 16):
-        servers = [node.name for node in running if node.core.serving[slot]]
+        servers = cluster.servers(slot)
         if len(servers) > 1:
             raise InvariantBroken(f"slot {slot} is served by {' '.join(servers)}")

@@ -10,7 +10,7 @@ from starling.cluster.core.effects import Send
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.codec import encoded_bytes
 from starling.tools.sim.cores.cluster import CoreCluster, SimNode
-from starling.tools.sim.cores.measure import IDLE_MS, WARM_UP_MS, Arrivals, Case, Outcome
+from starling.tools.sim.cores.measure import IDLE_MS, WARM_UP_MS, Arrivals, Case, Outcome, outcome_of
 
 SEEDS = ("n1", "n2", "n3")
 START_SPREAD_MS = 1000
@@ -45,8 +45,7 @@ def autopilot(case: Case) -> Outcome:
     figures["founding_bytes_per_node"] = cluster.traffic.bytes.total() / case.nodes
     cluster.run(WARM_UP_MS)
     figures |= _idle_traffic(cluster, case.duration_ms or IDLE_MS)
-    figures["events"] = cluster.events
-    return Outcome(case, figures, [], dict(cluster.traffic.bytes), dict(cluster.traffic.messages))
+    return outcome_of(case, cluster, figures)
 
 
 def _serves(node: SimNode) -> bool:

@@ -14,6 +14,7 @@ from starling.cluster.core.effects import Send
 from starling.protocol.gossip.messages import Rumors
 from starling.tools.sim.cores.cluster import CoreCluster, SimNode
 from starling.tools.sim.cores.network import LinkConditions
+from starling.tools.sim.cores.simulation import BusSimulation
 
 WARM_UP_MS = 2500
 IDLE_MS = 10_000
@@ -50,26 +51,22 @@ class Case:
         """How long a measurement waits for its result before giving up."""
         return max(WAIT_LIMIT_MS_MIN, WAIT_LIMIT_NODE_TIMEOUTS * self.node_timeout_ms)
 
+    def conditions(self) -> LinkConditions:
+        return LinkConditions(int(self.latency_ms * 1000), int(self.jitter_ms * 1000), self.loss)
+
     def formed_cluster(self) -> CoreCluster:
-        """Creates a healthy simulated cluster with these parameters, whose nodes already know each other."""
+        """Creates a healthy simulated cluster whose nodes already know each other, and lets it warm up."""
         cluster = self.empty_cluster()
         cluster.load(self.nodes, self.primary_count)
+        cluster.run(WARM_UP_MS)
         return cluster
-
-    def partitioned_cluster(self) -> tuple[CoreCluster, tuple[list[str], list[str]]]:
-        """Creates a simulated cluster that is already partitioned into halves. Returns it and the node names
-        of each half.
-        """
-        cluster = self.empty_cluster()
-        return cluster, cluster.load_partitioned(self.nodes, self.primary_count)
 
     def empty_cluster(self) -> CoreCluster:
         """Creates a simulated cluster with these settings and network conditions, but without nodes."""
         settings = Settings(
             node_timeout_ms=self.node_timeout_ms, gossip_fanout=self.fanout, fast_failover=self.fast_failover
         )
-        conditions = LinkConditions(int(self.latency_ms * 1000), int(self.jitter_ms * 1000), self.loss)
-        return CoreCluster(self.seed, settings=settings, conditions=conditions)
+        return CoreCluster(self.seed, settings=settings, conditions=self.conditions())
 
     def cluster_with_dead_nodes(self, dead: int) -> tuple[CoreCluster, SimNode, list[SimNode]]:
         """Creates a cluster in which `dead` nodes have just crashed, undetected so far, and resets its
@@ -78,7 +75,6 @@ class Case:
         Returns the cluster, one random live node, and the other live nodes.
         """
         cluster = self.formed_cluster()
-        cluster.run(WARM_UP_MS)
         origin, *others = cluster.rng.sample(cluster.running(), len(cluster.nodes))
         for node in others[:dead]:
             cluster.kill(node.name)
@@ -134,17 +130,18 @@ class Arrivals:
 
 def idle(case: Case) -> Outcome:
     """Measures the bus traffic per node of an idle cluster."""
-    cluster = case.formed_cluster()
-    cluster.run(WARM_UP_MS)
+    return idle_outcome(case, case.formed_cluster(), case.duration_ms or IDLE_MS)
+
+
+def idle_outcome(case: Case, cluster: BusSimulation, duration_ms: int) -> Outcome:
     cluster.traffic.clear()
-    duration_ms = case.duration_ms or IDLE_MS
     cluster.run(duration_ms)
     node_seconds = case.nodes * duration_ms / 1000
     figures: dict[str, float | None] = {
         "bytes_per_node_s": cluster.traffic.bytes.total() / node_seconds,
         "messages_per_node_s": cluster.traffic.messages.total() / node_seconds,
     }
-    return _outcome(case, cluster, figures)
+    return outcome_of(case, cluster, figures)
 
 
 def rumor(case: Case) -> Outcome:
@@ -179,13 +176,12 @@ def _rumor(case: Case, dead: int) -> Outcome:
         # traffic is then soon dominated by their failure detection.
         cluster.run(case.node_timeout_ms // 2)
     figures = {"last_ms": last_ms, "messages_per_node": sent / case.nodes}
-    return _outcome(case, cluster, figures, arrivals.times_ms)
+    return outcome_of(case, cluster, figures, arrivals.times_ms)
 
 
 def crash(case: Case) -> Outcome:
     """Kills a primary and measures the time until every live node has marked it FAIL."""
     cluster = case.formed_cluster()
-    cluster.run(WARM_UP_MS)
     victim = cluster.rng.choice([node for node in cluster.running() if not node.core.me.is_replica])
     cluster.kill(victim.name)
     cluster.traffic.clear()
@@ -194,7 +190,7 @@ def crash(case: Case) -> Outcome:
     last_ms = arrivals.finish(case.wait_limit_ms)
     figures = {"first_ms": min(arrivals.times_ms, default=None), "last_ms": last_ms}
     figures["false_fails"] = false_fails(cluster)
-    return _outcome(case, cluster, figures, arrivals.times_ms)
+    return outcome_of(case, cluster, figures, arrivals.times_ms)
 
 
 def failover(case: Case) -> Outcome:
@@ -202,7 +198,6 @@ def failover(case: Case) -> Outcome:
     its slots.
     """
     cluster = case.formed_cluster()
-    cluster.run(WARM_UP_MS)
     replica = cluster.rng.choice([node for node in cluster.running() if node.core.me.is_replica])
     victim = cluster.by_id[replica.core.me.primary_id or ""].core.me
     successors, slots = tuple(replica.core.members.replica_index.of(victim.node_id)), victim.owned
@@ -215,7 +210,7 @@ def failover(case: Case) -> Outcome:
     arrivals = Arrivals(cluster, cluster.running(), knows_successor)
     last_ms = arrivals.finish(case.wait_limit_ms)
     figures = {"first_ms": min(arrivals.times_ms, default=None), "last_ms": last_ms}
-    return _outcome(case, cluster, figures, arrivals.times_ms)
+    return outcome_of(case, cluster, figures, arrivals.times_ms)
 
 
 def _fails(node: SimNode, subject: str) -> bool:
@@ -242,25 +237,23 @@ def heal(case: Case) -> Outcome:
     nodes.
     """
     if case.nodes > SIMULATED_SPLIT_NODES_MAX:
-        cluster, halves = case.partitioned_cluster()
+        cluster = case.empty_cluster()
+        halves = cluster.load_partitioned(case.nodes, case.primary_count)
     else:
         cluster = case.formed_cluster()
-        cluster.run(WARM_UP_MS)
         names = cluster.rng.sample(list(cluster.nodes), len(cluster.nodes))
         halves = names[: len(names) // 2], names[len(names) // 2 :]
-        cluster.network.split(*halves)
-        cluster.links_changed()
+        cluster.split(*halves)
     cluster.run(SPLIT_MS)
     for half in halves:
         cluster.set_hostname(half[0], "seen.by.half")
     cluster.run(200)
     views_before = len(cluster.views)
-    cluster.network.heal()
-    cluster.links_changed()
+    cluster.heal()
     cluster.traffic.clear()
     took_ms = cluster.run_until(lambda: len(cluster.views) == 1, case.wait_limit_ms)
     figures = {"views_before": float(views_before), "last_ms": took_ms}
-    return _outcome(case, cluster, figures)
+    return outcome_of(case, cluster, figures)
 
 
 def shards(case: Case) -> Outcome:
@@ -269,7 +262,6 @@ def shards(case: Case) -> Outcome:
     Reports the time until all nodes have marked them FAIL, and until all slots are served again.
     """
     cluster = case.formed_cluster()
-    cluster.run(WARM_UP_MS)
     primaries = [node for node in cluster.nodes.values() if not node.core.me.is_replica]
     victims = cluster.rng.sample(primaries, (len(primaries) - 1) // 2)
     for node in victims:
@@ -297,7 +289,7 @@ def shards(case: Case) -> Outcome:
         "served_last_ms": None if orphaned else max(served),
         "false_fails": false_fails(cluster),
     }
-    return _outcome(case, cluster, figures, served)
+    return outcome_of(case, cluster, figures, served)
 
 
 def _all_fail(node: SimNode, dead: set[str]) -> bool:
@@ -314,7 +306,6 @@ def pauses(case: Case) -> Outcome:
     pairs (observer, node) for which that happened anyway, and the replicas that were promoted.
     """
     cluster = case.formed_cluster()
-    cluster.run(WARM_UP_MS)
     end_ms = cluster.now_ms + (case.duration_ms or 600_000)
     wrong: set[tuple[str, str]] = set()
     replicas = [node for node in cluster.running() if node.core.me.is_replica]
@@ -336,11 +327,11 @@ def pauses(case: Case) -> Outcome:
         pause(cluster.rng.choice(cluster.running()).name)
         cluster.run(every_ms)
     promoted = sum(not node.core.me.is_replica for node in replicas)
-    return _outcome(case, cluster, {"false_fails": len(wrong), "failovers": promoted})
+    return outcome_of(case, cluster, {"false_fails": len(wrong), "failovers": promoted})
 
 
-def _outcome(
-    case: Case, cluster: CoreCluster, figures: dict[str, float | None], times_ms: list[float] | None = None
+def outcome_of(
+    case: Case, cluster: BusSimulation, figures: dict[str, float | None], times_ms: list[float] | None = None
 ) -> Outcome:
     figures["events"] = cluster.events
     traffic = cluster.traffic

@@ -5,7 +5,7 @@ from __future__ import annotations
 from starling.cluster.core.admin_commands import Publish
 from starling.cluster.core.effects import Deliver
 from starling.tools.sim.cores.cluster import SimNode
-from starling.tools.sim.cores.measure import DEAD_SHARE, Case, Outcome
+from starling.tools.sim.cores.measure import DEAD_SHARE, Case, Outcome, outcome_of
 
 MESSAGES = 50
 EVERY_MS = 10
@@ -57,6 +57,5 @@ def _publish(case: Case, dead: int) -> Outcome:
         "missing": deliveries - sum(len(set(numbers)) for numbers in received.values()),
         "doubled": sum(len(numbers) - len(set(numbers)) for numbers in received.values()),
         "disordered": sum(numbers != sorted(numbers) for numbers in received.values()),
-        "events": cluster.events,
     }
-    return Outcome(case, figures, times_ms, dict(cluster.traffic.bytes), dict(sent))
+    return outcome_of(case, cluster, figures, times_ms)

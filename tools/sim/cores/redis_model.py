@@ -15,13 +15,11 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spe
 
 from __future__ import annotations
 
-import heapq
 import random
-from collections.abc import Callable
+from dataclasses import dataclass, field
 
-from starling.tools.sim.cores.cluster import Traffic
-from starling.tools.sim.cores.measure import IDLE_MS, Case, Outcome
-from starling.tools.sim.cores.network import CoreNetwork, LinkConditions
+from starling.tools.sim.cores.measure import IDLE_MS, Case, Outcome, idle_outcome, outcome_of
+from starling.tools.sim.cores.simulation import BusSimulation
 
 HEADER_BYTES = 2256
 SECTION_BYTES = 104
@@ -35,6 +33,7 @@ FAIL).
 """
 
 
+@dataclass(eq=False, slots=True)
 class RedisNode:
     """One modelled Redis node.
 
@@ -42,72 +41,34 @@ class RedisNode:
     unanswered ping.
     """
 
-    __slots__ = (
-        "cron_runs",
-        "fail",
-        "is_alive",
-        "number",
-        "pfail",
-        "ping_sent_us",
-        "pong_received_us",
-        "reports",
-        "rng",
-    )
-
-    def __init__(self, number: int, count: int, now_us: int, rng: random.Random) -> None:
-        self.number = number
-        self.rng = rng
-        self.pong_received_us = [now_us] * count
-        self.ping_sent_us: dict[int, int] = {}
-        self.pfail: set[int] = set()
-        self.fail: set[int] = set()
-        self.reports: dict[int, dict[int, int]] = {}
-        self.cron_runs = 0
-        self.is_alive = True
+    number: int
+    pong_received_us: list[int]
+    ping_sent_us: dict[int, int] = field(default_factory=dict)
+    pfail: set[int] = field(default_factory=set)
+    fail: set[int] = field(default_factory=set)
+    reports: dict[int, dict[int, int]] = field(default_factory=dict)
+    cron_runs: int = 0
+    is_alive: bool = True
 
 
-class RedisBusModel:
+class RedisBusModel(BusSimulation):
     """Simulates the ping, pong and FAIL traffic of a running Redis cluster, as a baseline for Starling's
     gossip.
     """
 
     def __init__(self, case: Case) -> None:
-        self.case = case
+        super().__init__(random.Random(f"heartbeats {case.seed}"), case.conditions(), 0)
         self.count = case.nodes
         self.primaries = case.primary_count
-        self.rng = random.Random(f"heartbeats {case.seed}")
-        conditions = LinkConditions(int(case.latency_ms * 1000), int(case.jitter_ms * 1000), case.loss)
-        self.network = CoreNetwork(self.rng, conditions)
-        self.traffic = Traffic()
-        self.now_us = 0
-        self.events = 0
         self._timeout_us = case.node_timeout_ms * 1000
         self._section_count = min(max(3, self.count // 10), self.count - 2)
-        self._heap: list[tuple[int, int, Callable[..., None], tuple[object, ...]]] = []
-        self._pushed = 0
         self.nodes = []
         for number in range(self.count):
-            node = RedisNode(number, self.count, -self.rng.randrange(self._timeout_us // 2), self.rng)
+            self.rng.randrange(self._timeout_us // 2)  # Without this draw, every seed's result would change.
             # Spread the last pong times, as in a cluster that has been running for a while.
-            node.pong_received_us = [-self.rng.randrange(self._timeout_us // 2) for _ in range(self.count)]
+            node = RedisNode(number, [-self.rng.randrange(self._timeout_us // 2) for _ in range(self.count)])
             self.nodes.append(node)
             self._push(self.rng.randrange(_CRON_US), self._cron, (node,))
-
-    def run_until(self, condition: Callable[[], bool], limit_ms: int) -> bool:
-        """Runs until the condition holds. Returns False if that takes longer than `limit_ms`."""
-        end_us = self.now_us + limit_ms * 1000
-        while not condition():
-            if self._heap[0][0] > end_us:
-                self.now_us = end_us
-                return condition()
-            self.now_us, _, action, arguments = heapq.heappop(self._heap)
-            self.events += 1
-            action(*arguments)
-        return True
-
-    def _push(self, when_us: int, action: Callable[..., None], arguments: tuple[object, ...]) -> None:
-        self._pushed += 1
-        heapq.heappush(self._heap, (when_us, self._pushed, action, arguments))
 
     def _cron(self, node: RedisNode) -> None:
         if not node.is_alive:
@@ -115,17 +76,13 @@ class RedisBusModel:
         self._push(self.now_us + _CRON_US, self._cron, (node,))
         node.cron_runs += 1
         if node.cron_runs % 10 == 0:
-            some = [node.rng.randrange(self.count) for _ in range(5)]
+            some = [self.rng.randrange(self.count) for _ in range(5)]
             idle = [other for other in some if other != node.number and other not in node.ping_sent_us]
             if idle:
                 self._ping(node, min(idle, key=node.pong_received_us.__getitem__))
         late_us = self.now_us - self._timeout_us // 2
-        for other in [
-            other
-            for other, pong_received_us in enumerate(node.pong_received_us)
-            if pong_received_us < late_us
-        ]:
-            if other != node.number and other not in node.ping_sent_us:
+        for other, pong_received_us in enumerate(node.pong_received_us):
+            if pong_received_us < late_us and other != node.number and other not in node.ping_sent_us:
                 self._ping(node, other)
         for other, ping_sent_us in node.ping_sent_us.items():
             if self.now_us - ping_sent_us > self._timeout_us and other not in node.pfail | node.fail:
@@ -155,7 +112,7 @@ class RedisBusModel:
         for _ in range(_TRIES * self._section_count):
             if len(chosen) >= self._section_count:
                 break
-            number = node.rng.randrange(self.count)
+            number = self.rng.randrange(self.count)
             if number not in (node.number, other) and number not in node.pfail:
                 chosen[number] = (number, node.pong_received_us[number] // 1_000_000, number in bad)
         for number in node.pfail:
@@ -220,22 +177,14 @@ def idle(case: Case) -> Outcome:
     """Measures the bus traffic per node of an idle Redis cluster."""
     model = RedisBusModel(case)
     # Warm up: the ages of the last pongs take a few node timeouts to reach a steady state.
-    model.run_until(lambda: False, max(5000, 2 * case.node_timeout_ms))
-    model.traffic.clear()
-    duration_ms = case.duration_ms or max(IDLE_MS, case.node_timeout_ms)
-    model.run_until(lambda: False, duration_ms)
-    node_seconds = case.nodes * duration_ms / 1000
-    figures: dict[str, float | None] = {
-        "bytes_per_node_s": model.traffic.bytes.total() / node_seconds,
-        "messages_per_node_s": model.traffic.messages.total() / node_seconds,
-    }
-    return _outcome(model, figures)
+    model.run(max(5000, 2 * case.node_timeout_ms))
+    return idle_outcome(case, model, case.duration_ms or max(IDLE_MS, case.node_timeout_ms))
 
 
 def crash(case: Case) -> Outcome:
     """Kills a Redis primary and measures the time until every live node has marked it FAIL."""
     model = RedisBusModel(case)
-    model.run_until(lambda: False, max(2500, case.node_timeout_ms))
+    model.run(max(2500, case.node_timeout_ms))
     victim = model.rng.randrange(model.primaries)
     model.nodes[victim].is_alive = False
     model.traffic.clear()
@@ -254,12 +203,4 @@ def crash(case: Case) -> Outcome:
         "first_ms": min(times_ms, default=None),
         "last_ms": None if waiting else max(times_ms),
     }
-    return _outcome(model, figures, times_ms)
-
-
-def _outcome(
-    model: RedisBusModel, figures: dict[str, float | None], times_ms: list[float] | None = None
-) -> Outcome:
-    figures["events"] = model.events
-    traffic = model.traffic
-    return Outcome(model.case, figures, times_ms or [], dict(traffic.bytes), dict(traffic.messages))
+    return outcome_of(case, model, figures, times_ms)

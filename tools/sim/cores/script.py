@@ -285,8 +285,7 @@ class Script:
         return f"{what}: {' | '.join(' '.join(names) for names in groups.values())}"
 
     def do_offset(self, name: NodeName, offset: parse.Count) -> None:
-        self.cluster.nodes[name].offset = offset
-        self.cluster.links_changed()
+        self.cluster.set_offset(name, offset)
 
     def do_set(self, option: str, value: str) -> None:
         short = option.removeprefix("cluster-")
@@ -393,12 +392,10 @@ class Script:
             raise ScriptError("each side needs at least one node")
         if len(set(named)) < len(named):
             raise ScriptError("a node is listed twice")
-        self.cluster.network.split(*sides)
-        self.cluster.links_changed()
+        self.cluster.split(*sides)
 
     def do_cut(self, source: NodeName, target: NodeName) -> None:
-        self.cluster.network.cut(source, target)
-        self.cluster.links_changed()
+        self.cluster.cut(source, target)
 
     def do_flap(self, one: NodeName, other: NodeName, period_ms: parse.PeriodMs) -> None:
         self.cluster.network.flap(one, other, period_ms)
@@ -407,8 +404,7 @@ class Script:
         self.cluster.network.filter(names)
 
     def do_heal(self) -> None:
-        self.cluster.network.heal()
-        self.cluster.links_changed()
+        self.cluster.heal()
 
     def do_weather(self, *parts: parse.WeatherPart) -> None:
         conditions = self.cluster.network.conditions
@@ -522,8 +518,7 @@ class Script:
             self._print("no migrations")
 
     def do_serve(self, slot: parse.Slot) -> None:
-        servers = [node.name for node in self.cluster.running() if node.core.serving[slot]]
-        self._print(" ".join(servers) or "nobody")
+        self._print(" ".join(self.cluster.servers(slot)) or "nobody")
 
 
 class Line(str):
