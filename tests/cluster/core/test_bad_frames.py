@@ -20,7 +20,8 @@ from starling.cluster.core.admin_commands import AddSlots, DelSlots, FailoverCom
 from starling.cluster.core.effects import Address
 from starling.protocol.gossip.codec import MalformedFrame, decode, encode
 from starling.protocol.gossip.messages import Meet
-from tests.cluster.core.cluster import Cluster, CoreNode
+from starling.tools.sim.cores.cluster import SimNode
+from tests.cluster.core.recorded import formed
 from tests.protocol.gossip.strategies import messages
 
 pytestmark = pytest.mark.slow
@@ -37,25 +38,24 @@ class History:
     """A cluster that has been through failovers, a pause and a partition, and every frame that it sent."""
 
     def __init__(self) -> None:
-        self.cluster = cluster = Cluster(seed=3, node_timeout_ms=1000, loss=0.02)
-        cluster.form(3, 1)
-        cluster.execute("n4", FailoverCommand(""))
-        cluster.run_until(lambda: cluster.agree() and not cluster.core("n4").me.is_replica, 10_000)
+        self.cluster = cluster = formed(3, 1, seed=3, node_timeout_ms=1000, loss=0.02)
+        cluster.run_admin("n4", FailoverCommand(""))
+        cluster.until(lambda: cluster.agree() and not cluster.core("n4").me.is_replica, 10_000)
         cluster.kill("n2")
-        cluster.run_until(lambda: not cluster.core("n5").me.is_replica, 20_000)
+        cluster.until(lambda: not cluster.core("n5").me.is_replica, 20_000)
         cluster.restart("n2")
-        cluster.run_until(lambda: cluster.core("n2").me.is_replica, 20_000)
+        cluster.until(lambda: cluster.core("n2").me.is_replica, 20_000)
         cluster.stop("n3")
         cluster.run(900)
         cluster.resume("n3")
         cluster.split({"n1", "n6"}, {"n2", "n3", "n4", "n5"})
         cluster.run(3000)
         cluster.heal()
-        cluster.execute("n3", DelSlots((16383,)))
-        cluster.execute("n3", AddSlots((16383,)))
+        cluster.run_admin("n3", DelSlots((16383,)))
+        cluster.run_admin("n3", AddSlots((16383,)))
         for number in range(3):
-            cluster.execute("n1", Publish(b"news", b"%d" % number, sharded=False))
-            cluster.execute("n1", Publish(b"news", b"%d" % number, sharded=True))
+            cluster.run_admin("n1", Publish(b"news", b"%d" % number, sharded=False))
+            cluster.run_admin("n1", Publish(b"news", b"%d" % number, sharded=True))
         cluster.run(20_000)
         self.sent = [
             (target, cluster.nodes[source].address, encode(message))
@@ -65,7 +65,7 @@ class History:
         self.before = [self._view(node) for node in self.nodes]
         self.hashes = self._hashes()
 
-    def _view(self, node: CoreNode) -> tuple[object, ...]:
+    def _view(self, node: SimNode) -> tuple[object, ...]:
         """Returns the roles, slots, epochs and cluster state that a node sees."""
         core = node.core
         lines = [line.split() for line in core.queries.nodes_text().splitlines()]
@@ -77,12 +77,6 @@ class History:
         does.
         """
         return [node.core.members.view_hash for node in self.nodes]
-
-    def receive(self, target: str, source: Address, frame: bytes) -> None:
-        """Delivers a bus frame to the node named `target`, and carries out its outputs, such as replies."""
-        node = self.cluster.nodes[target]
-        node.core.receive(self.cluster.now_ms, source, decode(frame))
-        self.cluster._after(node)
 
     def check(self, *, versions: bool = True) -> None:
         """Asserts that no node's view of the cluster has changed. With `versions`, the version numbers of the
@@ -176,14 +170,14 @@ def test_bad_frames_change_no_view_and_crash_no_node(
             with pytest.raises(MalformedFrame):
                 decode(frame)
         else:
-            history.receive(target, source, frame)
+            history.cluster.receive(target, source, decode(frame))
     history.cluster.run(pause_ms)
     history.check()
 
 
 def test_replaying_every_frame_changes_no_view(history: History) -> None:
     for index, (target, source, frame) in enumerate(history.sent):
-        history.receive(target, source, frame)
+        history.cluster.receive(target, source, decode(frame))
         if index % 100 == 0:
             history.cluster.run(5)
     history.cluster.run(3000)
@@ -196,7 +190,7 @@ def test_replaying_frames_to_the_wrong_nodes_only_raises_incarnations() -> None:
     """
     history = History()
     for index, (_, source, frame) in enumerate(history.sent):
-        history.receive(f"n{index % 6 + 1}", source, frame)
+        history.cluster.receive(f"n{index % 6 + 1}", source, decode(frame))
         if index % 100 == 0:
             history.cluster.run(5)
     history.cluster.run(3000)

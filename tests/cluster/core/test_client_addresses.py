@@ -10,8 +10,8 @@ from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint, S
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.network import LinkConditions
-from tests.cluster.core.cluster import Cluster
 from tests.cluster.core.membership.test_capabilities import restart_as_41037ec
+from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import node_id
 
 ENDPOINT = ClientEndpoint("192.0.2.1", "2001:db8::1", 9000, 9001)
@@ -42,12 +42,6 @@ def test_parts_that_are_not_announced_come_from_the_internal_address():
     assert client_addresses.ip(Settings(), peer, ClientOrigin(by_ipv6=True)) == "10.0.0.1"
 
 
-def announce(cluster, name, endpoint):
-    core = cluster.nodes[name].core
-    core.settings.client_endpoint = endpoint
-    core.settings_changed(core.now_ms)
-
-
 def seen(cluster, name, *, without=()):
     cores = (node.core for node in cluster.running() if node.name not in without)
     return {core.peers[cluster.id(name)].client_endpoint for core in cores}
@@ -72,22 +66,20 @@ def test_changes_reach_every_member_despite_loss_and_restarts(seed):
 
 
 def test_a_restarted_node_knows_the_addresses_before_it_hears_from_anyone():
-    cluster = Cluster()
-    cluster.form(3, 0)
-    announce(cluster, "n1", ENDPOINT)
-    cluster.run_until(lambda: seen(cluster, "n1") == {ENDPOINT}, 5000)
+    cluster = formed(3)
+    cluster.configure("n1", "client_endpoint", ENDPOINT)
+    cluster.until(lambda: seen(cluster, "n1") == {ENDPOINT}, 5000)
     cluster.run(2000)
     core = cluster.restart("n2").core
     assert core.peers[cluster.id("n1")].client_endpoint == ENDPOINT
 
 
 def test_old_members_do_not_hold_up_a_change():
-    cluster = Cluster()
-    cluster.form(3, 1)
+    cluster = formed(3, 1)
     for name in ("n3", "n4", "n5"):
         restart_as_41037ec(cluster, name)
-    announce(cluster, "n1", ENDPOINT)
-    cluster.run_until(lambda: seen(cluster, "n1", without=("n3", "n4", "n5")) == {ENDPOINT}, 5000)
+    cluster.configure("n1", "client_endpoint", ENDPOINT)
+    cluster.until(lambda: seen(cluster, "n1", without=("n3", "n4", "n5")) == {ENDPOINT}, 5000)
     assert seen(cluster, "n1") == {ENDPOINT, NO_CLIENT_ENDPOINT}
 
 

@@ -14,7 +14,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import encode
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 from tests.protocol.gossip.strategies import messages
 
@@ -96,8 +96,7 @@ def test_inputs_whose_effects_are_taken_together_share_a_write() -> None:
 
 def test_a_run_is_determined_by_its_seed() -> None:
     def history(seed: int) -> list[str]:
-        cluster = Cluster(seed, loss=0.05)
-        cluster.form(3, 1)
+        cluster = formed(3, 1, seed=seed, loss=0.05)
         cluster.kill("n1")
         cluster.run(4000)
         return [

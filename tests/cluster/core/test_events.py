@@ -8,56 +8,50 @@ from starling.cluster.core.admin_commands import Forget, Reset
 from starling.cluster.core.data.statistics import LONG_MS
 from starling.cluster.core.effects import ClusterEvent
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import RecordedCluster, formed
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id
 
 
-def take_events(cluster: Cluster, by: str) -> list[tuple[str, str, str]]:
+def events_of(cluster: RecordedCluster, name: str, *kinds: str) -> list[ClusterEvent]:
+    return [event for event in cluster.emitted(name, ClusterEvent) if not kinds or event.kind in kinds]
+
+
+def take_events(cluster: RecordedCluster, by: str) -> list[tuple[str, str, str]]:
     """Removes and returns a node's events, each as (kind, subject's name, other node's name)."""
-    events = cluster.nodes[by].events
-    found: list[tuple[str, str, str]] = [
-        (event.kind, cluster.name_of(event.node_id), cluster.name_of(event.other_id)) for event in events
-    ]
-    events.clear()
-    return found
-
-
-def formed(primaries: int, replicas: int = 0) -> Cluster:
-    cluster = Cluster(1)
-    cluster.form(primaries, replicas)
-    for node in cluster.nodes.values():
-        node.events.clear()
-    return cluster
+    events = events_of(cluster, by)
+    cluster.effects[by].clear()
+    return [(event.kind, cluster.name_of(event.node_id), cluster.name_of(event.other_id)) for event in events]
 
 
 def test_forming_a_cluster_emits_join_and_role_events() -> None:
-    cluster = Cluster(1)
-    cluster.form(2, 1)
-    events = [event for event in cluster.nodes["n1"].events if event.kind in ("started", "joined", "follows")]
+    cluster = formed(2, 1)
+    events = events_of(cluster, "n1", "started", "joined", "follows")
     names = [(event.kind, cluster.name_of(event.node_id)) for event in events]
     assert names[0] == ("started", "n1")
     assert sorted(names[1:]) == [
         *(("follows", name) for name in ("n3", "n4")),
         *(("joined", name) for name in ("n2", "n3", "n4")),
     ]
-    assert {event.address for event in events} == {"", "10.0.0.1:7002", "10.0.0.1:7003", "10.0.0.1:7004"}
+    assert {event.address for event in events} == {"", "10.0.0.2:7000", "10.0.0.3:7000", "10.0.0.4:7000"}
 
 
 @pytest.mark.slow
 def test_an_idle_cluster_emits_no_events() -> None:
     cluster = formed(3, 1)
+    cluster.effects.clear()
     cluster.run(60_000)
-    assert not any(node.events for node in cluster.nodes.values())
+    assert not any(events_of(cluster, name) for name in cluster.nodes)
 
 
 def test_events_of_a_failover_and_the_old_primarys_return() -> None:
     cluster = formed(3, 1)
+    cluster.effects.clear()
     cluster.kill("n1")
-    cluster.run_until(lambda: cluster.core("n4").me.owned > 0, 60_000)
+    cluster.until(lambda: cluster.core("n4").me.owned > 0, 60_000)
     cluster.run(1000)
-    (fail,) = (event for event in cluster.nodes["n4"].events if event.kind == "fail")
+    (fail,) = events_of(cluster, "n4", "fail")
     assert {cluster.name_of(voter) for voter in fail.voters} == {"n2", "n3"}
-    (slots,) = (event for event in cluster.nodes["n2"].events if event.kind == "slots")
+    (slots,) = events_of(cluster, "n2", "slots")
     assert slots.slots == cluster.core("n4").me.owned
     assert take_events(cluster, "n4") == [
         ("pfail", "n1", "?"),
@@ -71,7 +65,7 @@ def test_events_of_a_failover_and_the_old_primarys_return() -> None:
     ]
     assert ("vote", "n4", "n1") in take_events(cluster, "n2")
     cluster.restart("n1")
-    cluster.run_until(lambda: cluster.core("n2").peers[cluster.id("n1")].is_replica, 60_000)
+    cluster.until(lambda: cluster.core("n2").peers[cluster.id("n1")].is_replica, 60_000)
     assert take_events(cluster, "n2") == [
         ("pfail-cleared", "n1", "?"),
         ("fail-cleared", "n1", "?"),
@@ -81,9 +75,10 @@ def test_events_of_a_failover_and_the_old_primarys_return() -> None:
 
 def test_forgetting_a_member_emits_events_for_it_and_its_slots() -> None:
     cluster = formed(3)
+    cluster.effects.clear()
     forgotten_id = cluster.id("n3")
-    cluster.execute("n1", Forget(forgotten_id))
-    events = [(event.kind, event.node_id, event.other_id) for event in cluster.nodes["n1"].events]
+    cluster.run_admin("n1", Forget(forgotten_id))
+    events = [(event.kind, event.node_id, event.other_id) for event in events_of(cluster, "n1")]
     assert ("forgotten", forgotten_id, "") in events
     assert ("slots", "", forgotten_id) in events
     assert not [kind for kind, *_ in events if kind == "promoted"]
@@ -91,14 +86,13 @@ def test_forgetting_a_member_emits_events_for_it_and_its_slots() -> None:
 
 def test_an_election_without_votes_is_reported_as_lost() -> None:
     cluster = formed(3, 1)
+    cluster.effects.clear()
     cluster.kill("n1")
-    cluster.run_until(lambda: any(event.kind == "election" for event in cluster.nodes["n4"].events), 60_000)
+    cluster.until(lambda: events_of(cluster, "n4", "election"), 60_000)
     cluster.split({"n4"}, {"n2", "n3", "n5", "n6"})
-    cluster.run_until(
-        lambda: any(event.kind == "election-lost" for event in cluster.nodes["n4"].events), 60_000
-    )
-    (started,) = (event for event in cluster.nodes["n4"].events if event.kind == "election")
-    (lost,) = (event for event in cluster.nodes["n4"].events if event.kind == "election-lost")
+    cluster.until(lambda: events_of(cluster, "n4", "election-lost"), 60_000)
+    (started,) = events_of(cluster, "n4", "election")
+    (lost,) = events_of(cluster, "n4", "election-lost")
     assert started.epoch == lost.epoch > 0
 
 

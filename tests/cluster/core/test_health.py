@@ -15,7 +15,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address, Persist
 from starling.cluster.core.health import RESTART_DELAY_MS
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 
 
@@ -60,8 +60,7 @@ def test_a_replica_serves_its_primarys_slots_to_readers_only() -> None:
 
 
 def test_a_new_cluster_becomes_ok_without_a_delay() -> None:
-    cluster = Cluster()
-    cluster.form(3, 1)
+    cluster = formed(3, 1)
     assert cluster.now_ms - 1_000_000 < 1000
 
 
@@ -160,17 +159,12 @@ def test_a_restarted_owner_does_not_serve_without_acks() -> None:
 @pytest.mark.slow
 def test_a_resumed_primary_never_serves_alongside_its_successor() -> None:
     for seed in range(8):
-        cluster = Cluster(seed)
-        cluster.form(3, 1)
-        cluster.run(1000)
+        cluster = formed(3, 1, seed=seed, run_ms=1000)
         cluster.stop("n1")
         cluster.run(5000)
         assert cluster.servers(0) == ["n4"]
         cluster.resume("n1")
-        end_ms = cluster.now_ms + 3000
-        while cluster.now_ms < end_ms:
-            assert cluster.servers(0) == ["n4"]
-            cluster._step()
+        assert cluster.run_until(lambda now=cluster: now.servers(0) != ["n4"], 3000) is None
         assert cluster.core("n1").me.primary_id == cluster.id("n4")
 
 

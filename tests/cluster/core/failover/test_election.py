@@ -10,7 +10,7 @@ from starling.cluster.core.effects import Effect, Persist, Send
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 SLOTS = range(100, 200)
@@ -337,12 +337,10 @@ def test_replica_no_failover_prevents_an_election() -> None:
 
 @pytest.mark.slow
 def test_several_shards_fail_over_in_parallel() -> None:
-    cluster = Cluster(4)
-    cluster.form(7, 1)
-    cluster.run(2000)
+    cluster = formed(7, 1, seed=4, run_ms=2000)
     for name in ("n1", "n2", "n3"):
         cluster.kill(name)
-    took_ms = cluster.run_until(
+    took_ms = cluster.until(
         lambda: all(len(cluster.servers(slot)) == 1 for slot in (0, 3000, 6000, 16383)), 8000
     )
     assert took_ms < 4000

@@ -3,10 +3,10 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.core.admin_commands import AddSlots, CommandRefused, FailoverCommand, Replicate
-from starling.cluster.core.effects import PauseWrites
+from starling.cluster.core.effects import PauseWrites, Trace
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 
 
@@ -41,30 +41,26 @@ def test_only_a_primarys_own_replica_may_request_a_pause() -> None:
 
 
 def test_the_replica_waits_until_it_reaches_the_primarys_offset() -> None:
-    cluster = Cluster()
-    cluster.form(3, 1)
-    cluster.run(1000)
-    cluster.nodes["n1"].offset = 5000
-    cluster.execute("n4", FailoverCommand(""))
+    cluster = formed(3, 1, run_ms=1000)
+    cluster.set_offset("n1", 5000)
+    cluster.run_admin("n4", FailoverCommand(""))
     cluster.run(2000)
     assert cluster.servers(0) == ["n4"]
     assert cluster.nodes["n4"].offset == 5000
-    pauses = [pause.until_ms for pause in cluster.nodes["n1"].pauses]
+    pauses = [pause.until_ms for pause in cluster.emitted("n1", PauseWrites)]
     assert len(pauses) == 2
     assert pauses[-1] == 0
 
 
 def test_the_failover_times_out_if_the_replica_does_not_catch_up() -> None:
-    cluster = Cluster()
-    cluster.form(3, 1)
-    cluster.run(1000)
-    cluster.nodes["n4"].lags = True
-    cluster.nodes["n1"].offset = 9999
-    cluster.execute("n4", FailoverCommand(""))
+    cluster = formed(3, 1, run_ms=1000)
+    cluster.lagging.add("n4")
+    cluster.set_offset("n1", 9999)
+    cluster.run_admin("n4", FailoverCommand(""))
     cluster.run(6000)
     assert cluster.servers(0) == ["n1"]
-    assert cluster.nodes["n1"].pauses[-1] == PauseWrites(0)
-    assert "Manual failover timed out." in cluster.nodes["n4"].log
+    assert cluster.emitted("n1", PauseWrites)[-1] == PauseWrites(0)
+    assert "Manual failover timed out." in [line.text for line in cluster.emitted("n4", Trace)]
 
 
 def test_failover_is_refused_on_a_primary_or_if_the_primary_has_failed() -> None:
@@ -96,11 +92,9 @@ def test_force_requests_votes_although_the_primary_is_up() -> None:
 @pytest.mark.parametrize("primaries", [1, 2])
 @pytest.mark.parametrize("mode", ["", "FORCE"])
 def test_with_one_or_two_primaries_the_replaced_one_votes(primaries: int, mode: str) -> None:
-    cluster = Cluster()
-    cluster.form(primaries, 1)
-    cluster.run(1000)
+    cluster = formed(primaries, 1, run_ms=1000)
     replica = f"n{primaries + 1}"
-    cluster.execute(replica, FailoverCommand(mode))
+    cluster.run_admin(replica, FailoverCommand(mode))
     cluster.run(2000)
     assert cluster.servers(0) == [replica]
 
@@ -132,40 +126,34 @@ def test_takeover_requests_no_votes() -> None:
 @pytest.mark.slow
 def test_the_cluster_state_stays_ok_during_a_manual_failover(seed: int) -> None:
     """Other nodes may learn that the old primary has stepped down before they learn of the new one."""
-    cluster = Cluster(seed)
-    cluster.form(3, 1)
-    cluster.run(1000)
-    for node in cluster.nodes.values():
-        node.log.clear()
+    cluster = formed(3, 1, seed=seed, run_ms=1000)
+    cluster.effects.clear()
     for name in ("n4", "n1"):
-        cluster.execute(name, FailoverCommand(""))
+        cluster.run_admin(name, FailoverCommand(""))
         cluster.run(700)
         assert cluster.servers(0) == [name]
-    assert not [line for node in cluster.nodes.values() for line in node.log if "state changed" in line]
+    for name in cluster.nodes:
+        assert not [line for line in cluster.emitted(name, Trace) if "state changed" in line.text]
 
 
 def test_the_replicas_offset_may_be_ahead_of_the_paused_offset() -> None:
     """A client's WAIT makes the paused primary send REPLCONF GETACK, which advances the offset."""
-    cluster = Cluster()
-    cluster.form(3, 1)
-    cluster.run(1000)
-    cluster.nodes["n4"].offset = cluster.nodes["n1"].offset + 37
-    cluster.execute("n4", FailoverCommand(""))
+    cluster = formed(3, 1, run_ms=1000)
+    cluster.set_offset("n4", cluster.nodes["n1"].offset + 37)
+    cluster.run_admin("n4", FailoverCommand(""))
     cluster.run(1000)
     assert cluster.servers(0) == ["n4"]
 
 
 @pytest.mark.parametrize("repeats", [1, 3])
 def test_writes_stay_paused_for_as_long_as_a_repeated_failover_can_win(repeats):
-    cluster = Cluster()
-    cluster.form(3, 1)
-    cluster.run(1000)
-    primary = cluster.nodes["n1"]
-    cluster.nodes["n4"].lags, primary.offset = True, 9999
+    cluster = formed(3, 1, run_ms=1000)
+    cluster.lagging.add("n4")
+    cluster.set_offset("n1", 9999)
     for _ in range(1 + repeats):
-        cluster.execute("n4", FailoverCommand(""))
+        cluster.run_admin("n4", FailoverCommand(""))
         cluster.run(4000)
-        assert PauseWrites(0) not in primary.pauses
-        assert primary.pauses[-1].until_ms > primary.core.now_ms + 1000
+        assert PauseWrites(0) not in cluster.emitted("n1", PauseWrites)
+        assert cluster.emitted("n1", PauseWrites)[-1].until_ms > cluster.core("n1").now_ms + 1000
     cluster.run(2000)
-    assert primary.pauses[-1] == PauseWrites(0)
+    assert cluster.emitted("n1", PauseWrites)[-1] == PauseWrites(0)

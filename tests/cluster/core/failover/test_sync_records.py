@@ -14,8 +14,8 @@ from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import SyncRecord
-from tests.cluster.core.cluster import Cluster
 from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, lose_primary, run, voter
+from tests.cluster.core.recorded import RecordedCluster, formed
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 
@@ -120,27 +120,27 @@ def test_a_replaced_primary_stays_voted_out_until_its_messages_are_too_old_to_co
 
 @pytest.mark.slow
 def test_the_vote_of_a_replaced_primary_does_not_complete_a_majority() -> None:
-    cluster = Cluster()
-    cluster.form(3, 2)
+    cluster = formed(3, 2)
     for node in cluster.nodes.values():
         node.core.settings.write_acks = 1
     one, two, four, five, seven = (cluster.id(name) for name in ("n1", "n2", "n4", "n5", "n7"))
-    cluster.execute("n1", ProposeInSync((four, seven)))
+    cluster.run_admin("n1", ProposeInSync((four, seven)))
+    cluster.set_offset("n5", 1)  # It ranks ahead of n8.
     cluster.run(1000)
     # n5 takes over from n2, and n1 drops n4 from its in-sync set. n3 learns only of the takeover, and n2 and
     # n4 learn of neither change.
     cluster.split({"n2", "n4"}, {"n1", "n3", "n5", "n6", "n7", "n8", "n9"})
-    cluster.execute("n4", FailoverCommand("FORCE"))
+    cluster.run_admin("n4", FailoverCommand("FORCE"))
     cluster.run(12_000)
     assert cluster.core("n3").queries.slot_ranges(five) and cluster.core("n4").queries.slot_ranges(two)
     cluster.split({"n2", "n4"}, {"n3"}, {"n1", "n5", "n6", "n7", "n8", "n9"})
-    cluster.execute("n1", ProposeInSync((seven,)))
+    cluster.run_admin("n1", ProposeInSync((seven,)))
     cluster.run(50)
     assert cluster.core("n1").agreed_in_sync == (seven,)
     cluster.kill("n1")
     cluster.heal()
-    cluster.execute("n4", FailoverCommand("FORCE"))
-    cluster.run_until(lambda: not cluster.core("n3").queries.slot_ranges(one), 10_000)
+    cluster.run_admin("n4", FailoverCommand("FORCE"))
+    cluster.until(lambda: not cluster.core("n3").queries.slot_ranges(one), 10_000)
     assert cluster.owner(0, "n3") == "n7"
 
 
@@ -156,33 +156,32 @@ def test_a_re_election_vote_fences_the_winner_of_an_earlier_election() -> None:
     assert (answer.message.stored, answer.message.vote_fence) == (False, 9)
 
 
-def cluster_in_a_re_election() -> Cluster:
+def cluster_in_a_re_election() -> RecordedCluster:
     """Returns three shards in which n1 is dead, and n3 has only n2's vote for its re-election. As beside
     an older release, they have no list of voters.
     """
-    cluster = Cluster()
-    cluster.form(3, 1)
+    cluster = formed(3, 1)
     for node in cluster.nodes.values():
         node.core.peers[cluster.id("n6")].capabilities &= ~Capability.AGREED_VOTERS
         node.core.settings.write_acks = 1
     cluster.kill("n1")
     cluster.core("n3")._components.reelection.start_soon()
-    cluster.run_until(lambda: cluster.id("n3") in cluster.core("n2").votes.records, 1000)
+    cluster.until(lambda: cluster.id("n3") in cluster.core("n2").votes.records, 1000)
     return cluster
 
 
 def test_a_new_primary_inherits_a_re_election_vote_without_voting_out_the_re_elected() -> None:
     cluster = cluster_in_a_re_election()
-    cluster.run_until(lambda: not cluster.core("n4").me.is_replica, 10_000)
+    cluster.until(lambda: not cluster.core("n4").me.is_replica, 10_000)
     cluster.kill("n2")
     assert cluster.core("n4").votes.records[cluster.id("n3")].vote_fence > cluster.core("n3").me.config_epoch
-    cluster.run_until(lambda: not cluster.core("n5").me.is_replica, 10_000)
+    cluster.until(lambda: not cluster.core("n5").me.is_replica, 10_000)
 
 
 def test_a_restarted_voter_does_not_vote_out_a_primary_that_it_voted_to_re_elect() -> None:
     cluster = cluster_in_a_re_election()
     cluster.restart("n2").core.settings.write_acks = 1
-    cluster.run_until(lambda: not cluster.core("n4").me.is_replica, 10_000)
+    cluster.until(lambda: not cluster.core("n4").me.is_replica, 10_000)
 
 
 @pytest.mark.parametrize("candidates", [(1,), (1, 1), (2,), (1, 2), (2, 1)])

@@ -8,7 +8,7 @@ from starling.cluster.core.effects import Send
 from starling.cluster.core.gossip import anti_entropy
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import fact_bytes
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import formed, loaded
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 pytestmark = pytest.mark.slow
@@ -120,9 +120,7 @@ def test_an_invalid_number_of_parts_is_not_answered(count: int) -> None:
 
 def test_a_large_difference_is_sent_in_several_replies(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(anti_entropy, "ANSWER_BYTES_MAX", 2000)
-    cluster = Cluster()
-    cluster.load(60, 0)
-    cluster.run(1000)
+    cluster = loaded(60, run_ms=1000)
     names = sorted(cluster.nodes)
     cluster.split(set(names[:30]), set(names[30:]))
     for name in names:
@@ -130,39 +128,36 @@ def test_a_large_difference_is_sent_in_several_replies(monkeypatch: pytest.Monke
         cluster.core(name)._components.gossip.clear()
     cluster.run(100)
     cluster.heal()
-    begin = len(cluster.sent)
+    cluster.sent.clear()
     cluster.core(names[0])._components.anti_entropy.pull(cluster.core(names[0]).members.others[-1])
     cluster.run(50)
-    views = [message for _, _, _, message in cluster.sent[begin:] if isinstance(message, bus.View)]
+    views = cluster.messages(bus.View)
     assert sum(view.more for view in views) >= 3
     assert all(sum(map(fact_bytes, view.facts)) < 6000 for view in views)
 
 
 def test_views_converge_even_if_every_rumor_is_lost() -> None:
-    cluster = Cluster(3)
-    cluster.form(3, 1)
-    cluster.run(2000)
-    cluster.cut = lambda source, target: source.name == "n1" and target.name != "n2"
-    cluster.execute("n1", Forget(cluster.id("n6")))
+    cluster = formed(3, 1, seed=3, run_ms=2000)
+    for name in ("n3", "n4", "n5", "n6"):
+        cluster.cut("n1", name)
+    cluster.run_admin("n1", Forget(cluster.id("n6")))
     cluster.core("n1")._components.announcer.claim()
     cluster.core("n1")._components.gossip.clear()
     cluster.heal()
     cluster.run(70_000)
-    took_ms = cluster.run_until(cluster.agree, 5000)
+    took_ms = cluster.until(cluster.agree, 5000)
     assert took_ms < 5000
     assert len(cluster.core("n1").members.others) == 5
 
 
 def test_views_converge_after_a_partition_whose_sides_marked_each_other_fail() -> None:
     for seed in range(6):
-        cluster = Cluster(seed, loss=0.02)
-        cluster.form(6, 1)
-        cluster.run(1000)
+        cluster = formed(6, 1, seed=seed, loss=0.02, run_ms=1000)
         names = sorted(cluster.nodes)
         cluster.split(set(names[:7]), set(names[7:]))
         cluster.run(8000)
         cluster.heal()
-        assert cluster.run_until(cluster.agree, 6000) < 6000
+        assert cluster.until(cluster.agree, 6000) < 6000
 
 
 def known(core: Core, *numbers: int) -> tuple[bus.Fact, ...]:

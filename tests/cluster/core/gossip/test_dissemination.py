@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from starling.cluster.core.admin_commands import BumpEpoch, Forget
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import Address, Effect, Send
+from starling.cluster.core.effects import Address, Send
 from starling.cluster.core.gossip.delegation import Arc, Names
 from starling.cluster.core.gossip.dissemination import (
     ALL,
@@ -33,8 +33,9 @@ from starling.protocol.gossip.messages import (
     Rumors,
     fact_key,
 )
-from tests.cluster.core.cluster import Cluster, CoreNode
+from starling.tools.sim.cores.cluster import SimNode
 from tests.cluster.core.failover.test_replica_migration import with_id
+from tests.cluster.core.recorded import RecordedCluster, formed, loaded
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, rumor, sent
 
 pytestmark = pytest.mark.slow
@@ -48,7 +49,7 @@ class RumorTracker:
     update when it expires.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: RecordedCluster) -> None:
         self.sends = 0
         self.violations: list[str] = []
         self._cluster = cluster
@@ -56,27 +57,20 @@ class RumorTracker:
         self._times: dict[tuple[str, FactKey, int], Counter[str]] = {}
         self._begun_ms: dict[tuple[str, FactKey, int], int] = {}
         self._in_flight: dict[tuple[str, str, int], tuple[Rumor, ...]] = {}
+        cluster.on_send = self._check
         for node in cluster.running():
             self._watch(node)
 
-    def _watch(self, node: CoreNode) -> None:
-        receive, take_effects = node.core.receive, node.core.take_effects
+    def _watch(self, node: SimNode) -> None:
+        receive = node.core.receive
 
         def received(now_ms: int, source: Address, message: Message) -> None:
             self._on_receive(node, message)
             receive(now_ms, source, message)
 
-        def taken() -> list[Effect]:
-            effects = take_effects()
-            for effect in effects:
-                if isinstance(effect, Send) and isinstance(effect.message, Rumors):
-                    self._check(node, effect.to, effect.message)
-            return effects
-
         node.core.receive = received  # type: ignore[method-assign]
-        node.core.take_effects = taken  # type: ignore[method-assign]
 
-    def _on_receive(self, node: CoreNode, message: Message) -> None:
+    def _on_receive(self, node: SimNode, message: Message) -> None:
         if isinstance(message, Rumors):
             for each in message.rumors:
                 is_first = not self._of(node, each) and not self._times.get(_key(node, each))
@@ -87,12 +81,12 @@ class RumorTracker:
                 if ack.has_fact:
                     self._learn(node, each, message.sender, ack.notified)
 
-    def _learn(self, node: CoreNode, rumor: Rumor, member_id: str, notified: int) -> None:
+    def _learn(self, node: SimNode, rumor: Rumor, member_id: str, notified: int) -> None:
         member_ids = node.core.members.ids
         has = {node_id for index, node_id in enumerate(member_ids) if notified >> index & 1}
         self._of(node, rumor).update(has, (member_id,))
 
-    def _of(self, node: CoreNode, rumor: Rumor) -> set[str]:
+    def _of(self, node: SimNode, rumor: Rumor) -> set[str]:
         key = _key(node, rumor)
         periods = max(PERIODS_MIN, 2 * math.ceil(math.log2(len(node.core.members.ids))))
         if self._cluster.now_ms - self._begun_ms.setdefault(key, self._cluster.now_ms) >= periods * PERIOD_MS:
@@ -101,8 +95,10 @@ class RumorTracker:
             self._times.pop(key, None)
         return self._known.setdefault(key, set())
 
-    def _check(self, node: CoreNode, to: Address, message: Rumors) -> None:
-        forwarder = self._cluster.by_address[to]
+    def _check(self, node: SimNode, send: Send) -> None:
+        if not isinstance(message := send.message, Rumors):
+            return
+        forwarder = self._cluster.by_address[send.to]
         self._in_flight[node.name, forwarder.core.me.node_id, message.number] = message.rumors
         self.sends += len(message.rumors)
         for each in message.rumors:
@@ -116,21 +112,13 @@ class RumorTracker:
                 )
 
 
-def _key(node: CoreNode, rumor: Rumor) -> tuple[str, FactKey, int]:
+def _key(node: SimNode, rumor: Rumor) -> tuple[str, FactKey, int]:
     return node.name, fact_key(rumor.fact), rumor.fact.version
-
-
-def equal(cluster: Cluster) -> bool:
-    return len({node.core.members.view_hash for node in cluster.running()}) == 1
 
 
 def is_idle(core: Core) -> bool:
     """Returns whether a node has no gossip left to send and no ack to wait for."""
     return not core._components.gossip._open and not core._components.gossip._batches
-
-
-def idle(cluster: Cluster) -> bool:
-    return all(is_idle(node.core) for node in cluster.running())
 
 
 @settings(max_examples=8, deadline=None)
@@ -143,40 +131,36 @@ def idle(cluster: Cluster) -> bool:
 def test_no_rumor_is_sent_to_a_member_known_to_have_it_and_every_rumor_ends(
     seed: int, size: int, dead: int, loss: float
 ) -> None:
-    cluster = Cluster(seed)
-    cluster.load(size)
+    cluster = loaded(size, seed=seed)
     for number in range(3, 3 + min(dead, size - 3)):
         cluster.kill(f"n{number}")
     tracker = RumorTracker(cluster)
-    cluster.loss = loss
+    cluster.network.conditions.loss = loss
     for name in ("n1", "n2", "n1"):
-        cluster.execute(name, BumpEpoch())
+        cluster.run_admin(name, BumpEpoch())
         cluster.run(3)
-    cluster.run_until(lambda: idle(cluster), 5000)
+    cluster.until_all(is_idle, 5000)
     assert tracker.sends >= len(cluster.running()) - 1
     assert tracker.violations == []
 
 
 def test_the_tracker_detects_redundant_sends(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Spreading, "open_names", lambda _, duty: duty)
-    cluster = Cluster(1)
-    cluster.load(8)
+    cluster = loaded(8)
     tracker = RumorTracker(cluster)
-    cluster.execute("n1", BumpEpoch())
+    cluster.run_admin("n1", BumpEpoch())
     cluster.run(20)
     assert tracker.violations
 
 
 @pytest.mark.parametrize("size", [8, 32, BITMAP_MEMBERS, BITMAP_MEMBERS + 1, 200])
 def test_a_rumor_costs_about_one_message_per_node(size: int) -> None:
-    cluster = Cluster(3)
-    cluster.load(size)
-    cluster.run(1000)
-    before = len(cluster.sent)
-    cluster.execute("n1", BumpEpoch())
-    took_ms = cluster.run_until(lambda: equal(cluster), 1000)
-    cluster.run_until(lambda: idle(cluster), 500)
-    rumors = [message for _, _, _, message in cluster.sent[before:] if isinstance(message, Rumors)]
+    cluster = loaded(size, seed=3, run_ms=1000)
+    cluster.sent.clear()
+    cluster.run_admin("n1", BumpEpoch())
+    took_ms = cluster.until(lambda: len(cluster.views) == 1, 1000)
+    cluster.until_all(is_idle, 500)
+    rumors = cluster.messages(Rumors)
     assert size - 1 <= len(rumors) <= 1.1 * size
     assert took_ms < 20
 
@@ -184,53 +168,43 @@ def test_a_rumor_costs_about_one_message_per_node(size: int) -> None:
 @pytest.mark.parametrize("size", [5, 12, 40, BITMAP_MEMBERS, BITMAP_MEMBERS + 1])
 def test_nodes_that_start_the_same_rumor_do_not_rely_on_each_other_in_a_cycle(size: int) -> None:
     for seed in range(12):
-        cluster = Cluster(seed)
-        cluster.load(size)
+        cluster = loaded(size, seed=seed)
         dead = cluster.nodes[f"n{size}"]
         cluster.kill(dead.name)
         fact = FailFact(dead.core.me.node_id, 1, size, 1, (1 << size) - 1)
         originators = cluster.rng.sample(cluster.running(), min(size - 1, 2 + seed % 6))
         by_rumor = Rumors(fact.node_id, 0, 0, (Rumor(fact),))
         for node in originators:
-            node.core.receive(cluster.now_ms, dead.address, by_rumor)
-            cluster._after(node)
+            cluster.receive(node.name, dead.address, by_rumor)
         # This is too short for a retry or anti-entropy to help.
         cluster.run(20)
         assert all(fact.node_id in node.core.members.failing for node in cluster.running())
 
 
 def test_dead_forwarders_are_bypassed() -> None:
-    cluster = Cluster(4)
-    cluster.load(80)
-    cluster.run(1000)
+    cluster = loaded(80, seed=4, run_ms=1000)
     for number in range(2, 80, 8):
         cluster.kill(f"n{number}")
-    cluster.execute("n1", BumpEpoch())
-    assert cluster.run_until(lambda: equal(cluster), 500) < 300
+    cluster.run_admin("n1", BumpEpoch())
+    assert cluster.until(lambda: len(cluster.views) == 1, 500) < 300
 
 
 def test_the_duty_of_a_forgotten_forwarder_is_reassigned() -> None:
-    cluster = Cluster(4)
-    cluster.load(80)
-    cluster.run(1000)
-    cluster.execute("n1", BumpEpoch())
+    cluster = loaded(80, seed=4, run_ms=1000)
+    cluster.run_admin("n1", BumpEpoch())
     forwarder = next(name for _, source, name, message in cluster.sent[::-1] if isinstance(message, Rumors))
     cluster.kill(forwarder)
-    cluster.execute("n1", Forget(cluster.id(forwarder)))
+    cluster.run_admin("n1", Forget(cluster.id(forwarder)))
     me, epoch = cluster.id("n1"), cluster.core("n1").me.config_epoch
-    took_ms = cluster.run_until(
-        lambda: all(node.core.peers[me].config_epoch == epoch for node in cluster.running()), 2000
-    )
+    took_ms = cluster.until_all(lambda core: core.peers[me].config_epoch == epoch, 2000)
     assert took_ms < 120
 
 
 def test_an_idle_cluster_spreads_nothing() -> None:
-    cluster = Cluster(3)
-    cluster.form(3, 1)
+    cluster = formed(3, 1, seed=3, run_ms=5000)
+    cluster.sent.clear()
     cluster.run(5000)
-    before = len(cluster.sent)
-    cluster.run(5000)
-    assert not [message for _, _, _, message in cluster.sent[before:] if isinstance(message, Rumors)]
+    assert not cluster.messages(Rumors)
 
 
 def test_a_newer_version_replaces_the_older_in_flight() -> None:

@@ -16,7 +16,7 @@ from starling.cluster.core.membership.capabilities import BATCH, BATCH_PERIOD_MS
 from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, NO_CAPABILITIES, Capability
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import formed, loaded
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 pytestmark = pytest.mark.slow
@@ -74,31 +74,30 @@ def test_an_unknown_capability_is_neither_supported_nor_lacking(capabilities, su
 
 @pytest.mark.parametrize(("loss", "limit_ms"), [(0, 20), (0.2, 2000)])
 def test_capabilities_are_known_soon_after_a_meet_and_a_restart(loss, limit_ms):
-    cluster = Cluster(loss=loss)
-    cluster.form(3, 1)
-    cluster.run_until(lambda: all_known(cluster), limit_ms)
+    cluster = formed(3, 1, loss=loss)
+    cluster.until(lambda: all_known(cluster), limit_ms)
     cluster.run(100)
     cluster.restart("n2")
-    cluster.run_until(lambda: all_known(cluster), limit_ms)
+    cluster.until(lambda: all_known(cluster), limit_ms)
 
 
 def test_a_formed_cluster_sends_no_queries():
-    cluster = Cluster()
-    cluster.load(3, 1)
+    cluster = loaded(3, 1)
     assert all_known(cluster)
     cluster.run(5000)
     assert not queries(cluster)
 
 
 def test_queries_after_a_restart_are_paced_and_start_with_the_own_shard():
-    cluster = Cluster()
-    cluster.load(100, 1)
-    cluster.run(1000)
+    cluster = loaded(100, 1, run_ms=1000)
+    # A query that overtakes an answer costs two more. This jitter swaps a quarter of such pairs.
+    cluster.network.conditions.jitter_us = 2
+    cluster.keeps_disks = True
     cluster.core("n1").outbox.save(now=True)
     cluster.run(1000)
     core = cluster.restart("n1").core
-    cluster.run_until(lambda: core.peers[cluster.id("n101")].capabilities is not None, 10)
-    cluster.run_until(lambda: all(peer.capabilities for peer in core.members.others), 400)
+    cluster.until(lambda: core.peers[cluster.id("n101")].capabilities is not None, 10)
+    cluster.until(lambda: all(peer.capabilities for peer in core.members.others), 400)
     by_period = Counter(
         at_ms // BATCH_PERIOD_MS for at_ms, source, _, _ in queries(cluster) if source == "n1"
     )
@@ -108,34 +107,30 @@ def test_queries_after_a_restart_are_paced_and_start_with_the_own_shard():
 
 @pytest.mark.parametrize(("restores_backup", "limit_ms"), [(False, 50), (True, 3000)])
 def test_a_downgrade_and_an_upgrade_are_noticed(restores_backup, limit_ms):
-    cluster = Cluster()
-    cluster.form(3, 1)
+    cluster = formed(3, 1)
     backup = cluster.nodes["n4"].disk
     cluster.restart("n4")
     cluster.run(1000)
     if restores_backup:
         cluster.nodes["n4"].disk = backup
     restart_as_41037ec(cluster, "n4")
-    cluster.run_until(lambda: seen(cluster, "n4") == {NO_CAPABILITIES}, limit_ms)
+    cluster.until(lambda: seen(cluster, "n4") == {NO_CAPABILITIES}, limit_ms)
     cluster.run(1000)
     cluster.sent.clear()
     cluster.run(3000)
     assert not queries(cluster)
     cluster.restart("n4")
-    cluster.run_until(lambda: all_known(cluster), 20)
+    cluster.until(lambda: all_known(cluster), 20)
 
 
 def test_a_restart_with_other_capabilities_is_noticed():
-    cluster = Cluster()
-    cluster.form(3, 1)
+    cluster = formed(3, 1)
     cluster.restart("n4").core.me.capabilities = Capability.EXTENSIBLE
-    cluster.run_until(lambda: seen(cluster, "n4") == {Capability.EXTENSIBLE}, 20)
+    cluster.until(lambda: seen(cluster, "n4") == {Capability.EXTENSIBLE}, 20)
 
 
 def test_capabilities_stay_known_while_a_node_raises_its_incarnation():
-    cluster = Cluster()
-    cluster.form(3)
-    cluster.run(100)
+    cluster = formed(3, run_ms=100)
     for _ in range(3):
         core = cluster.core("n1")
         core._components.announcer.member(above=core.members.saved_incarnation)
@@ -145,8 +140,7 @@ def test_capabilities_stay_known_while_a_node_raises_its_incarnation():
 
 
 def test_an_unreachable_member_is_asked_a_few_times_and_again_when_it_returns():
-    cluster = Cluster()
-    cluster.form(3, 1)
+    cluster = formed(3, 1)
     cluster.split({"n6"})
     cluster.restart("n5")
     cluster.run(5000)
@@ -155,7 +149,7 @@ def test_an_unreachable_member_is_asked_a_few_times_and_again_when_it_returns():
     cluster.run(5000)
     assert not queries(cluster)
     cluster.heal()
-    cluster.run_until(lambda: all_known(cluster), 3000)
+    cluster.until(lambda: all_known(cluster), 3000)
 
 
 def test_an_unknown_fact_is_acked_and_known_facts_in_the_same_message_are_merged():

@@ -10,50 +10,42 @@ from starling.cluster.core.data.view_hash import PARTS_MAX
 from starling.cluster.core.effects import Address, Persist, Trace
 from starling.cluster.core.membership.members import LATE_WELCOME_MS
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import RecordedCluster, formed
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 pytestmark = pytest.mark.slow
 
 
 def test_a_chain_of_meets_forms_a_full_mesh() -> None:
-    cluster = Cluster(2, loss=0.1)
-    for number in range(1, 11):
-        cluster.add(f"n{number}")
+    cluster = RecordedCluster(2, loss=0.1, nodes=10)
     for number in range(1, 10):
         cluster.meet(f"n{number}", f"n{number + 1}")
-    took_ms = cluster.run_until(
-        lambda: all(len(node.core.members.others) == 9 for node in cluster.running()), 5000
-    )
+    took_ms = cluster.until_all(lambda core: len(core.members.others) == 9, 5000)
     assert took_ms < 4000
 
 
 def test_two_clusters_become_one() -> None:
-    cluster = Cluster(2)
-    for number in range(1, 9):
-        cluster.add(f"n{number}")
+    cluster = RecordedCluster(2, nodes=8)
     for other in ("n2", "n3", "n4"):
         cluster.meet("n1", other)
     for other in ("n6", "n7", "n8"):
         cluster.meet("n5", other)
     cluster.run(2000)
     cluster.meet("n2", "n7")
-    took_ms = cluster.run_until(
-        lambda: all(len(node.core.members.others) == 7 for node in cluster.running()), 5000
-    )
+    took_ms = cluster.until_all(lambda core: len(core.members.others) == 7, 5000)
     assert took_ms < 2000
 
 
 def test_nodes_that_listen_on_all_interfaces_learn_their_address() -> None:
-    cluster = Cluster()
-    cluster.add("n1", host="")
-    cluster.add("n2", host="")
+    cluster = RecordedCluster()
+    cluster.add_on_port(1, host="")
+    cluster.add_on_port(2, host="")
     assert cluster.core("n1").queries.nodes_text().split()[1] == ":7001@17001"
-    cluster.meet("n1", "n2")
+    cluster.run_admin("n1", Meet("10.0.0.4", 7002, 17002))
     cluster.run(1000)
     assert cluster.agree()
     for name in ("n1", "n2"):
-        assert {peer.host for peer in cluster.core(name).peers.values()} == {"10.0.0.1"}
+        assert {peer.host for peer in cluster.core(name).peers.values()} == {"10.0.0.4"}
 
 
 @pytest.mark.parametrize(
@@ -99,26 +91,21 @@ def test_an_unsolicited_welcome_is_ignored() -> None:
 
 
 def test_a_node_that_meets_itself_stays_alone() -> None:
-    cluster = Cluster()
-    cluster.add("n1")
+    cluster = RecordedCluster(nodes=1)
     cluster.meet("n1", "n1")
     cluster.run(2000)
     assert len(cluster.core("n1").peers) == 1
 
 
 def test_a_node_that_restarts_on_another_port_is_found_there() -> None:
-    cluster = Cluster()
-    cluster.form(3, 1)
-    cluster.run(1000)
+    cluster = formed(3, 1, run_ms=1000)
     cluster.kill("n4")
     cluster.run(500)
-    saved = cluster.nodes["n4"].disk
-    moved = cluster.nodes.pop("n4")
-    node = cluster.add("n14", saved=saved)
-    assert node.core.me.node_id == moved.core.me.node_id
-    cluster.run_until(cluster.agree, 3000)
+    moved = cluster.add_on_port(14, "10.0.0.4", saved=cluster.nodes["n4"].disk)
+    assert moved.me.node_id == cluster.id("n4")
+    cluster.until(cluster.agree, 3000)
     for other in cluster.running():
-        assert other.core.peers[node.core.me.node_id].port == 7014
+        assert other.core.peers[moved.me.node_id].port == 7014
 
 
 def test_a_replica_reconnects_when_its_primarys_address_changes() -> None:
@@ -203,19 +190,18 @@ def test_a_meet_with_implausible_facts_is_ignored(bad_fields: dict[str, Any]) ->
 
 
 def test_elections_work_after_a_bogus_message_has_raised_the_epoch_to_its_limit() -> None:
-    cluster = Cluster()
-    cluster.form(3, 1)
+    cluster = formed(3, 1)
     bogus = bus.MemberFact(node_id(9), 1, "10.0.0.9", 7109, 17109)
     meet = bus.Meet(
         node_id(9), bus.COUNTER_MAX, bogus, bus.ClaimFact(node_id(9), 1, 0, "", 0), "", node_id(6)
     )
     deliver(cluster.core("n3"), 9, meet)
     deliver(cluster.core("n3"), 9, bus.ViewRequest(node_id(9), 0, (0,), True))
-    cluster.execute("n3", Forget(node_id(9)))
+    cluster.run_admin("n3", Forget(node_id(9)))
     cluster.run(3000)
     cluster.kill("n1")
-    cluster.run_until(lambda: not cluster.core("n4").me.is_replica, 4000)
-    cluster.run_until(lambda: cluster.core("n2").is_ok and cluster.core("n3").is_ok, 1000)
+    cluster.until(lambda: not cluster.core("n4").me.is_replica, 4000)
+    cluster.until(lambda: cluster.core("n2").is_ok and cluster.core("n3").is_ok, 1000)
     assert cluster.core("n2").peers[cluster.id("n4")].config_epoch > bus.COUNTER_MAX
 
 
@@ -233,15 +219,16 @@ def test_the_log_shows_the_tls_port_of_a_member_without_a_plain_port() -> None:
     assert line == f"Address updated for node {node_id(1)}, now 10.0.0.1:7201"
 
 
-def expire_a_handshake(cluster):
+def with_expired_handshake():
     """Makes n4 meet n1, a paused member of a three-node cluster, and runs until the handshake expires."""
-    cluster.form(3)
+    cluster = formed(3)
     cluster.add("n4")
     cluster.run(100)
     cluster.stop("n1")
     cluster.meet("n4", "n1")
     cluster.run(100)
-    cluster.run_until(lambda: len(cluster.core("n4").peers) == 1, 2000)
+    cluster.until(lambda: len(cluster.core("n4").peers) == 1, 2000)
+    return cluster
 
 
 def sizes(cluster):
@@ -254,8 +241,7 @@ def sizes(cluster):
 
 
 def test_a_meet_that_is_answered_after_the_handshake_expired_joins_both_sides():
-    cluster = Cluster()
-    expire_a_handshake(cluster)
+    cluster = with_expired_handshake()
     cluster.resume("n1")
     cluster.sent.clear()
     assert sizes(cluster) == [4, 4, 4, 4]
@@ -264,71 +250,62 @@ def test_a_meet_that_is_answered_after_the_handshake_expired_joins_both_sides():
 
 @pytest.mark.parametrize("change", ["soft reset", "hard reset", "restart", "long wait"])
 def test_a_late_answer_that_the_initiator_no_longer_expects_joins_neither_side(change):
-    cluster = Cluster()
-    expire_a_handshake(cluster)
+    cluster = with_expired_handshake()
     if change == "restart":
         cluster.restart("n4")
     elif change == "long wait":
         cluster.run(LATE_WELCOME_MS)
     else:
-        cluster.execute("n4", Reset(hard=change == "hard reset", keys=0))
+        cluster.run_admin("n4", Reset(hard=change == "hard reset", keys=0))
     cluster.resume("n1")
     assert sizes(cluster) == [3, 3, 3, 1]
 
 
 def test_forgetting_a_handshake_cancels_it_on_both_sides():
-    cluster = Cluster()
-    for name in ("n1", "n2"):
-        cluster.add(name)
+    cluster = RecordedCluster(nodes=2)
     cluster.stop("n1")
     cluster.meet("n2", "n1")
     cluster.run(100)
     (handshake,) = (peer for peer in cluster.core("n2").peers.values() if peer.handshake)
-    cluster.execute("n2", Forget(handshake.node_id))
+    cluster.run_admin("n2", Forget(handshake.node_id))
     cluster.resume("n1")
     assert sizes(cluster) == [1, 1]
 
 
 def test_a_late_answer_does_not_bring_back_a_forgotten_node():
-    cluster = Cluster()
-    expire_a_handshake(cluster)
+    cluster = with_expired_handshake()
     cluster.meet("n4", "n2")
-    cluster.run_until(lambda: cluster.id("n1") in cluster.core("n4").peers, 1000)
-    cluster.execute("n4", Forget(cluster.id("n1")))
+    cluster.until(lambda: cluster.id("n1") in cluster.core("n4").peers, 1000)
+    cluster.run_admin("n4", Forget(cluster.id("n1")))
     cluster.resume("n1")
     cluster.run(10_000)
     assert cluster.id("n1") not in cluster.core("n4").peers
 
 
 def test_a_meet_whose_answers_are_all_lost_joins_neither_side():
-    cluster = Cluster()
-    for name in ("n1", "n2"):
-        cluster.add(name)
-    cluster.cut = lambda source, _: source.name == "n1"
+    cluster = RecordedCluster(nodes=2)
+    cluster.drops = lambda source, _: source == "n1"
     cluster.meet("n2", "n1")
     cluster.run(3000)
-    cluster.heal()
+    assert cluster.messages(bus.Welcome)
+    cluster.drops = lambda _source, _message: False
     assert sizes(cluster) == [1, 1]
 
 
 def test_a_node_that_restarts_right_after_its_answer_is_met_again():
-    cluster = Cluster()
-    for name in ("n1", "n2"):
-        cluster.add(name)
+    cluster = RecordedCluster(nodes=2)
     cluster.meet("n2", "n1")
-    cluster.run_until(lambda: any(message.kind == "welcome" for *_, message in cluster.sent), 1000)
+    cluster.until(lambda: any(message.kind == "welcome" for *_, message in cluster.sent), 1000)
     cluster.restart("n1")
     assert sizes(cluster) == [2, 2]
 
 
 @pytest.mark.parametrize("command", ["reset", "forget"])
 def test_a_completed_handshake_is_not_repeated(command):
-    cluster = Cluster()
-    for name in ("n1", "n2"):
-        cluster.add(name)
+    cluster = RecordedCluster(nodes=2)
     cluster.meet("n2", "n1")
     cluster.run(20)
-    cluster.execute("n1", Reset(hard=False, keys=0) if command == "reset" else Forget(cluster.id("n2")))
+    cluster.run_admin("n1", Reset(hard=False, keys=0) if command == "reset" else Forget(cluster.id("n2")))
     cluster.run(120_000)
     assert len(cluster.core("n1").peers) == 1
 

@@ -6,7 +6,7 @@ from starling.cluster.core.effects import Effect
 from starling.cluster.core.membership.probe import SAMPLE
 from starling.cluster.core.nodes_format import saved_text
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import formed, loaded
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 
 pytestmark = pytest.mark.slow
@@ -16,9 +16,7 @@ pytestmark = pytest.mark.slow
 def test_every_member_is_probed_each_period_within_the_idle_traffic_budget(
     primaries: int, node_timeout_ms: int
 ) -> None:
-    cluster = Cluster(node_timeout_ms=node_timeout_ms)
-    cluster.form(primaries, 1)
-    cluster.run(2000)
+    cluster = formed(primaries, 1, node_timeout_ms=node_timeout_ms, run_ms=2000)
     nodes, begin, before = 2 * primaries, cluster.now_ms, len(cluster.sent)
     cluster.run(8000)
     last = dict.fromkeys(cluster.nodes, begin)
@@ -35,13 +33,11 @@ def test_every_member_is_probed_each_period_within_the_idle_traffic_budget(
 
 @pytest.mark.parametrize(("primaries", "name"), [(100, "n1"), (100, "n200"), (20, "n40")])
 def test_an_isolated_node_detects_its_minority_in_a_cluster_of_any_size(primaries: int, name: str) -> None:
-    cluster = Cluster()
-    cluster.load(primaries, 1)
-    cluster.run(1500)
+    cluster = loaded(primaries, 1, run_ms=1500)
     core = cluster.core(name)
     assert core.is_ok
     cluster.split({name}, set(cluster.nodes) - {name})
-    assert cluster.run_until(lambda: not core.is_ok, 2000) >= 1000
+    assert cluster.until(lambda: not core.is_ok, 2000) >= 1000
 
 
 @pytest.mark.parametrize(("silent", "probes_all"), [(0, False), (8, False), (16, True), (32, True)])
@@ -87,10 +83,9 @@ def test_a_node_in_a_large_cluster_sends_fanout_probes_per_period() -> None:
 
 
 def test_one_broken_path_causes_no_suspicion() -> None:
-    cluster = Cluster()
-    cluster.form(4, 0)
-    cluster.run(1000)
-    cluster.cut = lambda source, target: {source.name, target.name} == {"n1", "n2"}
+    cluster = formed(4, run_ms=1000)
+    cluster.cut("n1", "n2")
+    cluster.cut("n2", "n1")
     cluster.run(10_000)
     assert not any(
         peer.suspected or peer.failed for node in cluster.running() for peer in node.core.members.others

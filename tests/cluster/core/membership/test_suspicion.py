@@ -8,7 +8,7 @@ from starling.cluster.core.admin_commands import AddSlots, Forget
 from starling.cluster.core.core import Core
 from starling.cluster.core.membership.suspicion import RECHECKS_MAX
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import formed, loaded
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 
@@ -70,13 +70,12 @@ def test_only_the_senders_report_counts_if_member_lists_differ() -> None:
 
 
 def test_failover_works_while_member_lists_differ() -> None:
-    cluster = Cluster()
-    cluster.form(3, 1)
+    cluster = formed(3, 1)
     cluster.kill("n6")
-    cluster.execute("n1", Forget(cluster.id("n6")))
-    cluster.execute("n3", Forget(cluster.id("n4")))
+    cluster.run_admin("n1", Forget(cluster.id("n6")))
+    cluster.run_admin("n3", Forget(cluster.id("n4")))
     cluster.kill("n2")
-    cluster.run_until(lambda: not cluster.core("n5").me.is_replica, 4000)
+    cluster.until(lambda: not cluster.core("n5").me.is_replica, 4000)
 
 
 def test_bits_beyond_the_member_list_are_dropped() -> None:
@@ -252,9 +251,7 @@ def test_a_suspicion_about_an_old_incarnation_is_not_forwarded() -> None:
 
 
 def test_a_stalled_node_reports_no_failures() -> None:
-    cluster = Cluster()
-    cluster.form(3, 1)
-    cluster.run(1000)
+    cluster = formed(3, 1, run_ms=1000)
     for _ in range(5):
         cluster.stop("n1")
         cluster.run(700)
@@ -293,35 +290,27 @@ def test_only_slot_owners_send_failure_reports(slots: tuple[int, ...]) -> None:
 
 
 def test_a_failure_report_is_renewed_in_the_next_round() -> None:
-    cluster = Cluster()
-    cluster.form(4, 0)
-    cluster.run(1000)
+    cluster = formed(4, run_ms=1000)
     cluster.kill("n3")
     cluster.kill("n4")
     cluster.run(10_000)
     core = cluster.core("n1")
-    cluster.run_until(lambda: core.failure_reports(cluster.id("n4")) == 1, 1000)
+    cluster.until(lambda: core.failure_reports(cluster.id("n4")) == 1, 1000)
     assert not core.peers[cluster.id("n4")].failed
 
 
 @pytest.mark.slow
 def test_simultaneous_failures_share_a_bitmap() -> None:
-    cluster = Cluster()
-    cluster.load(15, 1)
-    cluster.run(1000)
+    cluster = loaded(15, 1, run_ms=1000)
     for number in range(1, 8):
         cluster.kill(f"n{number}")
     dead = [cluster.id(f"n{number}") for number in range(1, 8)]
-    cluster.run_until(
+    cluster.until(
         lambda: all(node.core.peers[node_id].failed for node in cluster.running() for node_id in dead), 2500
     )
-    groups = [
-        len(group.reports)
-        for *_, message in cluster.sent
-        if isinstance(message, bus.FailureReports)
-        for group in message.groups
-    ]
-    assert max(groups) >= 2
+    assert (
+        max(len(group.reports) for each in cluster.messages(bus.FailureReports) for group in each.groups) >= 2
+    )
 
 
 def test_one_of_two_primaries_cannot_mark_the_other_fail() -> None:

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.core.admin_commands import AddSlots, BumpEpoch, CommandRefused, SetConfigEpoch
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import RecordedCluster
 from tests.cluster.core.single_core import add_member, make_core
 
 
@@ -32,15 +32,15 @@ def test_set_config_epoch_needs_a_lone_node_with_epoch_zero() -> None:
 
 
 def test_colliding_config_epochs_become_distinct() -> None:
-    cluster = Cluster(9)
+    cluster = RecordedCluster(9)
     for number in range(1, 8):
         cluster.add(f"n{number}")
-        cluster.execute(f"n{number}", SetConfigEpoch(1))
-        cluster.execute(f"n{number}", AddSlots((number,)))
+        cluster.run_admin(f"n{number}", SetConfigEpoch(1))
+        cluster.run_admin(f"n{number}", AddSlots((number,)))
     for number in range(2, 8):
         cluster.meet(f"n{number}", "n1")
     cluster.run(3000)
-    cluster.run_until(cluster.agree, 5000)
+    cluster.until(cluster.agree, 5000)
     epochs = {node.core.me.config_epoch for node in cluster.running()}
     assert len(epochs) == 7
 

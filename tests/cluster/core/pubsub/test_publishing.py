@@ -18,48 +18,36 @@ from starling.cluster.core.pubsub.outbox import PUBLICATION_OVERHEAD_BYTES
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import NO_CAPABILITIES
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX
-from tests.cluster.core.cluster import Cluster, CoreNode
+from tests.cluster.core.recorded import RecordedCluster
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 
 
-class PubSubCluster:
+class PubSubCluster(RecordedCluster):
     """A formed cluster that records the messages delivered on each node.
 
     `lost` is the share of Pub/Sub frames that are dropped, which imitates TCP links that keep breaking.
     """
 
     def __init__(self, primaries: int, replicas: int = 0, *, seed: int = 1, lost: float = 0.0) -> None:
-        self.cluster = Cluster(seed, node_timeout_ms=15_000)
+        super().__init__(seed, node_timeout_ms=15_000)
         self.delivered: dict[str, list[bytes]] = {}
-        self.frames: Counter[str] = Counter()
-        self._rng = random.Random(seed)
-        self._lost = lost
-        self._apply_effect = self.cluster._apply_effect
-        self.cluster._apply_effect = self._record  # type: ignore[method-assign]
-        self.cluster.load(primaries, replicas)
+        self.on_deliver = lambda node, effect: self.delivered.setdefault(node.name, []).append(effect.message)
+        rng, kinds = random.Random(seed), bus.Published | bus.PublishAck
+        self.drops = lambda _, message: isinstance(message, kinds) and rng.random() < lost
+        self.load(primaries * (1 + replicas), primaries)
         # The nodes' clocks start up to a second ahead, so run past that.
-        self.cluster.run(1000)
-
-    def _record(self, node: CoreNode, effect: Effect) -> None:
-        if isinstance(effect, Deliver):
-            self.delivered.setdefault(node.name, []).append(effect.message)
-            return
-        if isinstance(effect, Send) and isinstance(effect.message, bus.Published | bus.PublishAck):
-            self.frames[effect.message.kind] += 1
-            if self._rng.random() < self._lost:
-                return
-        self._apply_effect(node, effect)
+        self.run(1000)
 
     def publish(self, name: str, *texts: bytes, sharded: bool = False) -> None:
         """Publishes the messages on one node, all in the same loop iteration."""
-        core = self.cluster.core(name)
+        core = self.core(name)
         for text in texts:
-            core.execute(self.cluster.now_ms, Publish(b"news", text, sharded))
-        self.cluster._after(self.cluster.nodes[name])
+            core.execute(self.now_ms, Publish(b"news", text, sharded))
+        self._after_input(self.nodes[name])
 
     def lists(self, but: str) -> list[list[bytes]]:
         """Returns the delivered messages of each running node, except the node named `but`."""
-        return [self.delivered.get(node.name, []) for node in self.cluster.running() if node.name != but]
+        return [self.delivered.get(node.name, []) for node in self.running() if node.name != but]
 
 
 def published(core: Core, message: bytes = b"hi", *, sharded: bool) -> list[Address]:
@@ -111,10 +99,10 @@ def test_every_node_gets_a_message_once_at_one_frame_per_node() -> None:
         pubsub = PubSubCluster(count)
         for number in range(5):
             pubsub.publish("n2", b"%d" % number)
-            pubsub.cluster.run(300)
+            pubsub.run(300)
         assert pubsub.lists("n2") == [[b"0", b"1", b"2", b"3", b"4"]] * (count - 1)
-        assert pubsub.frames["publish"] == 5 * (count - 1)
-        assert pubsub.frames["publish-ack"] == 5 * (count - 1)
+        assert pubsub.traffic.messages["publish"] == 5 * (count - 1)
+        assert pubsub.traffic.messages["publish-ack"] == 5 * (count - 1)
         assert "n2" not in pubsub.delivered
 
 
@@ -122,20 +110,18 @@ def test_messages_of_one_loop_iteration_share_a_frame() -> None:
     pubsub = PubSubCluster(10)
     messages = [b"%d" % number for number in range(100)]
     pubsub.publish("n1", *messages)
-    pubsub.cluster.run(300)
+    pubsub.run(300)
     assert pubsub.lists("n1") == [messages] * 9
-    assert pubsub.frames["publish"] == 9
+    assert pubsub.traffic.messages["publish"] == 9
 
 
 @pytest.mark.slow
 def test_publishers_of_a_large_cluster_share_their_links() -> None:
     pubsub = PubSubCluster(50)
-    for name in pubsub.cluster.nodes:
+    for name in pubsub.nodes:
         pubsub.publish(name, b"x")
-    pubsub.cluster.run(300)
-    links = {
-        (source, target) for _, source, target, message in pubsub.cluster.sent if message.kind == "publish"
-    }
+    pubsub.run(300)
+    links = {(source, target) for _, source, target, message in pubsub.sent if message.kind == "publish"}
     assert max(Counter(source for source, _ in links).values()) <= 20
 
 
@@ -146,42 +132,39 @@ def test_breaking_links_neither_lose_nor_reorder_messages() -> None:
         messages = [b"%d" % number for number in range(60)]
         for text in messages:
             pubsub.publish("n3", text)
-            pubsub.cluster.run(50)
-        pubsub.cluster.run(8_000)
+            pubsub.run(50)
+        pubsub.run(8_000)
         assert pubsub.lists("n3") == [messages] * 11
 
 
 def test_members_behind_a_dead_forwarder_still_get_the_message() -> None:
     pubsub = PubSubCluster(12)
     pubsub.publish("n1", b"0")
-    pubsub.cluster.run(300)
-    ring = sorted(pubsub.cluster.nodes, key=pubsub.cluster.id)
-    # The publisher's successor on the ring is the forwarder for the first range.
-    forwarder = ring[(ring.index("n1") + 1) % 12]
-    pubsub.cluster.kill(forwarder)
+    pubsub.run(300)
+    pubsub.kill(next_on_the_ring(pubsub, "n1"))
     pubsub.publish("n1", b"1")
-    pubsub.cluster.run(100)
+    pubsub.run(100)
     pubsub.publish("n1", b"2")
-    pubsub.cluster.run(3000)
+    pubsub.run(3000)
     assert pubsub.lists("n1") == [[b"0", b"1", b"2"]] * 10
     # Later messages bypass the dead forwarder at once.
     pubsub.publish("n1", b"3")
-    pubsub.cluster.run(20)
+    pubsub.run(20)
     assert pubsub.lists("n1") == [[b"0", b"1", b"2", b"3"]] * 10
 
 
 def test_messages_of_a_restarted_publisher_are_delivered() -> None:
     pubsub = PubSubCluster(3)
     pubsub.publish("n1", b"0", b"1")
-    pubsub.cluster.run(300)
-    pubsub.cluster.kill("n1")
-    core = pubsub.cluster.core("n1")
+    pubsub.run(300)
+    pubsub.kill("n1")
+    core = pubsub.core("n1")
     core.members.saved_incarnation = core.me.incarnation
-    pubsub.cluster.nodes["n1"].disk = saved_text(core.state)
-    pubsub.cluster.restart("n1")
-    pubsub.cluster.run(300)
+    pubsub.nodes["n1"].disk = saved_text(core.state)
+    pubsub.restart("n1")
+    pubsub.run(300)
     pubsub.publish("n1", b"2")
-    pubsub.cluster.run(300)
+    pubsub.run(300)
     assert pubsub.lists("n1") == [[b"0", b"1", b"2"]] * 2
 
 
@@ -296,7 +279,7 @@ def next_on_the_ring(pubsub, name):
     """Returns the name of the node with the next higher id, wrapping around. In a large cluster it is the
     first node that forwards the messages published on `name`.
     """
-    ring = sorted(pubsub.cluster.nodes, key=pubsub.cluster.id)
+    ring = sorted(pubsub.nodes, key=pubsub.id)
     return ring[(ring.index(name) + 1) % len(ring)]
 
 
@@ -305,8 +288,8 @@ def pause(pubsub, name):
 
     Messages sent to it meanwhile are lost, as when its socket buffer is full and the link times out.
     """
-    pubsub.cluster.stop(name)
-    return lambda: (pubsub.cluster.nodes[name].held.clear(), pubsub.cluster.resume(name))
+    pubsub.stop(name)
+    return lambda: (pubsub.nodes[name].held.clear(), pubsub.resume(name))
 
 
 @pytest.mark.parametrize(("primaries", "sharded"), [(3, False), (8, False), (3, True)])
@@ -318,30 +301,31 @@ def test_a_node_that_was_paused_gets_every_message(primaries, sharded):
     messages = numbered(100, 100_000)
     for text in messages:
         pubsub.publish("n1", text, sharded=sharded)
-        pubsub.cluster.run(50)
+        pubsub.run(50)
     assert sharded or pubsub.lists("n1") == [messages] * (2 * primaries - 2)
     resume()
-    pubsub.cluster.run(4000)
+    pubsub.run(4000)
     assert pubsub.delivered == {
-        name: messages for name in ([paused] if sharded else pubsub.cluster.nodes) if name != "n1"
+        name: messages for name in ([paused] if sharded else pubsub.nodes) if name != "n1"
     }
-    assert pubsub.cluster.core("n1").stats.publish_dropped == 0
+    assert pubsub.core("n1").stats.publish_dropped == 0
 
 
 def test_a_forwarder_that_is_paused_after_it_acknowledged_loses_nothing():
     pubsub = PubSubCluster(16)
-    cluster, forwarder = pubsub.cluster, next_on_the_ring(pubsub, "n1")
+    forwarder = next_on_the_ring(pubsub, "n1")
     pubsub.publish("n1", b"0")
-    cluster.run(100)
-    cluster.cut = lambda source, target: source.name == forwarder and target.name != "n1"
+    pubsub.run(100)
+    for name in pubsub.nodes.keys() - {"n1"}:
+        pubsub.cut(forwarder, name)
     pubsub.publish("n1", b"1")
-    cluster.run(100)
+    pubsub.run(100)
     resume = pause(pubsub, forwarder)
-    cluster.heal()
+    pubsub.heal()
     pubsub.publish("n1", b"2")
-    cluster.run(6000)
+    pubsub.run(6000)
     resume()
-    cluster.run(4000)
+    pubsub.run(4000)
     assert pubsub.lists("n1") == [[b"0", b"1", b"2"]] * 15
 
 
@@ -351,7 +335,7 @@ def test_a_message_larger_than_a_frame_arrives_in_order(primaries, sharded):
     pubsub = PubSubCluster(primaries, 1, lost=0.1)
     messages = [b"before", random.Random(1).randbytes(FRAME_BYTES_MAX + 12345), b"after"]
     pubsub.publish("n1", *messages, sharded=sharded)
-    pubsub.cluster.run(10_000)
+    pubsub.run(10_000)
     assert pubsub.lists("n1") == [messages] * (2 * primaries - 1)
 
 
@@ -375,39 +359,39 @@ def test_a_channel_name_may_be_larger_than_a_frame_too():
 @pytest.mark.slow
 def test_the_sendbuf_limit_bounds_the_backlog_and_drops_are_counted(nodes):
     pubsub = PubSubCluster(nodes)
-    core, paused = pubsub.cluster.core("n1"), next_on_the_ring(pubsub, "n1")
+    core, paused = pubsub.core("n1"), next_on_the_ring(pubsub, "n1")
     limit = core.settings.link_sendbuf_limit = 1 << 20
     pubsub.publish("n1", b"first")
-    pubsub.cluster.run(100)
+    pubsub.run(100)
     resume = pause(pubsub, paused)
     messages = numbered(90, 100_000)
     for text in messages:
         pubsub.publish("n1", text)
-        pubsub.cluster.run(50)
-        outbox = core._components.publishing._receivers[pubsub.cluster.id(paused)].outbox
+        pubsub.run(50)
+        outbox = core._components.publishing._receivers[pubsub.id(paused)].outbox
         assert sum(frame.size for frame in outbox.frames()) <= 2 * limit + 101_000
     resume()
-    pubsub.cluster.run(3000)
+    pubsub.run(3000)
     dropped = core.stats.publish_dropped
     assert 0 < core.stats.sendbuf_overflows < dropped < len(messages)
     assert pubsub.delivered.pop(paused) == [b"first", *messages[dropped:]]
-    assert pubsub.cluster.core(paused).stats.publish_gaps == 1
+    assert pubsub.core(paused).stats.publish_gaps == 1
     assert list(pubsub.delivered.values()) == [[b"first", *messages]] * (nodes - 2)
 
 
 def test_messages_for_a_failed_node_are_counted_and_do_not_delay_it_after_its_return():
     pubsub = PubSubCluster(3)
-    cluster, core = pubsub.cluster, pubsub.cluster.core("n1")
+    core = pubsub.core("n1")
     pubsub.publish("n1", b"0")
-    cluster.run(100)
+    pubsub.run(100)
     resume = pause(pubsub, "n2")
     pubsub.publish("n1", b"1", b"2")
-    cluster.run_until(lambda: core.stats.publish_dropped == 2, 25_000)
+    pubsub.until(lambda: core.stats.publish_dropped == 2, 25_000)
     pubsub.publish("n1", b"3")
     resume()
-    cluster.run_until(lambda: not core.peers[cluster.id("n2")].fail_holds(), 5000)
+    pubsub.until(lambda: not core.peers[pubsub.id("n2")].fail_holds(), 5000)
     pubsub.publish("n1", b"4")
-    cluster.run(10)
+    pubsub.run(10)
     assert (pubsub.delivered["n2"], core.stats.publish_dropped) == ([b"0", b"4"], 3)
 
 

@@ -21,7 +21,7 @@ from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.server_reports import KeysLoaded
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
-from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.recorded import formed
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, rumor, sent
 
 pytestmark = pytest.mark.slow
@@ -99,15 +99,14 @@ def test_a_migrating_slot_cannot_get_a_second_target_while_the_first_is_usable()
 
 
 def test_a_replica_takes_over_slots_that_its_primary_imported_just_before_dying() -> None:
-    cluster = Cluster(1)
-    cluster.form(3, 1)
+    cluster = formed(3, 1)
     replica = next(name for name in cluster.nodes if cluster.core(name).me.primary_id == cluster.id("n2"))
     slots = range(40)
     for slot in slots:
-        cluster.execute("n2", SetSlotImporting(slot, cluster.id("n1")))
-        cluster.execute("n1", SetSlotMigrating(slot, cluster.id("n2")))
-        cluster.execute("n2", SetSlotNode(slot, cluster.id("n2"), 0))
-        cluster.execute("n1", SetSlotNode(slot, cluster.id("n2"), 0))
+        cluster.run_admin("n2", SetSlotImporting(slot, cluster.id("n1")))
+        cluster.run_admin("n1", SetSlotMigrating(slot, cluster.id("n2")))
+        cluster.run_admin("n2", SetSlotNode(slot, cluster.id("n2"), 0))
+        cluster.run_admin("n1", SetSlotNode(slot, cluster.id("n2"), 0))
     cluster.run(10)
     cluster.kill("n2")
     cluster.run(5000)
@@ -203,18 +202,17 @@ def test_slots_stay_where_they_were_moved_last(seed: int) -> None:
     target may get SETSLOT NODE first.
     """
     rng = random.Random(seed)
-    cluster = Cluster(seed, latency_ms=rng.choice([3, 10, 30]))
-    cluster.form(3)
+    cluster = formed(3, seed=seed, latency_ms=rng.choice([3, 10, 30]))
     slots = range(6)
     owner = "n1"
     for _ in range(6):
         source, (target, third) = owner, rng.sample(sorted({"n1", "n2", "n3"} - {owner}), 2)
         notified = [*rng.sample([source, target], 2), third]
         for slot in slots:
-            cluster.execute(target, SetSlotImporting(slot, cluster.id(source)))
-            cluster.execute(source, SetSlotMigrating(slot, cluster.id(target)))
+            cluster.run_admin(target, SetSlotImporting(slot, cluster.id(source)))
+            cluster.run_admin(source, SetSlotMigrating(slot, cluster.id(target)))
             for name in notified:
-                cluster.execute(name, SetSlotNode(slot, cluster.id(target), 0))
+                cluster.run_admin(name, SetSlotNode(slot, cluster.id(target), 0))
                 cluster.run(rng.choice([0, 0, 1, 5]))
         owner = target
         cluster.run(rng.choice([0, 10, 100]))
