@@ -79,7 +79,7 @@ class Suspicion:
         self._returning: dict[str, Peer] = {}
         self._member_ids: tuple[str, ...] = ()
         self._members_hash = 0
-        self._listed = self._voters
+        self._lists_seen = self._voters.lists_adopted
         self._is_voter = False
         self._rechecks = 0
         self._rechecks_since_ms = self._env.now_ms
@@ -137,8 +137,8 @@ class Suspicion:
         """
         was_voter, self._is_voter = self._is_voter, self._voters.include_me
         # A new list of voters may need fewer reports than the old one.
-        was_listed, self._listed = self._listed, self._voters
-        if self._is_voter and (not was_voter or was_listed is not self._listed):
+        seen, self._lists_seen = self._lists_seen, self._voters.lists_adopted
+        if self._is_voter and (not was_voter or seen != self._lists_seen):
             for peer in [each for each in self._members.failing.values() if each.suspected]:
                 self._report(peer)
 

@@ -45,6 +45,7 @@ class Voters:
         self._outbox = outbox
         self._members = members
         self._awaits_list = False
+        self.lists_adopted = 0
         self.include_replicas: Final = env.settings.unsharded
         """Whether a shard's own members vote, instead of one node of each shard."""
         self.noun: Final = "voters" if self.include_replicas else "primaries"
@@ -75,10 +76,12 @@ class Voters:
 
     def adopt_unsharded(self, voters: VoterList) -> None:
         self._store(self.sharded_list, _sorted(voters))
+        self.lists_adopted += 1
 
     def adopt_sharded(self, voters: VoterList) -> None:
         self._store(SavedVoterList(_sorted(voters)), None)
         self._awaits_list = False
+        self.lists_adopted += 1
         self._members.voters_changed()
 
     def promise(self, ballot: int, accepted: VoterList | None = None) -> None:

@@ -388,3 +388,15 @@ def test_a_new_incarnation_that_arrives_in_a_meet_clears_fail() -> None:
     member = replace(peer.member_fact(), incarnation=peer.incarnation + 1)
     deliver(core, 1, bus.Meet(peer.node_id, 0, member, peer.claim_fact(), core.me.host, node_id(9)))
     assert not peer.failed
+
+
+def test_a_shorter_list_of_voters_has_the_reports_counted_again() -> None:
+    core = make_core(unsharded=True)
+    add_member(core, 1)
+    core.voters.adopt_unsharded(bus.VoterList(1, 1, (core.me.node_id, node_id(1))))
+    pass_time(core, 3000)
+    silent = core.peers[node_id(1)]
+    assert silent.suspected and not silent.failed
+    core.voters.adopt_unsharded(bus.VoterList(1, 2, (core.me.node_id,)))
+    core.tick(core.now_ms)
+    assert silent.failed
