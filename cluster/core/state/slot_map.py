@@ -14,13 +14,14 @@ from starling.cluster.core.data.migration_records import (
     SlotMigration,
     slots_of,
 )
-from starling.cluster.core.data.slot_marks import MarkKind, Marks, SlotMark
+from starling.cluster.core.data.slot_marks import MarkKind, Marks
 from starling.cluster.core.effects import ClusterEvent, ServingChanged
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.environment import Environment
 from starling.cluster.core.state.member_list import Owners, SharedView
 from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
+from starling.cluster.core.state.replicated_slots import ReplicatedSlots
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.slotset import ALL_SLOTS
@@ -38,8 +39,7 @@ class SlotMap:
     - `own_migrations`: this primary's atomic slot migrations, by id.
     - `migrations_version`: counts the changes to those that must be replicated.
     - `departed`: the slots that this primary has moved away atomically, and that have not come back.
-    - `replicated_marks`, `replicated_migrations`: the open slots and migrations as of this node's replication
-      offset, whatever its role. They are part of the data, so the server's SlotState fills them.
+    - `replicated_marks`, `replicated_migrations`: read-only views of `replicated`.
     - `waits_for_replicas`: the node reports when its replicas have received slot marks (MarksReplicated).
     """
 
@@ -58,8 +58,9 @@ class SlotMap:
         self.importing: Final = self.marks.importing
         self.own_migrations: Final[dict[str, SlotMigration]] = {}
         self.migrations_version = self.departed = 0
-        self.replicated_marks: Final[dict[int, SlotMark]] = {}
-        self.replicated_migrations: Final[dict[str, SlotMigration]] = {}
+        self.replicated: Final = ReplicatedSlots()
+        self.replicated_marks: Final = self.replicated.marks
+        self.replicated_migrations: Final = self.replicated.migrations
         self.waits_for_replicas = False
 
     def adopt_view(self, base: SharedView) -> None:
@@ -108,10 +109,6 @@ class SlotMap:
     def replicate_migrations_again(self) -> None:
         self.migrations_version += 1
 
-    def set_replicated_migrations(self, records: Mapping[str, SlotMigration]) -> None:
-        self.replicated_migrations.clear()
-        self.replicated_migrations.update(records)
-
     def add_departed(self, slots: int) -> None:
         self.departed |= slots
 
@@ -149,7 +146,7 @@ class SlotMap:
         return any(mark.kind is not MarkKind.MIGRATING for mark in self.replicated_marks.values())
 
     @property
-    def migrations(self) -> dict[str, SlotMigration]:
+    def migrations(self) -> Mapping[str, SlotMigration]:
         """The atomic slot migrations of this node's shard, by id."""
         return self.replicated_migrations if self._me.is_replica else self.own_migrations
 

@@ -18,9 +18,10 @@ from dataclasses import replace
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.data import migration_records
-from starling.cluster.core.data.migration_records import RECORDED, Phase, SlotMigration
+from starling.cluster.core.data.migration_records import RECORDED, Phase
 from starling.cluster.core.data.slot_marks import MarkKind, SlotMark
 from starling.cluster.core.server_reports import MarksChanged
+from starling.cluster.core.state.replicated_slots import ReplicatedSlots
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.server.import_stage import ImportStage
@@ -44,10 +45,8 @@ class ReplicatedSlotState:
         self._core = core
         self._replication = replication
         self._aof_buffer = aof_buffer
-        self.marks: dict[int, SlotMark] = core.slot_map.replicated_marks if core is not None else {}
-        self.migrations: dict[str, SlotMigration] = (
-            core.slot_map.replicated_migrations if core is not None else {}
-        )
+        self._replicated = core.slot_map.replicated if core is not None else ReplicatedSlots()
+        self.marks, self.migrations = self._replicated.marks, self._replicated.migrations
         self.in_doubt = InDoubtKeys(core, self._write)
         self.tokens = RestoreTokens(core, self._write_for_acks)
         self.import_stage = ImportStage(self._write_for_acks)
@@ -164,8 +163,7 @@ class ReplicatedSlotState:
 
     def load(self, aux: dict[bytes, bytes]) -> None:
         """Replaces the state with that in an RDB file's auxiliary fields. Raises ValueError if malformed."""
-        self.marks.clear()
-        self.migrations.clear()
+        self._replicated.clear()
         self.in_doubt.by_slot.clear()
         self.tokens.newest.clear()
         self.import_stage.clear()
@@ -201,17 +199,16 @@ class ReplicatedSlotState:
     def _change(self, record: SlotRecord) -> None:
         if record.migrations is not None:
             migrations = migration_records.from_text(record.migrations)
-            self.migrations.clear()
-            self.migrations.update(migrations)
+            self._replicated.set_migrations(migrations)
         self.import_stage.apply(record)
         for slot, mark in record.marks.items():
             if mark is None:
-                self.marks.pop(slot, None)
+                self._replicated.close(slot)
                 self.tokens.newest.pop(slot, None)
             elif mark[0] in _KINDS:
                 if _KINDS[mark[0]] is MarkKind.IMPORTING:
                     self.import_counts[slot] += 1
-                self.marks[slot] = SlotMark(_KINDS[mark[0]], mark[1])
+                self._replicated.open(slot, SlotMark(_KINDS[mark[0]], mark[1]))
         self.in_doubt.apply(record)
         self.tokens.newest.update(record.restore_tokens)
 

@@ -5,6 +5,7 @@ from typing import cast
 import pytest
 
 from starling.cluster.core.core import Core
+from starling.cluster.core.state.replicated_slots import ReplicatedSlots
 from starling.cluster.engine.checks import keys_of
 from starling.cluster.engine.command_table import CommandEntry, CommandTable
 from starling.cluster.server.statistics import Statistics
@@ -26,7 +27,7 @@ class FakeCore:
         self.importing: dict[int, str] = {}
         self.replicated_marks = {}
         self.own_migrations = {}
-        self.replicated_migrations = {}
+        self.replicated = ReplicatedSlots()
         self.is_ok, self.is_comparing_data = True, False
         self.routed: list[dict[str, object]] = []
         self.answer: str | None = "MOVED 5 127.0.0.1:7001"

@@ -81,7 +81,7 @@ class MigrationServers:
     def restarted(self, node: SimNode) -> None:
         """Loads the records of a node that has just started."""
         if self._started:
-            node.core.slot_map.set_replicated_migrations(self.of(node).records)
+            node.core.slot_map.replicated.set_migrations(self.of(node).records)
             self._cluster.run_admin(node.name, MarksLoaded())
 
     def note_role(self, node: SimNode) -> None:
@@ -125,7 +125,7 @@ class MigrationServers:
         if theirs.written != self.of(replica).written:
             self.data[replica.core.me.node_id] = Data(theirs.records, theirs.incomplete, theirs.written)
             self.wake()
-            replica.core.slot_map.set_replicated_migrations(theirs.records)
+            replica.core.slot_map.replicated.set_migrations(theirs.records)
             owners = (core.peers[each] for each in sorted(core.owners.among(core.slot_map.hidden_slots)))
             claims = tuple(owner.claim_fact() for owner in owners if owner.claims)
             self._cluster.run_admin(replica.name, MarksChanged(core.me.claim_fact(), claims))
@@ -139,7 +139,7 @@ class MigrationServers:
             self.wake()
             self._changes += 1
             data.records, data.written = records, self._changes
-            core.slot_map.set_replicated_migrations(records)
+            core.slot_map.replicated.set_migrations(records)
         replicas = (each for each in core.members.replicas_of(core.me.node_id) if not each.failed)
         if all(self.data.get(each.node_id, Data()).written == data.written for each in replicas):
             shard_id = core.members.shard_id(core.me)

@@ -182,7 +182,7 @@ class AtomicMigrations:
         self._was_replica = False
         self._slot_map.forget_departed()
         if was_replica:
-            self._slot_map.set_replicated_migrations({})
+            self._slot_map.replicated.set_migrations({})
 
     # Messages and timers
 
