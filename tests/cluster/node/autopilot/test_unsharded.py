@@ -157,6 +157,19 @@ def test_a_takeover_revives_a_cluster_that_has_lost_most_of_its_voters(role, res
     cluster.assert_nothing_lost()
 
 
+def test_a_takeover_attaches_a_spare_while_the_lost_voters_stay_dead():
+    cluster = stable(4, cluster_write_acks="1")
+    survivor = cluster.primary
+    for host in [each for each in cluster.voters() if each is not survivor]:
+        host.crash()
+    cluster.run(10_000)
+    assert survivor.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    core = survivor.node.core
+    (spare,) = (each.node.core.me.node_id for each in cluster.alive() if each is not survivor)
+    cluster.until(lambda: core.is_ok and spare in (core.agreed_in_sync or ()), 60_000)
+    cluster.write()
+
+
 def test_a_takeover_keeps_the_voters_while_they_have_a_majority():
     cluster = stable()
     assert b"to a replica" in cluster.primary.call("CLUSTER", "FAILOVER", "TAKEOVER")
