@@ -7,7 +7,6 @@ from contextlib import suppress
 import pytest
 from hypothesis import given, settings
 
-from starling.protocol.checksum import crc64
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.encode import dump_payload
@@ -16,6 +15,7 @@ from starling.protocol.rdb.packed import join_listpack, listpack_item
 from starling.protocol.rdb.records import RDB_VERSION, StreamConsumerRecord, StreamGroupRecord, StreamRecord
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.rdb.streams import unpack_node
+from tests.protocol.rdb.test_decode import with_footer
 from tests.protocol.rdb.test_stream_node import nodes
 from tests.support.oracle import Oracle
 
@@ -42,10 +42,9 @@ def test_an_empty_stream_round_trips() -> None:
     assert parse_payload(dump_payload(empty)) == empty
 
 
-def with_footer(kind: int, body: bytes) -> bytes:
+def payload_of(kind: int, body: bytes) -> bytes:
     """Returns a DUMP payload with this type and body, and a valid footer."""
-    whole = bytes((kind,)) + body + RDB_VERSION.to_bytes(2, "little")
-    return whole + crc64(whole).to_bytes(8, "little")
+    return with_footer(bytes((kind,)) + body, RDB_VERSION)
 
 
 ONE_NODE = join_listpack(list(map(listpack_item, b"1 0 1 f 0 2 0 0 v 4".split())))
@@ -56,7 +55,7 @@ HEAD = (
 
 def test_a_stream_in_the_format_of_redis_5_is_decoded() -> None:
     group = b"\x01\x01g\x01\x00" + b"\x00" + b"\x00"
-    read = parse_payload(with_footer(codes.STREAM_LISTPACKS, HEAD + group))
+    read = parse_payload(payload_of(codes.STREAM_LISTPACKS, HEAD + group))
     assert isinstance(read, StreamRecord)
     assert (read.first_id, read.entries_added, read.counts_reads) == (1 << 64, 1, False)
 
@@ -71,7 +70,7 @@ def test_the_active_time_of_a_redis_7_2_consumer_is_read() -> None:
         + bytes(15)
         + b"\x00"
     )
-    read = parse_payload(with_footer(codes.STREAM_LISTPACKS_3, HEAD + rest))
+    read = parse_payload(payload_of(codes.STREAM_LISTPACKS_3, HEAD + rest))
     assert isinstance(read, StreamRecord)
     [group] = read.groups
     assert group.consumers == [StreamConsumerRecord(b"c", 5, [], 0)]
@@ -106,7 +105,7 @@ NODE_AND_LENGTH = HEAD + b"\x01\x00\x00\x00\x01"
 )
 def test_inconsistent_streams_are_rejected(body: bytes) -> None:
     with pytest.raises(CorruptPayload):
-        parse_payload(with_footer(codes.STREAM_LISTPACKS_2, body))
+        parse_payload(payload_of(codes.STREAM_LISTPACKS_2, body))
 
 
 def test_corruption_raises_only_corrupt_payload() -> None:
@@ -122,7 +121,7 @@ def test_corruption_raises_only_corrupt_payload() -> None:
     ]
     for body in broken:
         with suppress(CorruptPayload):
-            read = parse_payload(with_footer(codes.STREAM_LISTPACKS_2, body))
+            read = parse_payload(payload_of(codes.STREAM_LISTPACKS_2, body))
             assert isinstance(read, StreamRecord)
             dump_payload(read)
 

@@ -6,7 +6,7 @@ import pytest
 
 from starling.protocol.resp.builder import new_builder
 from starling.protocol.resp.types import NULL_ARRAY, OK, DoubleText, ErrorReply, MapReply, SetReply
-from starling.protocol.resp.writer import encode
+from tests.protocol.resp.test_writer import encoded
 
 
 def add_scalar(out, rng):
@@ -45,12 +45,6 @@ def add_value(out, rng, depth):
     if kind == "unknown":
         out.end_array(mark, count)
     return {"map": MapReply, "set": SetReply}.get(kind, list)(items)
-
-
-def encoded(value, protocol):
-    out = bytearray()
-    encode(value, protocol, out)
-    return out
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
