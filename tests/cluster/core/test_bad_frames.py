@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import dataclasses
 import os
-import struct
-import zlib
 from collections.abc import Callable
 
 import pytest
@@ -23,6 +21,7 @@ from starling.protocol.gossip.messages import Meet
 from starling.tools.sim.cores.cluster import SimNode
 from tests.cluster.core.recorded import formed
 from tests.protocol.gossip.strategies import messages
+from tests.protocol.gossip.test_codec import with_checksum
 
 pytestmark = pytest.mark.slow
 
@@ -101,11 +100,6 @@ def history() -> History:
         "view", "view-req", "mfstart", "mfoffset", "publish", "publish-ack", "publishshard",
     }  # fmt: skip
     return found
-
-
-def with_checksum(frame: bytes) -> bytes:
-    """Returns the frame with its checksum recomputed."""
-    return frame[:6] + struct.pack(">I12x", zlib.crc32(frame[22:], frame[3])) + frame[22:]
 
 
 def _truncated(index: int, length: int) -> BadFrame:

@@ -15,7 +15,17 @@ from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import encode
 from tests.cluster.core.recorded import formed
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    execute,
+    fail,
+    make_core,
+    node_id,
+    save_config,
+    saves_before_sending,
+    sent,
+)
 from tests.protocol.gossip.strategies import messages
 
 pytestmark = pytest.mark.slow
@@ -29,15 +39,14 @@ def test_a_non_member_changes_nothing_unless_it_sends_meet(message: bus.Message)
     core = make_core()
     add_member(core, 1, slots=range(100), epoch=3)
     assume(message.sender not in core.peers)
-    before = (core.members.view_hash, core.queries.nodes_text(), core.current_epoch, core.epochs.last_vote)
+
+    def view() -> tuple[object, ...]:
+        return core.members.view_hash, core.queries.nodes_text(), core.current_epoch, core.epochs.last_vote
+
+    before = view()
     core.receive(core.now_ms, NON_MEMBER, message)
     if not isinstance(message, bus.Meet):
-        assert (
-            core.members.view_hash,
-            core.queries.nodes_text(),
-            core.current_epoch,
-            core.epochs.last_vote,
-        ) == before
+        assert view() == before
         assert not [effect for effect in core.take_effects() if isinstance(effect, Send)]
 
 
@@ -46,8 +55,7 @@ def test_a_non_member_changes_nothing_unless_it_sends_meet(message: bus.Message)
 def test_the_core_survives_arbitrary_messages_from_members(
     received: list[bus.Message], about_us: bool
 ) -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots(tuple(range(50))))
+    core = make_core(slots=range(50))
     add_member(core, 1, slots=range(100, 200), epoch=3)
     add_member(core, 2, of=1)
     for number, message in enumerate(received):
@@ -57,41 +65,30 @@ def test_the_core_survives_arbitrary_messages_from_members(
             fields["claim"] = bus.ClaimFact(core.me.node_id, 1 << 40, 5, "", 0)
         deliver(core, 1, type(message)(**fields))
     for _ in range(20):
-        deadline_ms = core.deadline_ms()
-        assert deadline_ms is not None
-        core.tick(deadline_ms)
+        core.tick(core.deadline_ms())
     assert core.me.node_id in core.peers
     assert core.serving.count(1) in (0, core.me.owned.bit_count())
 
 
 def test_a_claim_is_saved_before_it_is_sent() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core.execute(core.now_ms, AddSlots((1,)))
-    effects = core.take_effects()
-    kinds = [type(effect) for effect in effects]
-    assert Persist in kinds
-    assert kinds.index(Persist) < kinds.index(Send)
+    core = make_core(members=1)
+    effects = execute(core, AddSlots((1,)))
+    assert saves_before_sending(effects)
     saved = next(effect for effect in effects if isinstance(effect, Persist))
     assert make_core(saved=saved.text).me.incarnation > core.me.incarnation
 
 
 def test_inputs_whose_effects_are_taken_together_share_a_write() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core.take_effects()
+    core = make_core(members=1)
     core.execute(core.now_ms, AddSlots((1,)))
     core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
-    core.execute(core.now_ms, BumpEpoch())
-    effects = core.take_effects()
+    effects = execute(core, BumpEpoch())
     (saved,) = [effect for effect in effects if isinstance(effect, Persist)]
     assert saved.durable
     assert "currentEpoch 1 " in saved.text
     assert f"[1->-{node_id(1)}]" in saved.text
-    kinds = [type(effect) for effect in effects]
-    assert kinds.index(Persist) < kinds.index(Send)
-    core.execute(core.now_ms, SaveConfig())
-    assert any(isinstance(effect, Persist) for effect in core.take_effects())
+    assert saves_before_sending(effects)
+    assert any(isinstance(effect, Persist) for effect in execute(core, SaveConfig()))
 
 
 def test_a_run_is_determined_by_its_seed() -> None:
@@ -108,8 +105,7 @@ def test_a_run_is_determined_by_its_seed() -> None:
 
 
 def test_messages_are_counted_by_kind() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     before = core.outbox.messages_sent.get("pong", 0)
     effects = deliver(core, 1, bus.Probe(node_id(1), 0, 1, 0, 0, 0))
     assert sent(effects, bus.Ack)
@@ -118,10 +114,8 @@ def test_messages_are_counted_by_kind() -> None:
 
 
 def test_a_restarted_node_has_a_higher_incarnation() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core.execute(core.now_ms, SaveConfig())
-    saved = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
+    core = make_core(members=1)
+    saved = save_config(core)
     again = make_core(saved=saved)
     assert again.me.node_id == core.me.node_id
     assert again.me.incarnation > core.me.incarnation
@@ -129,27 +123,21 @@ def test_a_restarted_node_has_a_higher_incarnation() -> None:
 
 
 def test_changed_settings_are_announced() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.settings.announce_hostname = "one.example.org"
     core.settings_changed(core.now_ms)
     sends = sent(core.take_effects(), bus.Rumors)
-    facts = [
-        rumor.fact for send in sends if isinstance(send.message, bus.Rumors) for rumor in send.message.rumors
-    ]
+    facts = [rumor.fact for send in sends for rumor in send.message.rumors]
     assert any(isinstance(fact, bus.MemberFact) and fact.hostname == "one.example.org" for fact in facts)
     assert "one.example.org" in core.queries.node_line(core.me.node_id)
 
 
 def test_only_changes_that_must_survive_a_power_loss_are_fsynced_at_once() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core.execute(core.now_ms, AddSlots((1,)))
-    core.take_effects()
+    core = make_core(members=1)
+    execute(core, AddSlots((1,)))
     core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
     assert [effect.durable for effect in core.take_effects() if isinstance(effect, Persist)] == [False]
-    core.execute(core.now_ms, BumpEpoch())
-    assert [effect.durable for effect in core.take_effects() if isinstance(effect, Persist)] == [True]
+    assert [effect.durable for effect in execute(core, BumpEpoch()) if isinstance(effect, Persist)] == [True]
 
 
 def test_a_node_can_start_in_the_middle_of_a_formed_cluster() -> None:
@@ -176,11 +164,8 @@ def test_a_fail_flag_in_nodes_conf_is_dropped_at_startup() -> None:
     """
     core = make_core()
     add_member(core, 1, slots=range(10), epoch=2)
-    peer = core.peers[node_id(1)]
-    peer.failed, peer.failed_incarnation = True, peer.incarnation
-    core.members.failure_flags_changed(peer)
-    core.execute(core.now_ms, SaveConfig())
-    saved = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
+    fail(core, 1)
+    saved = save_config(core)
     assert "fail" in saved
     again = make_core(saved=saved)
     assert not again.peers[node_id(1)].failed

@@ -9,7 +9,7 @@ from starling.cluster.core.data.statistics import LONG_MS
 from starling.cluster.core.effects import ClusterEvent
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.recorded import RecordedCluster, formed
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id
+from tests.cluster.core.single_core import deliver, execute, make_core, node_id, tick
 
 
 def events_of(cluster: RecordedCluster, name: str, *kinds: str) -> list[ClusterEvent]:
@@ -97,16 +97,14 @@ def test_an_election_without_votes_is_reported_as_lost() -> None:
 
 
 def test_a_long_view_mismatch_and_its_end_are_reported_once() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
 
     def receive_hash(view: int) -> list[str]:
         effects = deliver(core, 1, bus.Probe(node_id(1), 0, 1, view, 0, 0))
         return [effect.kind for effect in effects if isinstance(effect, ClusterEvent)]
 
     assert receive_hash(core.members.view_hash ^ 1) == []
-    core.tick(core.now_ms + LONG_MS)
-    core.take_effects()
+    tick(core, LONG_MS)
     assert receive_hash(core.members.view_hash ^ 1) == ["views-differ"]
     assert receive_hash(core.members.view_hash ^ 1) == []
     assert receive_hash(core.members.view_hash) == ["views-agree"]
@@ -115,6 +113,5 @@ def test_a_long_view_mismatch_and_its_end_are_reported_once() -> None:
 def test_a_reset_is_reported_with_the_new_id() -> None:
     core = make_core()
     core.take_effects()
-    core.execute(core.now_ms, Reset(True, 0))
-    (event,) = (effect for effect in core.take_effects() if isinstance(effect, ClusterEvent))
+    (event,) = (effect for effect in execute(core, Reset(True, 0)) if isinstance(effect, ClusterEvent))
     assert (event.kind, event.node_id, event.address) == ("reset", core.me.node_id, "10.0.0.1:7001")

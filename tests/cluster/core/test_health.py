@@ -4,26 +4,26 @@ from typing import Any
 
 import pytest
 
-from starling.cluster.core.admin_commands import (
-    AddSlots,
-    Replicate,
-    SaveConfig,
-    SetConfigEpoch,
-    SetSlotMigrating,
-)
+from starling.cluster.core.admin_commands import Replicate, SetSlotMigrating
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import Address, Persist
+from starling.cluster.core.effects import Address
 from starling.cluster.core.health import RESTART_DELAY_MS
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.recorded import formed
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    make_core,
+    node_id,
+    save_config,
+    sent,
+    set_flags,
+)
 
 
 def one_of_three_primaries(**settings: Any) -> Core:
     """Returns one primary of a three-primary cluster that covers all slots."""
-    core = make_core(**settings)
-    core.execute(core.now_ms, SetConfigEpoch(1))
-    core.execute(core.now_ms, AddSlots(tuple(range(6000))))
+    core = make_core(slots=range(6000), epoch=1, **settings)
     add_member(core, 1, slots=range(6000, 12000), epoch=2)
     add_member(core, 2, slots=range(12000, 16384), epoch=3)
     return core
@@ -31,13 +31,6 @@ def one_of_three_primaries(**settings: Any) -> Core:
 
 def update(core: Core) -> None:
     core.settings_changed(core.now_ms)
-
-
-def set_flags(core: Core, number: int, **flags: bool) -> None:
-    peer = core.peers[node_id(number)]
-    for name, value in flags.items():
-        setattr(peer, name, value)
-    core.members.failure_flags_changed(peer)
 
 
 def test_the_state_is_ok_with_full_coverage_and_a_reachable_majority() -> None:
@@ -102,8 +95,7 @@ def answer(core: Core, number: int, probe: int, *, stale: bool = False) -> None:
 def test_a_resumed_node_serves_only_after_a_majority_has_acked() -> None:
     core = one_of_three_primaries()
     before = core._components.prober.next_number
-    assert core.deadline_ms() is not None
-    core.tick((core.deadline_ms() or 0) + 5000)
+    core.tick(core.deadline_ms() + 5000)
     assert not core.is_ok
     probes = sent(core.take_effects(), bus.Probe)
     assert {send.to.port for send in probes} == {17101, 17102}
@@ -130,17 +122,13 @@ def test_a_message_before_the_first_tick_also_ends_the_lease() -> None:
 
 def test_a_restarted_owner_waits_for_acks_and_the_restart_delay() -> None:
     core = one_of_three_primaries()
-    core.execute(core.now_ms, SaveConfig())
-    saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
+    saved = save_config(core)
     again = make_core(core.now_ms + 100, saved)
     assert again.queries.slots_assigned() == 16384
     answered_ms = again.now_ms + 300
     while not again.is_ok:
-        deadline_ms = again.deadline_ms()
-        assert deadline_ms is not None
-        again.tick(deadline_ms)
+        again.tick(again.deadline_ms())
         for send in sent(again.take_effects(), bus.Probe):
-            assert isinstance(send.message, bus.Probe)
             if again.now_ms >= answered_ms:
                 answer(again, send.to.port - 17100, send.message.number)
     assert again.now_ms - 1_000_100 == RESTART_DELAY_MS
@@ -148,8 +136,7 @@ def test_a_restarted_owner_waits_for_acks_and_the_restart_delay() -> None:
 
 def test_a_restarted_owner_does_not_serve_without_acks() -> None:
     core = one_of_three_primaries(require_full_coverage=False)
-    core.execute(core.now_ms, SaveConfig())
-    saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
+    saved = save_config(core)
     again = make_core(core.now_ms + 100, saved, require_full_coverage=False)
     while again.now_ms < 1_010_000:
         again.tick(again.deadline_ms() or 0)
@@ -175,5 +162,4 @@ def test_a_voter_for_a_successor_denies_the_old_primary_its_lease() -> None:
     request = bus.VoteRequest(node_id(3), 9, 9, 2, core.peers[node_id(1)].owned, False)
     assert sent(deliver(core, 3, request), bus.Vote)
     (ack,) = sent(deliver(core, 1, bus.Probe(node_id(1), 3, 1, 0, 0, 0)), bus.Ack)
-    assert isinstance(ack.message, bus.Ack)
     assert ack.message.stale

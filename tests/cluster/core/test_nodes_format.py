@@ -39,8 +39,7 @@ REDIS = (
 
 
 def populated_core() -> Core:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1, 2, 3, 7, 16383)))
+    core = make_core(slots=(1, 2, 3, 7, 16383))
     add_member(core, 1, slots=range(100, 200), epoch=4)
     add_member(core, 2, of=1)
     add_member(core, 3)
@@ -190,9 +189,7 @@ def random_claim(rng: Random) -> ClaimFact:
 @pytest.mark.parametrize("seed", range(60))
 def test_random_inputs_keep_slots_on_primaries_and_nodes_conf_loadable(seed: int) -> None:
     rng = Random(seed)
-    core = make_core(seed=seed)
-    for number in range(1, 5):
-        add_member(core, number)
+    core = make_core(seed=seed, members=4)
     for _ in range(40):
         if rng.random() < 0.5:
             deliver(core, rng.randrange(1, 5), rumor(1, random_claim(rng)))

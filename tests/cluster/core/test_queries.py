@@ -1,12 +1,10 @@
 from __future__ import annotations
 
-from starling.cluster.core.admin_commands import AddSlots
 from tests.cluster.core.single_core import add_member, make_core, node_id
 
 
 def test_slots_are_counted_by_their_owners_state() -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots(tuple(range(10))))
+    core = make_core(slots=range(10))
     add_member(core, 1, slots=range(100, 120), epoch=1)
     add_member(core, 2, slots=range(200, 230), epoch=2)
     add_member(core, 3, of=2)

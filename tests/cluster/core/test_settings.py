@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.cluster.core.settings import Settings
-from tests.cluster.core.single_core import add_member, make_core, node_id
+from tests.cluster.core.single_core import make_core, node_id
 
 
 def test_the_defaults_match_redis() -> None:
@@ -14,8 +14,7 @@ def test_the_defaults_match_redis() -> None:
 
 
 def test_a_changed_node_timeout_takes_effect_at_once() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.settings.node_timeout_ms = 300
     core.settings_changed(core.now_ms)
     while not core.peers[node_id(1)].suspected:

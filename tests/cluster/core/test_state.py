@@ -4,7 +4,7 @@ from starling.cluster.core.effects import Address, Persist
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.outbox import SAVE_DELAY_MS
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, ViewRequest
-from tests.cluster.core.single_core import add_member, make_core, node_id
+from tests.cluster.core.single_core import add_member, make_core, node_id, tick
 
 
 def test_member_order_and_view_hash_do_not_depend_on_arrival_order() -> None:
@@ -32,14 +32,12 @@ def test_a_handshake_is_not_a_member_and_not_in_the_view_hash() -> None:
 
 def test_non_critical_changes_share_a_delayed_write() -> None:
     core = make_core()
-    core.tick(core.now_ms + 100)
-    core.take_effects()
+    tick(core, 100)
     for epoch in (5, 6, 7):
         core.epochs.see(epoch)
     core._settle()
     assert not [effect for effect in core.take_effects() if isinstance(effect, Persist)]
-    core.tick(core.now_ms + SAVE_DELAY_MS)
-    (saved,) = [effect for effect in core.take_effects() if isinstance(effect, Persist)]
+    (saved,) = [effect for effect in tick(core, SAVE_DELAY_MS) if isinstance(effect, Persist)]
     assert "currentEpoch 7 " in saved.text
 
 

@@ -36,7 +36,7 @@ from starling.protocol.gossip.autopilot_state import (
 )
 from starling.protocol.gossip.messages import COUNTER_MAX, VERSION_MAX, Vote, VoteRequest
 from starling.protocol.gossip.usage import Usage
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, sent
+from tests.cluster.core.single_core import add_member, deliver, execute, make_core, node_id, pass_time, sent
 
 CONFIG = ClusterConfig(1, "c" * 40, Shape(3, 1))
 HUGE = VERSION_MAX - 1
@@ -52,8 +52,7 @@ def member(**settings):
 
 def voter(**settings):
     core = member(node_timeout_ms=60_000, **settings)
-    core.execute(core.now_ms, AddSlots(tuple(range(10000, 16384))))
-    core.take_effects()
+    execute(core, AddSlots(tuple(range(10000, 16384))))
     return core
 
 

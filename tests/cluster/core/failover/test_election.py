@@ -6,17 +6,28 @@ import pytest
 
 from starling.cluster.core.admin_commands import AddSlots, Replicate, Reset, SetConfigEpoch
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import Effect, Persist, Send
+from starling.cluster.core.effects import Effect, Persist
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from tests.cluster.core.recorded import formed
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    execute,
+    make_core,
+    node_id,
+    rumor,
+    run,
+    saves_before_sending,
+    sent,
+    tick,
+)
 
 SLOTS = range(100, 200)
 
 
-def voter(core: Core | None = None) -> Core:
+def voter(core: Core | None = None, *, write_acks: int = 0) -> Core:
     """Returns a primary with slots, made from `core` or a new node. Member 1 is a FAIL primary, and members 2
     and 3 are its replicas.
     """
@@ -27,6 +38,7 @@ def voter(core: Core | None = None) -> Core:
     add_member(core, 2, of=1)
     add_member(core, 3, of=1)
     core.peers[node_id(1)].failed = True
+    core.settings.write_acks = write_acks
     return core
 
 
@@ -38,9 +50,8 @@ def ask(core: Core, number: int, epoch: int, *, config_epoch: int = 2, force: bo
 def test_a_vote_is_saved_before_it_is_sent() -> None:
     core = voter()
     effects = ask(core, 2, 9)
-    kinds = [type(effect) for effect in effects]
     assert sent(effects, bus.Vote)
-    assert kinds.index(Persist) < kinds.index(Send)
+    assert saves_before_sending(effects)
     assert any(isinstance(effect, Persist) and "lastVoteEpoch 9" in effect.text for effect in effects)
 
 
@@ -56,7 +67,6 @@ def test_a_second_candidate_in_an_epoch_is_refused_explicitly() -> None:
     ask(core, 2, 9)
     reminder, refused = sent(ask(core, 3, 9), bus.VoteRefused)
     assert (reminder.message.election_epoch, reminder.message.rival_id) == (0, node_id(2))
-    assert isinstance(refused.message, bus.VoteRefused)
     assert (refused.to.port, refused.message.election_epoch) == (17103, 9)
 
 
@@ -73,14 +83,9 @@ def test_votes_for_different_shards_may_come_in_any_epoch_order() -> None:
     add_member(core, 8, of=7)
     core.peers[node_id(7)].failed = True
     assert sent(ask(core, 2, 9), bus.Vote)
-    assert not sent(
-        deliver(core, 8, bus.VoteRequest(node_id(8), 9, 9, 5, slotset.from_slots(range(900, 910)), False)),
-        bus.Vote,
-    )
-    assert sent(
-        deliver(core, 8, bus.VoteRequest(node_id(8), 9, 8, 5, slotset.from_slots(range(900, 910)), False)),
-        bus.Vote,
-    )
+    slots = core.peers[node_id(7)].owned
+    assert not sent(deliver(core, 8, bus.VoteRequest(node_id(8), 9, 9, 5, slots, False)), bus.Vote)
+    assert sent(deliver(core, 8, bus.VoteRequest(node_id(8), 9, 8, 5, slots, False)), bus.Vote)
     assert core.epochs.last_vote == 9
 
 
@@ -150,7 +155,6 @@ def test_a_candidate_with_a_stale_claim_is_sent_the_current_owner() -> None:
     effects = ask(core, 2, 9, config_epoch=1)
     assert not sent(effects, bus.Vote)
     (update,) = sent(effects, bus.Update)
-    assert isinstance(update.message, bus.Update)
     assert update.message.claim.node_id == node_id(1)
 
 
@@ -172,8 +176,7 @@ def candidate(**settings: Any) -> Core:
     add_member(core, 3, slots=range(300, 400), epoch=3)
     add_member(core, 4, of=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.execute(core.now_ms, ReplicationStatus(500, True, 0))
-    core.take_effects()
+    execute(core, ReplicationStatus(500, True, 0))
     return core
 
 
@@ -183,26 +186,12 @@ def lose_primary(core: Core, *, link_down_for_ms: int = 0) -> None:
     deliver(core, 2, bus.Rumors(node_id(2), 0, 1, (bus.Rumor(fail),)))
 
 
-def run(core: Core, duration_ms: int) -> list[Effect]:
-    """Advances the clock of the node under test and returns its outputs, such as messages to send. Every
-    member except member 1 acks its probes.
-    """
-    end_ms = core.now_ms + duration_ms
-    effects: list[Effect] = []
-    while (deadline_ms := core.deadline_ms()) is not None and deadline_ms <= end_ms:
-        core.tick(deadline_ms)
-        new = core.take_effects()
-        for send in sent(new, bus.Probe):
-            assert isinstance(send.message, bus.Probe)
-            number = send.to.port - 17100
-            if number != 1:
-                offset = core.peers[node_id(number)].replication_offset
-                ack = bus.Ack(
-                    node_id(number), 0, send.message.number, core.members.view_hash, offset, 0, False
-                )
-                new += deliver(core, number, ack)
-        effects += new
-    return effects
+def in_election(**settings: Any) -> tuple[Core, int]:
+    """Returns a candidate that has asked for votes, and the epoch of its election."""
+    core = candidate(**settings)
+    lose_primary(core)
+    run(core, 600)
+    return core, core.current_epoch
 
 
 def test_a_voter_and_its_successor_count_as_one_vote() -> None:
@@ -234,15 +223,11 @@ def test_a_majority_of_votes_promotes_the_replica() -> None:
     assert core.members.my_primary() is None
     assert core.me.config_epoch == epoch
     assert core.queries.slot_ranges(core.me.node_id) == [(100, 199)]
-    kinds = [type(effect) for effect in effects]
-    assert kinds.index(Persist) < kinds.index(Send)
+    assert saves_before_sending(effects)
 
 
 def test_a_vote_does_not_count_if_another_voter_has_voted_to_replace_its_sender() -> None:
-    core = candidate(write_acks=1)
-    lose_primary(core)
-    run(core, 600)
-    epoch = core.current_epoch
+    core, epoch = in_election(write_acks=1)
     deliver(core, 2, bus.Vote(node_id(2), epoch, epoch, (), (node_id(3),)))
     deliver(core, 3, bus.Vote(node_id(3), epoch, epoch))
     assert core.me.is_replica
@@ -253,10 +238,7 @@ def test_a_vote_does_not_count_if_another_voter_has_voted_to_replace_its_sender(
 
 
 def test_a_refused_candidate_retries_at_once_in_a_newer_epoch() -> None:
-    core = candidate()
-    lose_primary(core)
-    run(core, 600)
-    first = core.current_epoch
+    core, first = in_election()
     assert not sent(deliver(core, 2, bus.VoteRefused(node_id(2), first, first - 1)), bus.VoteRequest)
     assert not sent(deliver(core, 2, bus.VoteRefused(node_id(2), first, first)), bus.VoteRequest)
     assert not sent(deliver(core, 4, bus.VoteRefused(node_id(4), first, first)), bus.VoteRequest)
@@ -287,12 +269,9 @@ def test_the_replica_with_the_lower_offset_waits_longer() -> None:
 
 
 def test_a_lost_election_is_retried_in_a_newer_epoch() -> None:
-    core = candidate()
-    lose_primary(core)
-    run(core, 600)
-    first = core.current_epoch
+    core, first = in_election()
     again = sent(run(core, 5000), bus.VoteRequest)
-    epochs = {send.message.election_epoch for send in again if isinstance(send.message, bus.VoteRequest)}
+    epochs = {send.message.election_epoch for send in again}
     assert epochs == {first, first + 1}
 
 
@@ -320,8 +299,7 @@ def test_a_candidate_whose_data_becomes_unfit_stops_without_busy_looping() -> No
     assert sent(run(core, 600), bus.VoteRequest)
     core.execute(core.now_ms, ReplicationStatus(500, False, core.now_ms, syncing=True))
     for wait_ms in (150, 3000, 6000):
-        core.tick(core.now_ms + wait_ms)
-        assert not sent(core.take_effects(), bus.VoteRequest)
+        assert not sent(tick(core, wait_ms), bus.VoteRequest)
         deadline_ms = core.deadline_ms()
         assert deadline_ms is not None and deadline_ms > core.now_ms
     core.execute(core.now_ms, ReplicationStatus(500, False, core.now_ms))

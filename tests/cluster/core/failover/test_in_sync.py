@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from starling.cluster.core.admin_commands import AddSlots, ProposeInSync, SetConfigEpoch
+from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Effect, Send
 from starling.cluster.core.nodes_format import saved_text
@@ -17,17 +17,25 @@ from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import SyncRecord
 from starling.protocol.position import Content, DataReport, Position
-from tests.cluster.core.failover.test_election import candidate, lose_primary, run
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
+from tests.cluster.core.failover.test_election import candidate, in_election
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    execute,
+    make_core,
+    node_id,
+    rumor,
+    run,
+    sent,
+    tick,
+)
 
 R2, R3 = node_id(2), node_id(3)
 
 
 def primary() -> Core:
     """Returns a primary with members 2 and 3 as its replicas. Members 4 and 5 are the other primaries."""
-    core = make_core(write_acks=1)
-    core.execute(core.now_ms, SetConfigEpoch(1))
-    core.execute(core.now_ms, AddSlots(tuple(range(10))))
+    core = make_core(write_acks=1, epoch=1, slots=range(10))
     add_member(core, 4, slots=range(100, 200), epoch=4)
     add_member(core, 5, slots=range(200, 300), epoch=5)
     for number in (2, 3):
@@ -38,12 +46,9 @@ def primary() -> Core:
 
 
 def propose(core: Core, *members: str) -> SyncRecord:
-    core.execute(core.now_ms, ProposeInSync(members))
-    requests = sent(core.take_effects(), bus.InSync)
+    requests = sent(execute(core, ProposeInSync(members)), bus.InSync)
     assert len(requests) == 2
-    message = requests[0].message
-    assert isinstance(message, bus.InSync)
-    return message.record
+    return requests[0].message.record
 
 
 def answer(
@@ -67,28 +72,22 @@ def test_a_proposal_is_agreed_once_a_majority_has_stored_it() -> None:
 def test_a_pending_proposal_blocks_others_and_is_resent_to_silent_voters() -> None:
     core = primary()
     record = propose(core, R2)
-    core.execute(core.now_ms, ProposeInSync((R3,)))
-    assert not sent(core.take_effects(), bus.InSync)
-    core.tick(core.now_ms + 100)
-    again = sent(core.take_effects(), bus.InSync)
+    assert not sent(execute(core, ProposeInSync((R3,))), bus.InSync)
+    again = sent(tick(core, 100), bus.InSync)
     assert len(again) == 2
     answer(core, 5, record)
-    core.tick(core.now_ms + 1000)
-    assert len(sent(core.take_effects(), bus.InSync)) == 1
+    assert len(sent(tick(core, 1000), bus.InSync)) == 1
 
 
 @pytest.mark.parametrize("steps_down", [False, True])
 def test_a_successor_does_not_count_itself_while_its_predecessor_may_count(steps_down: bool) -> None:
-    core = candidate(write_acks=1)
-    lose_primary(core)
-    run(core, 600)
+    core, epoch = in_election(write_acks=1)
     for number in (2, 3):
-        deliver(core, number, bus.Vote(node_id(number), core.current_epoch, core.current_epoch))
+        deliver(core, number, bus.Vote(node_id(number), epoch, epoch))
     won_ms = core.now_ms
     if steps_down:
         deliver(core, 2, rumor(2, bus.ClaimFact(node_id(1), 9, 1, core.me.node_id, 0)))
-    core.execute(core.now_ms, ProposeInSync((node_id(4),)))
-    core.take_effects()
+    execute(core, ProposeInSync((node_id(4),)))
     answer(core, 2, core.votes.records[core.me.node_id])
     assert (core.agreed_in_sync is not None) == steps_down
     run(core, core.settings.node_timeout_ms + 200)
@@ -128,9 +127,7 @@ def test_an_ack_expires_after_the_election_timeout() -> None:
     core = primary()
     add_member(core, 6, slots=range(300, 400), epoch=6)
     add_member(core, 7, slots=range(400, 500), epoch=7)
-    core.execute(core.now_ms, ProposeInSync((R2,)))
-    (requests, *_) = sent(core.take_effects(), bus.InSync)
-    assert isinstance(requests.message, bus.InSync)
+    (requests, *_) = sent(execute(core, ProposeInSync((R2,))), bus.InSync)
     answer(core, 4, requests.message.record)
     run(core, core.settings.election_ms)
     answer(core, 5, requests.message.record)
@@ -143,9 +140,7 @@ def test_a_new_config_epoch_repeats_the_proposal() -> None:
     core = primary()
     answer(core, 4, propose(core, R2))
     core.me.config_epoch = 17
-    core.tick(core.now_ms + 1)
-    (requests, *_) = sent(core.take_effects(), bus.InSync)
-    assert isinstance(requests.message, bus.InSync)
+    (requests, *_) = sent(tick(core, 1), bus.InSync)
     assert requests.message.record.config_epoch == 17
     assert core.agreed_in_sync == (R2,)
 
@@ -153,9 +148,7 @@ def test_a_new_config_epoch_repeats_the_proposal() -> None:
 def test_a_fenced_primary_has_itself_re_elected() -> None:
     core = primary()
     answer(core, 4, propose(core, R2), stored=False, fence=30)
-    core.tick(core.now_ms + 100)
-    (request, *_) = sent(core.take_effects(), bus.VoteRequest)
-    assert isinstance(request.message, bus.VoteRequest)
+    (request, *_) = sent(tick(core, 100), bus.VoteRequest)
     epoch = request.message.election_epoch
     assert epoch > 30
     for number in (4, 5):
@@ -167,9 +160,7 @@ def test_an_idle_primary_learns_from_a_probe_ack_that_it_is_fenced() -> None:
     core = primary()
     answer(core, 4, propose(core, R2))
     ack_probe(core, 4, against=core.me.node_id)
-    core.tick(core.now_ms + 1)
-    (request, *_) = sent(core.take_effects(), bus.VoteRequest)
-    assert isinstance(request.message, bus.VoteRequest)
+    (request, *_) = sent(tick(core, 1), bus.VoteRequest)
     epoch = request.message.election_epoch
     for number in (4, 5):
         deliver(core, number, bus.Vote(node_id(number), epoch, epoch))
@@ -177,13 +168,11 @@ def test_an_idle_primary_learns_from_a_probe_ack_that_it_is_fenced() -> None:
     # An ack that was already in flight starts no second election, now or after the election timeout.
     ack_probe(core, 4, against=core.me.node_id)
     for after_ms in (100, 2000):
-        core.tick(core.now_ms + after_ms)
-        assert not sent(core.take_effects(), bus.VoteRequest)
+        assert not sent(tick(core, after_ms), bus.VoteRequest)
 
 
 def test_a_voter_re_elects_a_primary_unless_it_was_replaced() -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots(tuple(range(10))))
+    core = make_core(slots=range(10))
     add_member(core, 1, slots=range(100, 200), epoch=2)
     request = bus.VoteRequest(node_id(1), 9, 9, 2, core.peers[node_id(1)].owned, True)
     assert sent(deliver(core, 1, request), bus.Vote)
@@ -199,7 +188,6 @@ def ack_probe(core: Core, number: int, *, against: str = "", stale: bool = False
     core.tick(core.now_ms + 250)
     at_ms = core.now_ms
     probe = [each for each in sent(core.take_effects(), bus.Probe) if _goes_to(each, number)][-1]
-    assert isinstance(probe.message, bus.Probe)
     voted_out = (against,) if against else ()
     deliver(core, number, bus.Ack(node_id(number), 0, probe.message.number, 0, 0, 0, stale, voted_out))
     return at_ms
@@ -282,10 +270,8 @@ def test_a_replica_takes_over_from_a_restarted_primary_if_it_has_the_data() -> N
         core.execute(core.now_ms, ReplicationStatus(10, synced, 0))
         effects = deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2))
         (reply,) = sent(effects, bus.RestartedWithoutDataAck)
-        assert isinstance(reply.message, bus.RestartedWithoutDataAck)
         assert reply.message.has_data is synced
-        core.tick(core.now_ms + 1)
-        assert bool(sent(core.take_effects(), bus.VoteRequest)) is synced
+        assert bool(sent(tick(core, 1), bus.VoteRequest)) is synced
 
 
 def test_a_replica_does_not_decline_before_it_knows_its_new_primary() -> None:
@@ -293,7 +279,6 @@ def test_a_replica_does_not_decline_before_it_knows_its_new_primary() -> None:
     assert not deliver(core, 4, bus.RestartedWithoutData(node_id(4), 2))
     deliver(core, 4, rumor(4, bus.ClaimFact(node_id(4), 9, 9, "", core.peers[node_id(1)].claims, node_id(1))))
     (reply,) = sent(deliver(core, 4, bus.RestartedWithoutData(node_id(4), 2)), bus.RestartedWithoutDataAck)
-    assert isinstance(reply.message, bus.RestartedWithoutDataAck)
     assert reply.message.has_data
 
 
@@ -303,11 +288,9 @@ def test_a_replica_in_a_full_sync_defers_its_answer_to_a_restarted_primary() -> 
     assert not deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2))
     core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms))
     (reply,) = sent(deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
-    assert isinstance(reply.message, bus.RestartedWithoutDataAck)
     assert reply.message.has_data
     core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms, void=True))
     (reply,) = sent(deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
-    assert isinstance(reply.message, bus.RestartedWithoutDataAck)
     assert not reply.message.has_data
 
 
@@ -322,5 +305,4 @@ def test_a_demoted_primary_has_usable_data_unless_it_had_just_restarted(
     assert core.me.primary_id == R2
     core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms))
     (reply,) = sent(deliver(core, 2, bus.RestartedWithoutData(R2, 9)), bus.RestartedWithoutDataAck)
-    assert isinstance(reply.message, bus.RestartedWithoutDataAck)
     assert reply.message.has_data is not had_restarted

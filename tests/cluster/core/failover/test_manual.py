@@ -2,42 +2,41 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.core.admin_commands import AddSlots, CommandRefused, FailoverCommand, Replicate
+from starling.cluster.core.admin_commands import FailoverCommand, Replicate
 from starling.cluster.core.effects import PauseWrites, Trace
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.recorded import formed
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    beside_two_primaries,
+    deliver,
+    execute,
+    make_core,
+    node_id,
+    refusal,
+    sent,
+    tick,
+)
 
 
 def test_the_primary_pauses_writes_and_then_reports_its_offset() -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1, 2)))
-    add_member(core, 1)
+    core = make_core(slots=(1, 2), members=1)
     claim = bus.ClaimFact(node_id(1), 5, 0, core.me.node_id, 0)
     deliver(core, 1, bus.Update(node_id(1), 0, claim))
     core.execute(core.now_ms, ReplicationStatus(100, False, 0))
     effects = deliver(core, 1, bus.PauseRequest(node_id(1), 0))
     assert PauseWrites(core.now_ms + 10_000) in effects
-    core.tick(core.now_ms)
-    assert not sent(core.take_effects(), bus.PausedOffset)
+    assert not sent(tick(core), bus.PausedOffset)
     core.execute(core.now_ms, ReplicationStatus(170, False, 0))
-    core.tick(core.now_ms + 200)
-    (answer,) = sent(core.take_effects(), bus.PausedOffset)
+    (answer,) = sent(tick(core, 200), bus.PausedOffset)
     assert answer.message == bus.PausedOffset(core.me.node_id, core.current_epoch, 170)
-    core.tick(core.now_ms + 5000)
-    assert PauseWrites(0) in core.take_effects()
+    assert PauseWrites(0) in tick(core, 5000)
 
 
 def test_only_a_primarys_own_replica_may_request_a_pause() -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1, 2)))
-    add_member(core, 1)
-    assert not [
-        effect
-        for effect in deliver(core, 1, bus.PauseRequest(node_id(1), 0))
-        if isinstance(effect, PauseWrites)
-    ]
+    core = make_core(slots=(1, 2), members=1)
+    assert PauseWrites not in map(type, deliver(core, 1, bus.PauseRequest(node_id(1), 0)))
 
 
 def test_the_replica_waits_until_it_reaches_the_primarys_offset() -> None:
@@ -65,26 +64,19 @@ def test_the_failover_times_out_if_the_replica_does_not_catch_up() -> None:
 
 def test_failover_is_refused_on_a_primary_or_if_the_primary_has_failed() -> None:
     core = make_core()
-    with pytest.raises(CommandRefused, match=r"^ERR You should send CLUSTER FAILOVER to a replica$"):
-        core.execute(core.now_ms, FailoverCommand(""))
+    assert refusal(core, FailoverCommand("")) == "ERR You should send CLUSTER FAILOVER to a replica"
     add_member(core, 1, slots=range(10), epoch=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.peers[node_id(1)].failed = True
-    with pytest.raises(
-        CommandRefused, match=r"^ERR Master is down or failed, please use CLUSTER FAILOVER FORCE$"
-    ):
-        core.execute(core.now_ms, FailoverCommand(""))
+    error = refusal(core, FailoverCommand(""))
+    assert error == "ERR Master is down or failed, please use CLUSTER FAILOVER FORCE"
 
 
 def test_force_requests_votes_although_the_primary_is_up() -> None:
-    core = make_core()
-    add_member(core, 1, slots=range(10), epoch=1)
-    add_member(core, 2, slots=range(10, 20), epoch=2)
-    core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.take_effects()
+    core = beside_two_primaries()
+    execute(core, Replicate(node_id(1), 0))
     core.execute(core.now_ms, FailoverCommand("FORCE"))
-    core.tick(core.now_ms)
-    requests = sent(core.take_effects(), bus.VoteRequest)
+    requests = sent(tick(core), bus.VoteRequest)
     assert all(isinstance(each.message, bus.VoteRequest) and each.message.force for each in requests)
     assert {each.to.port for each in requests} == {17101, 17102}
 
@@ -100,9 +92,7 @@ def test_with_one_or_two_primaries_the_replaced_one_votes(primaries: int, mode: 
 
 
 def test_with_write_acks_a_primary_does_not_vote_for_its_own_replacement() -> None:
-    core = make_core(write_acks=1)
-    core.execute(core.now_ms, AddSlots((1, 2)))
-    add_member(core, 1)
+    core = make_core(write_acks=1, slots=(1, 2), members=1)
     deliver(core, 1, bus.Update(node_id(1), 0, bus.ClaimFact(node_id(1), 5, 0, core.me.node_id, 0)))
     request = bus.VoteRequest(node_id(1), 9, 9, 0, core.me.owned, True)
     assert not sent(deliver(core, 1, request), bus.Vote)
@@ -111,13 +101,9 @@ def test_with_write_acks_a_primary_does_not_vote_for_its_own_replacement() -> No
 
 
 def test_takeover_requests_no_votes() -> None:
-    core = make_core()
-    add_member(core, 1, slots=range(10), epoch=1)
-    add_member(core, 2, slots=range(10, 20), epoch=2)
-    core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.take_effects()
-    core.execute(core.now_ms, FailoverCommand("TAKEOVER"))
-    assert not sent(core.take_effects(), bus.VoteRequest)
+    core = beside_two_primaries()
+    execute(core, Replicate(node_id(1), 0))
+    assert not sent(execute(core, FailoverCommand("TAKEOVER")), bus.VoteRequest)
     assert core.queries.slot_ranges(core.me.node_id) == [(0, 9)]
     assert core.me.config_epoch == 3
 

@@ -8,7 +8,7 @@ from starling.cluster.core.effects import RoleChanged
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.slotset import SLOTS
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
+from tests.cluster.core.single_core import add_member, execute, fail, make_core, node_id, run, set_flags
 
 FIRST, LAST = "0" * 40, "f" * 40
 
@@ -23,8 +23,7 @@ def spare(**settings: Any) -> Core:
     for number, of in ((12, 1), (13, 1), (14, 2)):
         add_member(core, number, of=of)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.execute(core.now_ms, ReplicationStatus(5, True, 0))
-    core.take_effects()
+    execute(core, ReplicationStatus(5, True, 0))
     return core
 
 
@@ -40,29 +39,14 @@ def with_id(core: Core, node_id: str) -> Core:
     return core
 
 
-def fail(core: Core, number: int) -> None:
-    peer = core.peers[node_id(number)]
-    peer.failed, peer.failed_incarnation = True, peer.incarnation
-    core.members.failure_flags_changed(peer)
-
-
 def new_primaries(core: Core, duration_ms: int) -> list[str | None]:
     """Advances the clock while all members ack probes, and returns the ids of the primaries that the replica
     under test switches to.
     """
     end_ms = core.now_ms + duration_ms
-    primary_ids: list[str | None] = []
-    while (deadline_ms := core.deadline_ms()) is not None and deadline_ms <= end_ms:
-        core.tick(deadline_ms)
-        effects = core.take_effects()
-        for send in sent(effects, bus.Probe):
-            number = send.to.port - 17100
-            assert isinstance(send.message, bus.Probe)
-            ack = bus.Ack(node_id(number), 0, send.message.number, core.members.view_hash, 0, 0, False)
-            effects += deliver(core, number, ack)
-        primary_ids += [effect.primary_id for effect in effects if isinstance(effect, RoleChanged)]
+    effects = run(core, duration_ms, silent=0)
     core.state.env.now_ms = end_ms
-    return primary_ids
+    return [effect.primary_id for effect in effects if isinstance(effect, RoleChanged)]
 
 
 def test_the_spare_replica_with_the_smallest_id_migrates_after_a_delay() -> None:
@@ -105,8 +89,7 @@ def test_the_delay_restarts_if_the_orphan_had_a_replica_meanwhile() -> None:
     core = with_id(spare(), FIRST)
     fail(core, 14)
     assert new_primaries(core, 4000) == []
-    core.peers[node_id(14)].failed = False
-    core.members.failure_flags_changed(core.peers[node_id(14)])
+    set_flags(core, 14, failed=False)
     assert new_primaries(core, 1000) == []
     fail(core, 14)
     assert new_primaries(core, 4000) == []
@@ -136,12 +119,9 @@ def test_a_new_primary_wants_a_replica_only_if_the_cluster_has_replicas() -> Non
 
 def test_a_suspected_replica_does_not_count_toward_the_barrier() -> None:
     core = with_id(spare(migration_barrier=2), FIRST)
-    suspect = core.peers[node_id(13)]
-    suspect.suspected = True
-    core.members.failure_flags_changed(suspect)
+    set_flags(core, 13, suspected=True)
     assert not core._components.spare._should_migrate()
-    suspect.suspected = False
-    core.members.failure_flags_changed(suspect)
+    set_flags(core, 13, suspected=False)
     assert core._components.spare._should_migrate()
 
 

@@ -8,15 +8,25 @@ import pytest
 
 from starling.cluster.core.admin_commands import AddSlots, FailoverCommand, ProposeInSync, Reset
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import Effect, Persist, Send
+from starling.cluster.core.effects import Effect, Persist
+from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.records_text import from_text, to_text
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import SyncRecord
-from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, lose_primary, run, voter
+from tests.cluster.core.failover.test_election import SLOTS, ask, candidate, in_election, lose_primary, voter
 from tests.cluster.core.recorded import RecordedCluster, formed
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    make_core,
+    node_id,
+    rumor,
+    run,
+    saves_before_sending,
+    sent,
+)
 
 
 def record(number: int, *members: int, epoch: int = 2, version: int = 1, fence: int = 0) -> SyncRecord:
@@ -29,7 +39,6 @@ def send_record(core: Core, number: int, sync_record: SyncRecord) -> list[Effect
 
 def is_stored(effects: list[Effect]) -> bool:
     (answer,) = sent(effects, bus.InSyncAck)
-    assert isinstance(answer.message, bus.InSyncAck)
     return answer.message.stored
 
 
@@ -44,8 +53,7 @@ def test_a_replica_that_the_record_leaves_out_gets_no_vote() -> None:
 def test_a_record_is_fsynced_before_it_is_acked() -> None:
     core = voter()
     effects = send_record(core, 1, record(1, 2))
-    kinds = [type(effect) for effect in effects]
-    assert kinds.index(Persist) < kinds.index(Send)
+    assert saves_before_sending(effects)
     persist = next(effect for effect in effects if isinstance(effect, Persist))
     assert persist.durable
     again = make_core(saved=persist.text)
@@ -72,27 +80,21 @@ def test_a_vote_against_a_primary_fences_its_records_for_that_term() -> None:
     send_record(core, 1, record(1, 2))
     assert sent(ask(core, 2, 9), bus.Vote)
     (answer,) = sent(send_record(core, 1, record(1, 3, version=2)), bus.InSyncAck)
-    assert isinstance(answer.message, bus.InSyncAck)
     assert (answer.message.stored, answer.message.vote_fence) == (False, 9)
     # The fence survives a restart.
-    again = make_core(saved="".join(_saved(core)))
+    again = make_core(saved=saved_text(core.state))
     assert again.votes.records[node_id(1)].vote_fence == 9
 
 
 def test_votes_and_probe_acks_list_the_primaries_that_were_voted_against() -> None:
-    core = voter()
-    core.settings.write_acks = 1
+    core = voter(write_acks=1)
     add_member(core, 5, slots=range(300, 400), epoch=5)
     (vote,) = sent(ask(core, 2, 9), bus.Vote)
-    probe = bus.Probe(node_id(5), 0, 1, 0, 0, 0)
-    (pong,) = sent(deliver(core, 5, probe), bus.Ack)
-    assert isinstance(vote.message, bus.Vote) and isinstance(pong.message, bus.Ack)
-    assert vote.message.voted_out == pong.message.voted_out == (node_id(1),)
+    assert vote.message.voted_out == voted_out_by(core) == (node_id(1),)
 
 
 def voted_out_by(core: Core) -> tuple[str, ...]:
     (pong,) = sent(deliver(core, 5, bus.Probe(node_id(5), 0, 1, 0, 0, 0)), bus.Ack)
-    assert isinstance(pong.message, bus.Ack)
     return pong.message.voted_out
 
 
@@ -100,8 +102,7 @@ def test_a_replaced_primary_stays_voted_out_until_its_messages_are_too_old_to_co
     """A node that voted to replace a primary keeps warning others not to count that primary's votes and acks,
     even after it learns of the new primary, because they may not have learned of it yet.
     """
-    core = voter()
-    core.settings.write_acks = 1
+    core = voter(write_acks=1)
     add_member(core, 5, slots=range(300, 400), epoch=5)
     send_record(core, 1, record(1, 2))
     assert sent(ask(core, 2, 9), bus.Vote)
@@ -109,7 +110,7 @@ def test_a_replaced_primary_stays_voted_out_until_its_messages_are_too_old_to_co
     run(core, core.settings.node_timeout_ms + 1)
     assert is_stored(send_record(core, 2, record(2, 3, epoch=9)))
     assert voted_out_by(core) == (node_id(1),)
-    again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
+    again = make_core(core.now_ms, saved=saved_text(core.state), write_acks=1)
     assert voted_out_by(again) == (node_id(1),)
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 9, 2, node_id(2), 0)))
     run(core, core.settings.election_ms)
@@ -145,14 +146,12 @@ def test_the_vote_of_a_replaced_primary_does_not_complete_a_majority() -> None:
 
 
 def test_a_re_election_vote_fences_the_winner_of_an_earlier_election() -> None:
-    core = voter()
-    core.settings.write_acks = 1
+    core = voter(write_acks=1)
     core.peers[node_id(1)].failed = False
     assert sent(ask(core, 1, 9, force=True), bus.Vote)
     # Member 2 has won an earlier election with the votes of other primaries.
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 8, "", slotset.from_slots(SLOTS))))
     (answer,) = sent(send_record(core, 2, record(2, 3, epoch=8)), bus.InSyncAck)
-    assert isinstance(answer.message, bus.InSyncAck)
     assert (answer.message.stored, answer.message.vote_fence) == (False, 9)
 
 
@@ -189,14 +188,13 @@ def test_a_restarted_voter_does_not_vote_out_a_primary_that_it_voted_to_re_elect
 def test_a_vote_for_a_replica_still_votes_out_its_primary_among_re_election_votes(
     candidates, restarts
 ) -> None:
-    core = voter()
-    core.settings.write_acks = 1
+    core = voter(write_acks=1)
     add_member(core, 5, slots=range(300, 400), epoch=5)
     for epoch, number in enumerate(candidates, 9):
         run(core, 2 * core.settings.node_timeout_ms + 1)
         assert sent(ask(core, number, epoch, force=True), bus.Vote)
         if restarts:
-            core = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
+            core = make_core(core.now_ms, saved=saved_text(core.state), write_acks=1)
     assert core.votes.records[node_id(1)].vote_fence == epoch
     assert voted_out_by(core) == ((node_id(1),) if 2 in candidates else ())
 
@@ -214,16 +212,14 @@ def test_a_new_primary_inherits_the_votes_of_any_of_its_voters(against) -> None:
         deliver(core, number, bus.Vote(node_id(number), epoch, epoch, (record(9, fence=2),), voted_out))
     assert not core.me.is_replica
     assert core.votes.records[node_id(9)].vote_fence == 2
-    again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
+    again = make_core(core.now_ms, saved=saved_text(core.state), write_acks=1)
     for each in (core, again):
         assert (node_id(9) in each._components.records.voted_out()) == bool(against)
 
 
 def test_a_restarted_voter_stores_no_record_for_one_node_timeout() -> None:
-    core = voter()
-    core.settings.write_acks = 1
-    core.outbox.save(durable=True)
-    again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
+    core = voter(write_acks=1)
+    again = make_core(core.now_ms, saved=saved_text(core.state), write_acks=1)
     assert not is_stored(send_record(again, 1, record(1, 2)))
     again.tick(again.now_ms + again.settings.node_timeout_ms + 1)
     again.take_effects()
@@ -231,21 +227,13 @@ def test_a_restarted_voter_stores_no_record_for_one_node_timeout() -> None:
 
 
 def test_a_newly_elected_voter_stores_no_record_for_one_node_timeout() -> None:
-    core = candidate(write_acks=1)
-    lose_primary(core)
-    run(core, 600)
+    core, epoch = in_election(write_acks=1)
     for number in (2, 3):
-        deliver(core, number, bus.Vote(node_id(number), core.current_epoch, core.current_epoch))
+        deliver(core, number, bus.Vote(node_id(number), epoch, epoch))
     assert not core.me.is_replica
     assert not is_stored(send_record(core, 2, record(2, 4)))
     run(core, core.settings.node_timeout_ms + 1)
     assert is_stored(send_record(core, 2, record(2, 4)))
-
-
-def _saved(core: Core) -> list[str]:
-    core.outbox.save(durable=True)
-    core._settle()
-    return [effect.text for effect in core.take_effects() if isinstance(effect, Persist)]
 
 
 def test_a_vote_carries_the_voters_records_and_an_ack_the_primaries_it_voted_against() -> None:
@@ -253,10 +241,8 @@ def test_a_vote_carries_the_voters_records_and_an_ack_the_primaries_it_voted_aga
     add_member(core, 5, slots=range(300, 400), epoch=4)
     send_record(core, 5, record(5, 6, epoch=4))
     (vote,) = sent(ask(core, 2, 9), bus.Vote)
-    assert isinstance(vote.message, bus.Vote)
     assert record(5, 6, epoch=4) in vote.message.records
     (answer,) = sent(send_record(core, 5, record(5, 7, epoch=4, version=2)), bus.InSyncAck)
-    assert isinstance(answer.message, bus.InSyncAck)
     assert answer.message.voted_out == (node_id(1),)
 
 
@@ -346,8 +332,7 @@ def test_a_primary_may_be_re_elected_whichever_replicas_are_in_sync() -> None:
 
 
 def test_a_fence_alone_is_not_an_in_sync_record() -> None:
-    core = voter()
-    core.settings.write_acks = 1
+    core = voter(write_acks=1)
     core._components.records.fence(core.peers[node_id(1)], core.me, 9, core.peers[node_id(1)].owned)
     assert core.votes.records[node_id(1)].vote_fence == 9
     assert core._components.records.about(core.peers[node_id(1)]) is None

@@ -9,7 +9,15 @@ from starling.cluster.core.gossip import anti_entropy
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import fact_bytes
 from tests.cluster.core.recorded import formed, loaded
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    beside_two_primaries,
+    deliver,
+    make_core,
+    node_id,
+    rumor,
+    sent,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -28,8 +36,7 @@ def differ(core: Core, number: int = 1) -> list[Send]:
 
 
 def test_only_a_lasting_mismatch_starts_an_exchange() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     assert not differ(core)
     assert not sent(deliver(core, 1, probe(core.members.view_hash)), bus.ViewRequest)
     assert not differ(core)
@@ -39,9 +46,7 @@ def test_only_a_lasting_mismatch_starts_an_exchange() -> None:
 
 
 def test_a_matching_neighbor_does_not_hide_mismatches_with_others() -> None:
-    core = make_core()
-    for number in range(1, 4):
-        add_member(core, number)
+    core = make_core(members=3)
     assert not differ(core, 1)
     assert not sent(deliver(core, 2, probe(core.members.view_hash ^ 1)), bus.ViewRequest)
     assert not sent(deliver(core, 3, probe(core.members.view_hash)), bus.ViewRequest)
@@ -49,16 +54,13 @@ def test_a_matching_neighbor_does_not_hide_mismatches_with_others() -> None:
 
 
 def test_mismatches_with_different_members_add_up() -> None:
-    core = make_core()
-    for number in range(1, 4):
-        add_member(core, number)
+    core = make_core(members=3)
     assert not differ(core, 1)
     assert differ(core, 2)
 
 
 def test_exchanges_are_rate_limited() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     pulls = 0
     for _ in range(1000):
         core.state.env.now_ms += 1
@@ -67,16 +69,13 @@ def test_exchanges_are_rate_limited() -> None:
 
 
 def test_a_reply_has_only_the_differing_parts_with_member_facts_first() -> None:
-    core = make_core()
-    add_member(core, 1, slots=range(10), epoch=1)
-    add_member(core, 2, slots=range(10, 20), epoch=2)
+    core = beside_two_primaries()
     far = f"{0xF << 156:040x}"
     deliver(core, 1, rumor(1, bus.MemberFact(far, 1, "10.0.0.1", 7999, 17999)))
     deliver(core, 1, rumor(1, bus.FailFact(node_id(2), 1, 2, 1, 0b11)))
     own, *others = core.members.view.parts(16)
     (answer,) = sent(deliver(core, 1, bus.ViewRequest(node_id(1), 0, (own ^ 1, *others), False)), bus.View)
     view = answer.message
-    assert isinstance(view, bus.View)
     assert (view.count, view.parts, view.more) == (16, (0,), False)
     kinds = [type(fact) for fact in view.facts]
     member_count = len(kinds) // 2
@@ -97,7 +96,6 @@ def test_a_reply_is_answered_with_our_newer_facts() -> None:
         bus.View,
     )
     assert core.peers[node_id(2)].incarnation == 9
-    assert isinstance(answer.message, bus.View)
     assert answer.message.facts == (core.peers[node_id(1)].claim_fact(),)
     assert answer.message.count == 0
     assert not deliver(core, 1, bus.View(node_id(1), 0, (newer,), 0, (), False, False))
@@ -105,15 +103,13 @@ def test_a_reply_is_answered_with_our_newer_facts() -> None:
 
 @pytest.mark.parametrize("parts", [(0, 0), (1,)])
 def test_a_reply_with_repeated_or_invalid_parts_is_not_answered(parts: tuple[int, ...]) -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     assert not deliver(core, 1, bus.View(node_id(1), 0, (), 1, parts, False, False))
 
 
 @pytest.mark.parametrize("count", [0, 3, 2048])
 def test_an_invalid_number_of_parts_is_not_answered(count: int) -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     assert not deliver(core, 1, bus.ViewRequest(node_id(1), 0, (1,) * count, False))
     assert not deliver(core, 1, bus.View(node_id(1), 0, (), count, (5000,), True, False))
 
@@ -169,9 +165,7 @@ def known(core: Core, *numbers: int) -> tuple[bus.Fact, ...]:
 
 
 def test_remaining_parts_are_requested_while_exchanges_bring_new_facts() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     nothing_new = bus.View(node_id(1), 0, known(core, 1, 2), 1, (0,), True, False)
     assert not deliver(core, 1, nothing_new)
     lacks_a_member = bus.View(node_id(1), 0, known(core, 1), 1, (0,), True, False)
@@ -187,9 +181,7 @@ def test_remaining_parts_are_requested_while_exchanges_bring_new_facts() -> None
 
 @pytest.mark.parametrize("spread", [False, True])
 def test_new_facts_are_gossiped_only_after_a_handshake(spread: bool) -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     newer = bus.MemberFact(node_id(2), 9, "10.0.0.1", 7102, 17102)
     add_member(core, 3)
     effects = deliver(core, 1, bus.View(node_id(1), 0, (newer,), 0, (), False, spread))
@@ -197,9 +189,7 @@ def test_new_facts_are_gossiped_only_after_a_handshake(spread: bool) -> None:
 
 
 def test_a_lone_joiner_does_not_gossip_the_clusters_own_facts_back() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     newcomer = bus.MemberFact(node_id(3), 1, "10.0.0.1", 7103, 17103)
     answer = bus.View(node_id(1), 0, (newcomer, *known(core, 1, 2)), 1, (0,), False, True)
     assert not sent(deliver(core, 1, answer), bus.Rumors)
@@ -209,23 +199,19 @@ def test_a_lone_joiner_does_not_gossip_the_clusters_own_facts_back() -> None:
 
 
 def test_the_other_node_is_asked_to_gossip_only_if_it_sent_new_facts() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     for facts, asks_to_gossip in (
         ((), False),
         ((bus.MemberFact(node_id(3), 1, "10.0.0.1", 7103, 17103),), True),
     ):
         message = bus.View(node_id(1), 0, (*known(core, 1), *facts), 1, (0,), False, True)
         (answer,) = sent(deliver(core, 1, message), bus.View)
-        assert isinstance(answer.message, bus.View)
         assert answer.message.spread == asks_to_gossip
 
 
 def test_a_reply_has_at_least_one_part_and_starts_at_a_random_one(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(anti_entropy, "ANSWER_BYTES_MAX", 1)
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     for digit in range(1, 16):
         far = f"{digit << 156:040x}"
         deliver(core, 1, rumor(1, bus.MemberFact(far, 1, "10.0.0.1", 7200 + digit, 17200 + digit)))
@@ -233,7 +219,6 @@ def test_a_reply_has_at_least_one_part_and_starts_at_a_random_one(monkeypatch: p
     for _ in range(50):
         nothing = bus.ViewRequest(node_id(1), 0, (0,) * 16, False)
         (answer,) = sent(deliver(core, 1, nothing), bus.View)
-        assert isinstance(answer.message, bus.View)
         assert answer.message.more
         assert answer.message.facts
         (part,) = answer.message.parts
@@ -242,9 +227,7 @@ def test_a_reply_has_at_least_one_part_and_starts_at_a_random_one(monkeypatch: p
 
 
 def test_a_lasting_difference_is_reconciled_although_a_replica_keeps_agreeing() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     effects = []
     for _ in range(6):
         core.tick(core.now_ms + 250)

@@ -36,7 +36,16 @@ from starling.protocol.gossip.messages import (
 from starling.tools.sim.cores.cluster import SimNode
 from tests.cluster.core.failover.test_replica_migration import with_id
 from tests.cluster.core.recorded import RecordedCluster, formed, loaded
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, rumor, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    make_core,
+    node_id,
+    pass_time,
+    rumor,
+    sent,
+    tick,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -208,9 +217,7 @@ def test_an_idle_cluster_spreads_nothing() -> None:
 
 
 def test_a_newer_version_replaces_the_older_in_flight() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     gossip = core._components.gossip
     for version in (5, 7, 6):
         gossip.spread(MemberFact(node_id(1), version, "10.0.0.1", 1, 2))
@@ -223,15 +230,18 @@ def test_a_newer_version_replaces_the_older_in_flight() -> None:
         core.state.env.now_ms += 10
         gossip.flush()
         for send in sent(core.take_effects(), Rumors):
-            assert isinstance(send.message, Rumors)
             versions |= {each.fact.version for each in send.message.rumors}
     assert versions == {9}
 
 
-def test_an_unacked_rumor_is_resent_and_then_given_up() -> None:
-    core = make_core()
-    add_member(core, 1)
+def spreading_own_fact(**options: int) -> Core:
+    core = make_core(**options)
     core._components.gossip.spread(core.me.member_fact())
+    return core
+
+
+def test_an_unacked_rumor_is_resent_and_then_given_up() -> None:
+    core = spreading_own_fact(members=1)
     sends = 0
     for _ in range(100):
         core.state.env.now_ms += 10
@@ -243,23 +253,18 @@ def test_an_unacked_rumor_is_resent_and_then_given_up() -> None:
 
 
 def test_a_stalled_node_reads_waiting_acks_before_it_resends() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core._components.gossip.spread(core.me.member_fact())
+    core = spreading_own_fact(members=1)
     core._components.gossip.flush()
     (first,) = sent(core.take_effects(), Rumors)
-    assert isinstance(first.message, Rumors)
     core.state.env.now_ms += PERIOD_MS
     assert not sent(deliver(core, 1, IndirectAck(node_id(1), 0, node_id(2))), Rumors)
     deliver(core, 1, RumorAcks(node_id(1), 0, first.message.number, 0, (RumorAck(True, ALL),)))
-    core.tick(core.now_ms)
-    assert not sent(core.take_effects(), Rumors)
+    assert not sent(tick(core), Rumors)
 
 
 def test_a_stalled_node_resends_less_often() -> None:
     def sends(late_ms: int) -> int:
-        core = make_core(node_timeout_ms=5000)
-        add_member(core, 1)
+        core = make_core(node_timeout_ms=5000, members=1)
         core.tick(core.deadline_ms() + late_ms)
         core.take_effects()
         core._components.gossip.spread(core.me.member_fact())
@@ -269,13 +274,11 @@ def test_a_stalled_node_resends_less_often() -> None:
 
 
 def test_an_acknowledged_rumor_is_not_sent_again() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     before = core.stats.rumors
     core._components.gossip.spread(core.me.member_fact())
     core._components.gossip.flush()
     (send,) = sent(core.take_effects(), Rumors)
-    assert isinstance(send.message, Rumors)
     assert (core.open_rumors, core.stats.rumors) == (1, before + 1)
     deliver(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(True, ALL),)))
     assert core.open_rumors == 0
@@ -284,10 +287,7 @@ def test_an_acknowledged_rumor_is_not_sent_again() -> None:
 
 
 def test_acks_that_match_no_sent_batch_are_ignored() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
-    core._components.gossip.spread(core.me.member_fact())
+    core = spreading_own_fact(members=2)
     core._components.gossip.flush()
     rumors = [send.message for send in sent(core.take_effects(), Rumors)]
     numbers = [message.number for message in rumors]  # type: ignore[attr-defined]
@@ -298,15 +298,11 @@ def test_acks_that_match_no_sent_batch_are_ignored() -> None:
 
 
 def test_the_sender_covers_a_duty_that_the_forwarder_declines() -> None:
-    core = make_core(gossip_fanout=1)
-    for number in (1, 2, 3):
-        add_member(core, number)
-    core._components.gossip.spread(core.me.member_fact())
+    core = spreading_own_fact(gossip_fanout=1, members=3)
     core._components.gossip.flush()
     notified = []
     for _ in range(3):
         (send,) = sent(core.take_effects(), Rumors)
-        assert isinstance(send.message, Rumors)
         number = send.to.port - 17100
         notified.append(number)
         ack = RumorAcks(node_id(number), 0, send.message.number, 4711, (RumorAck(True, 0),))
@@ -316,9 +312,7 @@ def test_the_sender_covers_a_duty_that_the_forwarder_declines() -> None:
 
 
 def test_a_duplicate_rumor_is_acked_again_but_forwarded_once() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     fact = MemberFact(node_id(1), 9, "10.0.0.1", 7101, 17101)
     first = deliver(core, 1, rumor(1, fact))
     again = deliver(core, 1, rumor(1, fact))
@@ -328,21 +322,16 @@ def test_a_duplicate_rumor_is_acked_again_but_forwarded_once() -> None:
 
 
 def test_a_bitmap_over_a_different_member_list_is_not_used() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     fact = MemberFact(node_id(1), 9, "10.0.0.1", 7101, 17101)
     effects = deliver(core, 1, Rumors(node_id(1), 0, 5, (Rumor(fact, 4711, 1),)))
     (answer,) = sent(effects, RumorAcks)
-    assert isinstance(answer.message, RumorAcks)
     assert (answer.message.number, answer.message.acks) == (5, (RumorAck(True, 0),))
     assert not sent(effects, Rumors)
 
 
 def test_a_ring_range_is_forwarded_only_once() -> None:
-    core = make_core()
-    for number in range(1, 5):
-        add_member(core, number)
+    core = make_core(members=4)
     mine = core.me.node_id
     around = sorted([mine, *(node_id(number) for number in range(1, 5))])
     until = around[(around.index(mine) + 2) % 5]
@@ -353,9 +342,7 @@ def test_a_ring_range_is_forwarded_only_once() -> None:
 
 
 def test_a_forwarder_that_acked_one_range_is_not_resent_another() -> None:
-    core = make_core(gossip_fanout=1)
-    for number in range(1, 5):
-        add_member(core, number)
+    core = make_core(gossip_fanout=1, members=4)
     mine = core.me.node_id
     around = sorted([mine, *(node_id(number) for number in range(1, 5))])
     forwarder, second, third, fourth = [*around[around.index(mine) + 1 :], *around[: around.index(mine)]]
@@ -366,7 +353,6 @@ def test_a_forwarder_that_acked_one_range_is_not_resent_another() -> None:
         sends += sent(deliver(core, int(source, 16), message), Rumors)
     assert [send.to for send in sends] == [sends[0].to] * 2
     first = sends[0].message
-    assert isinstance(first, Rumors)
     deliver(core, int(forwarder, 16), RumorAcks(forwarder, 0, first.number, 0, (RumorAck(True, ALL),)))
     core.state.env.now_ms += PERIOD_MS * PERIODS_MIN // 2
     core._components.gossip.tick()
@@ -375,9 +361,7 @@ def test_a_forwarder_that_acked_one_range_is_not_resent_another() -> None:
 
 
 def test_an_old_version_is_acknowledged_and_harmless() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     core.peers[node_id(1)].incarnation = 9
     effects = deliver(core, 1, rumor(1, MemberFact(node_id(1), 3, "10.6.6.6", 1, 2)))
     assert sent(effects, RumorAcks)
@@ -386,8 +370,7 @@ def test_an_old_version_is_acknowledged_and_harmless() -> None:
 
 
 def test_a_fact_about_an_unknown_node_is_rejected_until_its_member_fact_arrives() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     claim = ClaimFact(node_id(77), 3, 1, "", 1)
     (answer,) = sent(deliver(core, 1, rumor(1, claim)), RumorAcks)
     assert answer.message.acks == (RumorAck(False, 0),)  # type: ignore[attr-defined]
@@ -397,24 +380,19 @@ def test_a_fact_about_an_unknown_node_is_rejected_until_its_member_fact_arrives(
 
 
 def test_a_rejected_rumor_is_resent() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core._components.gossip.spread(core.me.member_fact())
+    core = spreading_own_fact(members=1)
     sends = 0
     for _ in range(100):
         core.state.env.now_ms += 10
-        core.tick(core.now_ms)
-        for send in sent(core.take_effects(), Rumors):
+        for send in sent(tick(core), Rumors):
             sends += 1
-            assert isinstance(send.message, Rumors)
             deliver(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(False, 0),)))
     assert sends == SENDS_MAX
 
 
 @pytest.mark.parametrize("count", [5, 80])
 def test_several_rumors_share_datagrams_that_are_not_too_long(count: int) -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     for number in range(count):
         core._components.gossip.spread(MemberFact(node_id(100 + number), 1, "10.0.0.1", 1, 2))
     core._components.gossip.flush()
@@ -424,10 +402,7 @@ def test_several_rumors_share_datagrams_that_are_not_too_long(count: int) -> Non
 
 
 def test_a_rumor_expires_even_if_members_remain() -> None:
-    core = make_core(gossip_fanout=1)
-    for number in range(1, 101):
-        add_member(core, number)
-    core._components.gossip.spread(core.me.member_fact())
+    core = spreading_own_fact(gossip_fanout=1, members=100)
     for _ in range(2000):
         core.state.env.now_ms += 1
         core._components.gossip.tick()
@@ -437,8 +412,7 @@ def test_a_rumor_expires_even_if_members_remain() -> None:
 
 
 def test_expired_rumors_are_dropped() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     for _ in range(100):
         core.execute(core.now_ms + 1000, BumpEpoch())
         core._components.announcer.member()
@@ -460,7 +434,6 @@ def test_the_ack_of_a_duplicate_covers_only_members_between_receiver_and_sender(
         sender = around[index]
         again = Rumors(node_id(sender), 0, 5, (Rumor(fact, core._components.gossip._members_hash(), 1),))
         (answer,) = sent(deliver(core, sender, again), RumorAcks)
-        assert isinstance(answer.message, RumorAcks)
         (ack,) = answer.message.acks
         notified = {int(one, 16) for bit, one in enumerate(core.members.ids) if ack.notified >> bit & 1}
         assert notified == set(around[:index])

@@ -3,11 +3,11 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import Address, Effect
+from starling.cluster.core.effects import Effect
 from starling.cluster.core.gossip.round_trip import FIRST_MS, LATE_MS_MAX, MAX_MS, MIN_MS, RoundTrip
 from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.single_core import add_member, make_core, node_id, sent
+from tests.cluster.core.single_core import ack_of, make_core, sent
 
 
 def test_the_timeout_tracks_the_samples() -> None:
@@ -73,9 +73,7 @@ def core_with_five_members(node_timeout_ms: int = 5000) -> tuple[Core, Peer]:
     """Returns a node that knows five members and has a stable round-trip estimate, and one of those
     members.
     """
-    core = make_core(node_timeout_ms=node_timeout_ms)
-    for number in range(1, 6):
-        add_member(core, number)
+    core = make_core(node_timeout_ms=node_timeout_ms, members=5)
     voted_out(core, None, 10_000)
     return core, core.members.others[0]
 
@@ -85,13 +83,8 @@ def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
     test.
     """
     for send in sent(effects, bus.Probe):
-        other = node_id(send.to.port - 17100)
-        if (silent is None or other != silent.node_id) and isinstance(send.message, bus.Probe):
-            core.receive(
-                core.now_ms,
-                send.to,
-                bus.Ack(other, 0, send.message.number, core.members.view_hash, 0, 0, False),
-            )
+        if silent is None or send.to.port != silent.bus_port:
+            core.receive(core.now_ms, send.to, ack_of(core, send))
 
 
 def voted_out(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
@@ -102,7 +95,6 @@ def voted_out(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
     while core.now_ms - begin_ms < duration_ms:
         effects = core.take_effects()
         for send in sent(effects, bus.Rumors):
-            assert isinstance(send.message, bus.Rumors)
             if any(isinstance(each.fact, bus.SuspectFact) for each in send.message.rumors):
                 return core.now_ms - begin_ms
         answer(core, effects, silent)
@@ -146,13 +138,10 @@ def test_an_ack_that_arrives_after_a_retry_is_sampled() -> None:
     core, silent = core_with_five_members()
     usual_ms = core.round_trip_ms
     core._components.prober.probe(silent, indirect=True)
-    probes = [one.message for one in sent(core.take_effects(), bus.Probe) if one.to.port == silent.bus_port]
-    first = probes[0]
-    assert isinstance(first, bus.Probe)
+    first = next(one for one in sent(core.take_effects(), bus.Probe) if one.to.port == silent.bus_port)
     begin_ms = core.now_ms
     while core.now_ms < begin_ms + 400:
         core.tick(core.deadline_ms() or 0)
         answer(core, core.take_effects(), silent)
-    ack = bus.Ack(silent.node_id, 0, first.number, core.members.view_hash, 0, 0, False)
-    core.receive(core.now_ms, Address(silent.host, silent.bus_port), ack)
+    core.receive(core.now_ms, first.to, ack_of(core, first))
     assert core.round_trip_ms > usual_ms + 40

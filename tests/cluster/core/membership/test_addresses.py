@@ -7,7 +7,7 @@ from starling.cluster.core.effects import Address, Effect, Resolve, Send
 from starling.cluster.core.server_reports import HostnameResolved
 from starling.protocol.gossip import messages as bus
 from starling.tools.sim.cores.script import Script
-from tests.cluster.core.single_core import ME, add_member, make_core, node_id, pass_time, sent
+from tests.cluster.core.single_core import ME, ack_of, add_member, make_core, node_id, pass_time, sent
 
 
 def receive_from(core: Core, number: int, host: str) -> list[Effect]:
@@ -24,8 +24,7 @@ def report_address(core: Core, host: str, *, target: str = "") -> list[Effect]:
 
 
 def test_a_member_that_is_silent_at_its_announced_address_is_sent_the_observed_one() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     effects = receive_from(core, 1, "10.0.0.77")
     assert [send.to for send in sent(effects, bus.Probe)] == [Address(ME.host, 17101)]
     assert not sent(effects, bus.AddressHint)
@@ -38,15 +37,12 @@ def test_a_member_that_is_silent_at_its_announced_address_is_sent_the_observed_o
 
 
 def test_a_member_that_answers_at_its_announced_address_may_send_from_another() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     effects = receive_from(core, 1, "10.0.0.77")
     end_ms = core.now_ms + 3000
     while core.now_ms < end_ms:
         for probe in sent(effects, bus.Probe):
-            assert isinstance(probe.message, bus.Probe)
-            answer = bus.Ack(node_id(1), 0, probe.message.number, core.members.view_hash, 0, 0, False)
-            core.receive(core.now_ms, Address("10.0.0.77", 17101), answer)
+            core.receive(core.now_ms, Address("10.0.0.77", 17101), ack_of(core, probe))
         core.tick(core.deadline_ms() or 0)
         effects = core.take_effects()
         assert not sent(effects, bus.AddressHint)
@@ -54,20 +50,16 @@ def test_a_member_that_answers_at_its_announced_address_may_send_from_another() 
 
 def test_an_ack_of_a_probe_for_another_member_does_not_confirm_an_address() -> None:
     """Two nodes have swapped addresses, so each acks the probes that are meant for the other."""
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     effects = receive_from(core, 1, "10.0.0.77")
     (probe,) = sent(effects, bus.Probe)
-    assert isinstance(probe.message, bus.Probe)
     answer = bus.Ack(node_id(1), 0, probe.message.number + 100, core.members.view_hash, 0, 0, False)
     core.receive(core.now_ms, Address("10.0.0.77", 17101), answer)
     assert sent(pass_time(core, 700), bus.AddressHint)
 
 
 def test_a_loopback_address_is_corrected_at_once() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.peers[node_id(1)].host = "127.0.0.1"
     assert sent(receive_from(core, 1, "10.0.0.77"), bus.AddressHint)
 
@@ -87,8 +79,7 @@ def test_a_loopback_address_is_adopted_if_all_members_are_on_one_host() -> None:
 
 
 def test_a_node_adopts_and_announces_the_address_it_is_reached_at() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     before = core.me.incarnation
     answers = sent(report_address(core, "10.0.0.88"), bus.Rumors)
     assert core.me.host == "10.0.0.88"
@@ -99,29 +90,25 @@ def test_a_node_adopts_and_announces_the_address_it_is_reached_at() -> None:
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0", "fe80::1", "nowhere", ""])
 def test_an_unusable_address_is_not_adopted(host: str) -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     report_address(core, host)
     assert core.me.host == ME.host
 
 
 def test_a_node_with_announce_ip_keeps_its_address_but_replies() -> None:
-    core = make_core(announce_ip=ME.host)
-    add_member(core, 1)
+    core = make_core(announce_ip=ME.host, members=1)
     assert sent(report_address(core, "10.0.0.88"), bus.Rumors)
     assert core.me.host == ME.host
 
 
 def test_an_address_meant_for_another_node_is_ignored() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     assert not sent(report_address(core, "10.0.0.88", target=node_id(2)), bus.Rumors)
     assert core.me.host == ME.host
 
 
 def test_a_node_changes_its_address_at_most_once_per_node_timeout() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     report_address(core, "10.0.0.88")
     report_address(core, "10.0.0.89")
     assert core.me.host == "10.0.0.88"
@@ -131,8 +118,7 @@ def test_a_node_changes_its_address_at_most_once_per_node_timeout() -> None:
 
 
 def test_the_hostname_of_a_silent_member_is_resolved() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.peers[node_id(1)].hostname = "one.example"
     core._components.prober.probe(core.peers[node_id(1)], indirect=True)
     assert Resolve(node_id(1), "one.example") in pass_time(core, 700)

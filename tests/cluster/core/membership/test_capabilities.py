@@ -17,7 +17,7 @@ from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, NO_CAPABILITIES, Capability
 from tests.cluster.core.recorded import formed, loaded
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
+from tests.cluster.core.single_core import deliver, make_core, node_id, rumor, sent
 
 pytestmark = pytest.mark.slow
 
@@ -153,8 +153,7 @@ def test_an_unreachable_member_is_asked_a_few_times_and_again_when_it_returns():
 
 
 def test_an_unknown_fact_is_acked_and_known_facts_in_the_same_message_are_merged():
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     unknown = bus.UnknownFact(99, b"later")
     members = [bus.MemberFact(node_id(number), 1, "10.0.0.1", 7000, 17000) for number in (2, 3)]
     (answer,) = sent(deliver(core, 1, rumor(1, unknown, members[0])), bus.RumorAcks)

@@ -11,7 +11,16 @@ from starling.cluster.core.effects import Address, Persist, Trace
 from starling.cluster.core.membership.members import LATE_WELCOME_MS
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.recorded import RecordedCluster, formed
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    execute,
+    make_core,
+    node_id,
+    refusal,
+    rumor,
+    sent,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -109,20 +118,15 @@ def test_a_node_that_restarts_on_another_port_is_found_there() -> None:
 
 
 def test_a_replica_reconnects_when_its_primarys_address_changes() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.take_effects()
+    core = make_core(members=1)
+    execute(core, Replicate(node_id(1), 0))
     effects = deliver(core, 1, rumor(1, bus.MemberFact(node_id(1), 5, "10.0.0.77", 7777, 17101)))
     assert any(getattr(effect, "host", None) == "10.0.0.77" for effect in effects)
 
 
 def test_gossip_does_not_bring_back_a_forgotten_node_for_a_minute() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
-    core.execute(core.now_ms, Forget(node_id(2)))
-    assert any(isinstance(effect, Persist) for effect in core.take_effects())
+    core = make_core(members=2)
+    assert any(isinstance(effect, Persist) for effect in execute(core, Forget(node_id(2))))
     news = rumor(1, bus.MemberFact(node_id(2), 9, "10.0.0.1", 7102, 17102))
     deliver(core, 1, news)
     assert node_id(2) not in core.peers
@@ -132,17 +136,14 @@ def test_gossip_does_not_bring_back_a_forgotten_node_for_a_minute() -> None:
 
 
 def test_forget_refuses_myself_my_primary_and_unknown_nodes() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     for unwanted, text in (
         (core.me.node_id, "ERR I tried hard but I can't forget myself..."),
         (node_id(1), "ERR Can't forget my master!"),
         (node_id(8), f"ERR Unknown node {node_id(8)}"),
     ):
-        with pytest.raises(CommandRefused) as refused:
-            core.execute(core.now_ms, Forget(unwanted))
-        assert str(refused.value) == text
+        assert refusal(core, Forget(unwanted)) == text
 
 
 def test_only_a_hard_reset_changes_the_id_and_epoch() -> None:
@@ -163,8 +164,7 @@ def test_only_a_hard_reset_changes_the_id_and_epoch() -> None:
 
 
 def test_implausibly_large_counters_from_a_member_are_limited() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     claim = bus.MemberFact(core.me.node_id, bus.VERSION_MAX - 1, "10.0.0.1", 1, 1)
     before = core.me.incarnation
     deliver(core, 1, rumor(1, claim))
@@ -212,8 +212,7 @@ def test_a_hard_reset_removes_the_old_id_from_the_view_hash() -> None:
 
 
 def test_the_log_shows_the_tls_port_of_a_member_without_a_plain_port() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     moved = bus.MemberFact(node_id(1), 2, "10.0.0.1", 0, 17101, tls_port=7201)
     (line,) = [effect.text for effect in deliver(core, 1, rumor(1, moved)) if isinstance(effect, Trace)]
     assert line == f"Address updated for node {node_id(1)}, now 10.0.0.1:7201"
@@ -311,7 +310,6 @@ def test_a_completed_handshake_is_not_repeated(command):
 
 
 def test_a_reset_is_fsynced():
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.execute(core.now_ms, Reset(hard=False, keys=0))
     assert [effect.durable for effect in core.take_effects() if isinstance(effect, Persist)] == [True]

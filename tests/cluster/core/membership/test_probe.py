@@ -7,7 +7,7 @@ from starling.cluster.core.membership.probe import SAMPLE
 from starling.cluster.core.nodes_format import saved_text
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.recorded import formed, loaded
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
+from tests.cluster.core.single_core import ack_of, add_member, deliver, make_core, node_id, run, sent, tick
 
 pytestmark = pytest.mark.slow
 
@@ -52,13 +52,7 @@ def test_all_primaries_are_probed_only_if_many_in_the_sample_are_silent(
         core.tick(core.deadline_ms() or 0)
         effects = core.take_effects()
     for send in sent(effects, bus.Probe)[-SAMPLE:][silent:]:
-        assert isinstance(send.message, bus.Probe)
-        number = send.to.port - 17100
-        deliver(
-            core,
-            number,
-            bus.Ack(node_id(number), 0, send.message.number, core.members.view_hash, 0, 0, False),
-        )
+        deliver(core, send.to.port - 17100, ack_of(core, send))
     end_ms, probed = core.now_ms + 300, set[int]()
     while (deadline_ms := core.deadline_ms() or 0) <= end_ms:
         core.tick(deadline_ms)
@@ -67,19 +61,8 @@ def test_all_primaries_are_probed_only_if_many_in_the_sample_are_silent(
 
 
 def test_a_node_in_a_large_cluster_sends_fanout_probes_per_period() -> None:
-    core = make_core()
-    for number in range(1, 101):
-        add_member(core, number)
-    probes = 0
-    while core.now_ms < 1_010_000:
-        core.tick(core.deadline_ms() or 0)
-        for send in sent(core.take_effects(), bus.Probe):
-            assert isinstance(send.message, bus.Probe)
-            number = int(next(p.node_id for p in core.members.others if p.bus_port == send.to.port), 16)
-            ack = bus.Ack(node_id(number), 0, send.message.number, core.members.view_hash, 0, 0, False)
-            deliver(core, number, ack)
-            probes += 1
-    assert 60 <= probes <= 66
+    core = make_core(members=100)
+    assert 60 <= len(sent(run(core, 10_000, silent=0), bus.Probe)) <= 66
 
 
 def test_one_broken_path_causes_no_suspicion() -> None:
@@ -93,14 +76,11 @@ def test_one_broken_path_causes_no_suspicion() -> None:
 
 
 def test_an_indirect_ack_is_sent_only_after_the_target_has_acked() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     effects = deliver(core, 1, bus.ProbeRequest(node_id(1), 0, node_id(2)))
     (probe,) = sent(effects, bus.Probe)
     assert probe.to.port == 17102
     assert not sent(effects, bus.IndirectAck)
-    assert isinstance(probe.message, bus.Probe)
     answer = bus.Ack(node_id(2), 0, probe.message.number, 0, 0, 0, False)
     (indirect_ack,) = sent(deliver(core, 2, answer), bus.IndirectAck)
     assert indirect_ack.to.port == 17101
@@ -108,8 +88,7 @@ def test_an_indirect_ack_is_sent_only_after_the_target_has_acked() -> None:
 
 
 def test_pending_indirect_probe_requests_are_bounded() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     for number in range(2, 30):
         add_member(core, number)
     for _ in range(200):
@@ -120,8 +99,7 @@ def test_pending_indirect_probe_requests_are_bounded() -> None:
 
 
 def test_an_ack_updates_the_offset_and_the_pong_time() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     peer = core.peers[node_id(1)]
     peer.ping_sent_ms = core.now_ms
     deliver(core, 1, bus.Ack(node_id(1), 0, 1, 0, 4711, 0, False))
@@ -129,46 +107,25 @@ def test_an_ack_updates_the_offset_and_the_pong_time() -> None:
 
 
 def test_unanswered_probes_lead_to_indirect_probes_and_a_gossiped_suspicion() -> None:
-    core = make_core()
-    for number in range(1, 5):
-        add_member(core, number)
+    core = make_core(members=4)
     core._components.prober.probe(core.members.others[0], indirect=True)
-    voted_out = core.members.others[0]
-    requested = notified = 0
-    until_ms = core.now_ms + 900
-    while (deadline_ms := core.deadline_ms() or 0) < until_ms:
-        core.tick(deadline_ms)
-        effects = core.take_effects()
-        for send in sent(effects, bus.Probe):
-            number = send.to.port - 17100
-            if node_id(number) != voted_out.node_id and isinstance(send.message, bus.Probe):
-                answer = bus.Ack(node_id(number), 0, send.message.number, core.members.view_hash, 0, 0, False)
-                deliver(core, number, answer)
-        requested += len(sent(effects, bus.ProbeRequest))
-        for send in sent(effects, bus.Rumors):
-            notified += isinstance(send.message, bus.Rumors) and isinstance(
-                send.message.rumors[0].fact, bus.SuspectFact
-            )
-    assert requested >= 3
-    assert notified >= 3
-    assert not voted_out.suspected
+    effects = run(core, 899)
+    assert len(sent(effects, bus.ProbeRequest)) >= 3
+    facts = [send.message.rumors[0].fact for send in sent(effects, bus.Rumors)]
+    assert sum(isinstance(fact, bus.SuspectFact) for fact in facts) >= 3
+    assert not core.members.others[0].suspected
 
 
 def test_an_indirect_probe_does_not_trigger_further_indirect_probes() -> None:
-    core = make_core()
-    for number in range(1, 5):
-        add_member(core, number)
+    core = make_core(members=4)
     core._components.prober._next_ms = core.now_ms + 100_000
     deliver(core, 1, bus.ProbeRequest(node_id(1), 0, node_id(2)))
     for _ in range(90):
-        core.tick(core.now_ms + 10)
-        assert not sent(core.take_effects(), bus.ProbeRequest)
+        assert not sent(tick(core, 10), bus.ProbeRequest)
 
 
 def test_a_restarted_node_sends_its_address_to_a_suspect_it_never_heard_from() -> None:
-    saved = make_core()
-    add_member(saved, 1)
-    add_member(saved, 2)
+    saved = make_core(members=2)
     core = make_core(saved=saved_text(saved.state))
     notified: set[int] = set()
     until_ms = core.now_ms + 2500
@@ -176,12 +133,9 @@ def test_a_restarted_node_sends_its_address_to_a_suspect_it_never_heard_from() -
         core.tick(deadline_ms)
         effects = core.take_effects()
         for send in sent(effects, bus.Probe):
-            if send.to.port == 17102 and isinstance(send.message, bus.Probe):
-                deliver(
-                    core, 2, bus.Ack(node_id(2), 0, send.message.number, core.members.view_hash, 0, 0, False)
-                )
+            if send.to.port == 17102:
+                deliver(core, 2, ack_of(core, send))
         for send in sent(effects, bus.Rumors):
-            assert isinstance(send.message, bus.Rumors)
             if bus.Rumor(core.me.member_fact()) in send.message.rumors:
                 notified.add(send.to.port)
                 assert core.peers[node_id(1)].suspected

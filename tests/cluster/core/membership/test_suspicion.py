@@ -4,12 +4,24 @@ from dataclasses import replace
 
 import pytest
 
-from starling.cluster.core.admin_commands import AddSlots, Forget
+from starling.cluster.core.admin_commands import Forget
 from starling.cluster.core.core import Core
 from starling.cluster.core.membership.suspicion import RECHECKS_MAX
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.recorded import formed, loaded
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
+from tests.cluster.core.single_core import (
+    ack_of,
+    add_member,
+    beside_two_primaries,
+    deliver,
+    fail,
+    make_core,
+    node_id,
+    rumor,
+    sent,
+    set_flags,
+    tick,
+)
 
 
 def reports(
@@ -79,9 +91,7 @@ def test_failover_works_while_member_lists_differ() -> None:
 
 
 def test_bits_beyond_the_member_list_are_dropped() -> None:
-    core = make_core()
-    add_member(core, 1, slots=range(10), epoch=1)
-    add_member(core, 2, slots=range(10, 20), epoch=2)
+    core = beside_two_primaries()
     message = reports(core, 2, 1)
     (group,) = message.groups
     deliver(core, 1, replace(message, groups=(replace(group, voters=group.voters | 1 << 30_000),)))
@@ -90,9 +100,7 @@ def test_bits_beyond_the_member_list_are_dropped() -> None:
 
 
 def test_a_fail_with_more_voters_than_primaries_is_ignored() -> None:
-    core = make_core()
-    add_member(core, 1, slots=range(10), epoch=1)
-    add_member(core, 2, slots=range(10, 20), epoch=2)
+    core = beside_two_primaries()
     deliver(core, 1, rumor(1, bus.FailFact(node_id(2), 1, 3, 1, (1 << 30_000) - 1)))
     assert not core.peers[node_id(2)].failed
 
@@ -103,9 +111,9 @@ def test_an_accusation_at_any_incarnation_can_be_refuted_or_is_ignored(incarnati
     add_member(core, 1, slots=range(10), epoch=1)
     add_member(other, 1, slots=range(10), epoch=1)
     other._components.merge(core.me.member_fact(), other.peers[node_id(1)])
-    fail = rumor(1, bus.FailFact(core.me.node_id, incarnation, 1, 1, 1))
-    deliver(core, 1, fail)
-    deliver(other, 1, fail)
+    accusation = rumor(1, bus.FailFact(core.me.node_id, incarnation, 1, 1, 1))
+    deliver(core, 1, accusation)
+    deliver(other, 1, accusation)
     other._components.merge(core.me.member_fact(), other.peers[node_id(1)])
     assert not other.peers[core.me.node_id].fail_holds()
 
@@ -148,8 +156,7 @@ def core_awaiting_ack() -> Core:
 def pass_time(core: Core, duration_ms: int) -> None:
     """Advances the clock in steps too small to count as a stall. No member answers."""
     for _ in range(0, duration_ms, 50):
-        core.tick(core.now_ms + 50)
-        core.take_effects()
+        tick(core, 50)
 
 
 def test_a_higher_incarnation_voids_failure_reports_and_fail() -> None:
@@ -159,12 +166,12 @@ def test_a_higher_incarnation_voids_failure_reports_and_fail() -> None:
     add_member(core, 4, of=3)
     deliver(core, 1, reports(core, 4, 1))
     assert core.failure_reports(node_id(4)) == 1
-    fail = bus.FailFact(node_id(4), 1, 3, 1, 0b11)
-    deliver(core, 1, rumor(1, fail))
+    accusation = bus.FailFact(node_id(4), 1, 3, 1, 0b11)
+    deliver(core, 1, rumor(1, accusation))
     assert core.peers[node_id(4)].failed
     deliver(core, 1, rumor(1, bus.MemberFact(node_id(4), 2, "10.0.0.1", 7104, 17104)))
     assert not core.peers[node_id(4)].failed
-    deliver(core, 2, rumor(2, fail))
+    deliver(core, 2, rumor(2, accusation))
     deliver(core, 1, reports(core, 4, 1))
     assert not core.peers[node_id(4)].failed
     assert core.failure_reports(node_id(4)) == 0
@@ -172,17 +179,13 @@ def test_a_higher_incarnation_voids_failure_reports_and_fail() -> None:
 
 @pytest.mark.parametrize("voters", [0, 1, 1 << 70])
 def test_a_fail_without_a_majority_of_voters_is_ignored(voters: int) -> None:
-    core = make_core()
-    add_member(core, 1, slots=range(10), epoch=1)
-    add_member(core, 2, slots=range(10, 20), epoch=2)
+    core = beside_two_primaries()
     deliver(core, 1, rumor(1, bus.FailFact(node_id(2), 1, 3, 1, voters)))
     assert not core.peers[node_id(2)].failed
 
 
 def test_a_slot_owner_stays_fail_for_twice_the_node_timeout() -> None:
-    core = make_core()
-    add_member(core, 1, slots=range(10), epoch=1)
-    add_member(core, 2, slots=range(10, 20), epoch=2)
+    core = beside_two_primaries()
     failed = core.peers[node_id(2)]
     deliver(core, 1, rumor(1, bus.FailFact(node_id(2), 1, 2, 1, 0b11)))
     deliver(core, 1, rumor(1, bus.MemberFact(node_id(2), 2, "10.0.0.1", 7102, 17102)))
@@ -195,8 +198,7 @@ def test_a_slot_owner_stays_fail_for_twice_the_node_timeout() -> None:
 
 
 def test_an_accused_node_replies_directly_to_the_accuser() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     before = core.me.incarnation
     effects = deliver(core, 1, bus.Probe(node_id(1), 0, 1, 0, 0, before))
     assert core.me.incarnation > before
@@ -217,9 +219,7 @@ def test_rechecks_are_limited_when_many_members_refute_at_once() -> None:
     numbers = range(1, 2 * RECHECKS_MAX + 1)
     for number in numbers:
         add_member(core, number)
-        peer = core.peers[node_id(number)]
-        peer.suspected, peer.reachable = True, False
-        core.members.failure_flags_changed(peer)
+        set_flags(core, number, suspected=True, reachable=False)
     rechecks = []
     for number in numbers:
         fact = bus.MemberFact(node_id(number), 2, "10.0.0.1", 7100 + number, 17100 + number)
@@ -233,9 +233,7 @@ def test_rechecks_are_limited_when_many_members_refute_at_once() -> None:
 def test_a_suspicion_or_failure_report_makes_only_voters_probe_the_suspect() -> None:
     for slots, probed in (((1,), [17102]), ((), [])):
         for make in (lambda core: reports(core, 2, 1), lambda core: rumor(1, bus.SuspectFact(node_id(2), 1))):
-            core = make_core()
-            if slots:
-                core.execute(core.now_ms, AddSlots(slots))
+            core = make_core(slots=slots)
             add_member(core, 1, slots=range(10, 20), epoch=1)
             add_member(core, 2, slots=range(20, 30), epoch=2)
             effects = deliver(core, 1, make(core))
@@ -243,9 +241,7 @@ def test_a_suspicion_or_failure_report_makes_only_voters_probe_the_suspect() -> 
 
 
 def test_a_suspicion_about_an_old_incarnation_is_not_forwarded() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     core.peers[node_id(2)].incarnation = 5
     assert not sent(deliver(core, 1, rumor(1, bus.SuspectFact(node_id(2), 4))), bus.Rumors)
 
@@ -275,16 +271,13 @@ def make_pfail(core: Core, number: int) -> None:
 
 @pytest.mark.parametrize("slots", [(), (1,)])
 def test_only_slot_owners_send_failure_reports(slots: tuple[int, ...]) -> None:
-    core = make_core()
-    if slots:
-        core.execute(core.now_ms, AddSlots(slots))
+    core = make_core(slots=slots)
     add_member(core, 1, slots=range(10, 20), epoch=1)
     add_member(core, 2, slots=range(20, 30), epoch=2)
     add_member(core, 3)
     make_pfail(core, 3)
     core.take_effects()
-    core.tick(core.now_ms + 50)
-    assert {send.to.port for send in sent(core.take_effects(), bus.FailureReports)} == (
+    assert {send.to.port for send in sent(tick(core, 50), bus.FailureReports)} == (
         {17101, 17102} if slots else set()
     )
 
@@ -314,8 +307,7 @@ def test_simultaneous_failures_share_a_bitmap() -> None:
 
 
 def test_one_of_two_primaries_cannot_mark_the_other_fail() -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1,)))
+    core = make_core(slots=(1,))
     add_member(core, 1, slots=range(10, 20), epoch=2)
     make_pfail(core, 1)
     assert not core.peers[node_id(1)].failed
@@ -340,8 +332,7 @@ def rumor_of(core: Core) -> bus.Rumors:
 
 
 def test_an_accusation_with_an_implausible_incarnation_is_ignored() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     before = core.me.incarnation
     deliver(core, 1, bus.Probe(node_id(1), 0, 1, core.members.view_hash, 0, bus.COUNTER_MAX + 1))
     assert core.me.incarnation == before
@@ -357,34 +348,27 @@ def test_a_fail_about_this_node_is_refuted() -> None:
 
 @pytest.mark.parametrize("sign", ["answers", "shows a higher incarnation"])
 def test_our_failure_report_is_withdrawn_when_the_suspect_proves_alive(sign: str) -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1,)))
+    core = make_core(slots=(1,))
     add_member(core, 1, slots=range(10, 20), epoch=1)
     add_member(core, 2, slots=range(20, 30), epoch=2)
     add_member(core, 3)
     make_pfail(core, 3)
-    core.tick(core.now_ms + 50)
-    effects = core.take_effects()
+    effects = tick(core, 50)
     assert sent(effects, bus.FailureReports)
     if sign == "answers":
-        probes = {send.to.port: send.message for send in sent(effects, bus.Probe)}
-        probe = probes[17103]
-        assert isinstance(probe, bus.Probe)
-        deliver(core, 3, bus.Ack(node_id(3), 0, probe.number, core.members.view_hash, 0, 0, False))
+        probes = {send.to.port: send for send in sent(effects, bus.Probe)}
+        deliver(core, 3, ack_of(core, probes[17103]))
     else:
         deliver(core, 1, rumor(1, bus.MemberFact(node_id(3), 2, "10.0.0.1", 7103, 17103)))
     assert not core.peers[node_id(3)].suspected
     for _ in range(20):
-        core.tick(core.now_ms + 50)
-        assert not sent(core.take_effects(), bus.FailureReports)
+        assert not sent(tick(core, 50), bus.FailureReports)
 
 
 def test_a_new_incarnation_that_arrives_in_a_meet_clears_fail() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     peer = core.peers[node_id(1)]
-    peer.failed, peer.failed_incarnation = True, peer.incarnation
-    core.members.failure_flags_changed(peer)
+    fail(core, 1)
     member = replace(peer.member_fact(), incarnation=peer.incarnation + 1)
     deliver(core, 1, bus.Meet(peer.node_id, 0, member, peer.claim_fact(), core.me.host, node_id(9)))
     assert not peer.failed

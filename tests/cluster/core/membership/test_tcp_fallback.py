@@ -5,7 +5,7 @@ from starling.cluster.core.effects import Address, Effect, Trace
 from starling.cluster.core.membership.tcp_fallback import LOST_MAX, TRY_PERIOD_MS
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.messages import MemberFact
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
+from tests.cluster.core.single_core import ack_of, add_member, deliver, make_core, node_id, rumor, sent
 
 
 class FirewalledMember:
@@ -34,9 +34,7 @@ class FirewalledMember:
         ]
         for send in sent(effects, bus.Probe):
             if (send.reliable or self.allows_udp) and not self.ignores_tcp:
-                assert isinstance(send.message, bus.Probe)
-                answer = bus.Ack(node_id(1), 0, send.message.number, core.members.view_hash, 0, 0, False)
-                core.receive(core.now_ms, send.to._replace(by_link=send.reliable), answer)
+                core.receive(core.now_ms, send.to._replace(by_link=send.reliable), ack_of(core, send))
                 self._answer(core.take_effects())
 
 

@@ -3,16 +3,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from starling.cluster.core.admin_commands import SaveConfig
 from starling.cluster.core.effects import Persist, Send
-from tests.cluster.core.single_core import add_member, make_core
+from tests.cluster.core.single_core import make_core, save_config
 
 
 def test_each_announcement_raises_the_incarnation_and_a_restart_starts_above_it() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core.execute(core.now_ms, SaveConfig())
-    saved = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
+    core = make_core(members=1)
+    saved = save_config(core)
     seen = [core.me.incarnation]
     announcements: list[Callable[[], None]] = [
         core._components.announcer.member,
@@ -34,8 +31,7 @@ def test_each_announcement_raises_the_incarnation_and_a_restart_starts_above_it(
 
 
 def test_a_claim_is_announced_together_with_a_member_fact() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core._components.announcer.claim()
     kinds = {type(spreading.fact).__name__ for spreading in core._components.gossip._spreading.values()}
     assert kinds == {"ClaimFact", "MemberFact"}

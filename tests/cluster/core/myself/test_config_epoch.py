@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.core.admin_commands import AddSlots, BumpEpoch, CommandRefused, SetConfigEpoch
 from tests.cluster.core.recorded import RecordedCluster
-from tests.cluster.core.single_core import add_member, make_core
+from tests.cluster.core.single_core import add_member, make_core, refusal
 
 
 def test_bumpepoch_takes_the_greatest_epoch_unless_the_node_has_it() -> None:
@@ -17,15 +17,11 @@ def test_bumpepoch_takes_the_greatest_epoch_unless_the_node_has_it() -> None:
 
 def test_set_config_epoch_needs_a_lone_node_with_epoch_zero() -> None:
     core = make_core()
-    for epoch, text in ((-1, "ERR Invalid config epoch specified: -1"),):
-        with pytest.raises(CommandRefused) as refused:
-            core.execute(core.now_ms, SetConfigEpoch(epoch))
-        assert str(refused.value) == text
+    assert refusal(core, SetConfigEpoch(-1)) == "ERR Invalid config epoch specified: -1"
     core.execute(core.now_ms, SetConfigEpoch(0))
     core.execute(core.now_ms, SetConfigEpoch(3))
     assert (core.me.config_epoch, core.current_epoch) == (3, 3)
-    with pytest.raises(CommandRefused, match=r"^ERR Node config epoch is already non-zero$"):
-        core.execute(core.now_ms, SetConfigEpoch(4))
+    assert refusal(core, SetConfigEpoch(4)) == "ERR Node config epoch is already non-zero"
     add_member(core, 1)
     with pytest.raises(CommandRefused, match="only when the node does not know any other node"):
         core.execute(core.now_ms, SetConfigEpoch(4))
@@ -46,7 +42,6 @@ def test_colliding_config_epochs_become_distinct() -> None:
 
 
 def test_a_node_without_slots_ignores_an_epoch_collision() -> None:
-    core = make_core()
-    core.execute(core.now_ms, SetConfigEpoch(5))
+    core = make_core(epoch=5)
     add_member(core, 1, slots=range(3), epoch=5)
     assert core.me.config_epoch == 5

@@ -2,24 +2,24 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.core.admin_commands import (
-    AddSlots,
-    CommandRefused,
-    FailoverCommand,
-    Replicate,
-    Reset,
-    SaveConfig,
-)
-from starling.cluster.core.effects import DataDiscarded, Persist, RoleChanged, SlotsChanged
+from starling.cluster.core.admin_commands import AddSlots, CommandRefused, FailoverCommand, Replicate, Reset
+from starling.cluster.core.effects import DataDiscarded, RoleChanged, SlotsChanged
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    execute,
+    make_core,
+    node_id,
+    refusal,
+    rumor,
+    save_config,
+)
 
 
 def test_replicate_emits_one_role_change_and_claims_no_slots() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core.execute(core.now_ms, Replicate(node_id(1), 0))
-    effects = core.take_effects()
+    core = make_core(members=1)
+    effects = execute(core, Replicate(node_id(1), 0))
     assert [effect for effect in effects if isinstance(effect, RoleChanged)] == [
         RoleChanged(node_id(1), "10.0.0.1", 7101)
     ]
@@ -29,11 +29,9 @@ def test_replicate_emits_one_role_change_and_claims_no_slots() -> None:
 
 
 def test_a_replica_uses_the_tls_port_when_tls_replication_is_on() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.peers[node_id(1)].tls_port = 7201
-    core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.take_effects()
+    execute(core, Replicate(node_id(1), 0))
     core.settings.replicates_by_tls = True
     core.settings_changed(core.now_ms)
     assert RoleChanged(node_id(1), "10.0.0.1", 7201) in core.take_effects()
@@ -48,17 +46,13 @@ def test_a_replica_uses_the_tls_port_when_tls_replication_is_on() -> None:
     ],
 )
 def test_an_invalid_replicate_is_refused(command: Replicate, text: str) -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     add_member(core, 2, of=1)
-    with pytest.raises(CommandRefused) as refused:
-        core.execute(core.now_ms, command)
-    assert str(refused.value) == text
+    assert refusal(core, command) == text
     core.execute(core.now_ms, AddSlots((1,)))
     with pytest.raises(CommandRefused):
         core.execute(core.now_ms, Replicate(node_id(1), 0))
-    with pytest.raises(CommandRefused, match=r"^ERR Can't replicate myself$"):
-        core.execute(core.now_ms, Replicate(core.me.node_id, 0))
+    assert refusal(core, Replicate(core.me.node_id, 0)) == "ERR Can't replicate myself"
 
 
 def test_a_new_node_is_a_primary_and_a_restored_replica_replicates_at_once() -> None:
@@ -66,8 +60,7 @@ def test_a_new_node_is_a_primary_and_a_restored_replica_replicates_at_once() -> 
     assert not [effect for effect in core.take_effects() if isinstance(effect, RoleChanged)]
     add_member(core, 1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.execute(core.now_ms, SaveConfig())
-    saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
+    saved = save_config(core)
     again = make_core(saved=saved)
     assert RoleChanged(node_id(1), "10.0.0.1", 7101) in again.take_effects()
 
@@ -75,29 +68,22 @@ def test_a_new_node_is_a_primary_and_a_restored_replica_replicates_at_once() -> 
 def test_a_promoted_replica_stops_replicating_and_gains_the_slots() -> None:
     core = make_core()
     add_member(core, 1, slots=range(3), epoch=1)
-    core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.take_effects()
-    core.execute(core.now_ms, FailoverCommand("TAKEOVER"))
-    effects = core.take_effects()
+    execute(core, Replicate(node_id(1), 0))
+    effects = execute(core, FailoverCommand("TAKEOVER"))
     assert RoleChanged(None, None, None) in effects
     assert SlotsChanged((0, 1, 2), ()) in effects
 
 
 def test_a_replica_that_is_reset_keeps_no_data() -> None:
-    core = make_core()
-    add_member(core, 1)
-    core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.take_effects()
-    core.execute(core.now_ms, Reset(False, 9))
-    effects = core.take_effects()
+    core = make_core(members=1)
+    execute(core, Replicate(node_id(1), 0))
+    effects = execute(core, Reset(False, 9))
     assert RoleChanged(None, None, None) in effects
     assert DataDiscarded() in effects
 
 
 def test_a_replica_of_a_replica_switches_to_the_top_primary() -> None:
-    core = make_core()
-    add_member(core, 1)
-    add_member(core, 2)
+    core = make_core(members=2)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 0, node_id(2), 0)))
     core.tick(core.now_ms + 1)
@@ -114,8 +100,7 @@ def test_a_shard_keeps_its_id_when_a_replica_takes_over() -> None:
     assert core.me.claim_fact().shard_id == core.members.shard_id(core.me) == node_id(1)
 
     core.take_effects()
-    core.execute(core.now_ms, SaveConfig())
-    saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
+    saved = save_config(core)
     assert make_core(saved=saved).me.shard_id == node_id(1)
     assert "shard-id" not in core.queries.nodes_text()
 

@@ -10,7 +10,7 @@ import pytest
 
 from starling.cluster.core.admin_commands import Publish, Replicate
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import Address, Deliver, Effect, Send
+from starling.cluster.core.effects import Address, Deliver, Effect
 from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.pubsub import publishing
 from starling.cluster.core.pubsub.inbox import HELD_BYTES_MIN
@@ -19,7 +19,7 @@ from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import NO_CAPABILITIES
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX
 from tests.cluster.core.recorded import RecordedCluster
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
+from tests.cluster.core.single_core import add_member, deliver, execute, make_core, node_id, sent, tick
 
 
 class PubSubCluster(RecordedCluster):
@@ -52,10 +52,7 @@ class PubSubCluster(RecordedCluster):
 
 def published(core: Core, message: bytes = b"hi", *, sharded: bool) -> list[Address]:
     """Publishes a message on the node under test, and returns the bus addresses that the node sends it to."""
-    core.execute(core.now_ms, Publish(b"news", message, sharded))
-    kinds = bus.Published | bus.ShardPublished
-    sends = [each for each in core.take_effects() if isinstance(each, Send)]
-    found = [each for each in sends if isinstance(each.message, kinds)]
+    found = sent(execute(core, Publish(b"news", message, sharded)), bus.Published | bus.ShardPublished)
     assert all(each.reliable for each in found)
     return [each.to for each in found]
 
@@ -77,14 +74,12 @@ def test_publish_goes_to_all_members_and_spublish_to_the_shard() -> None:
     primary, replica = add_member(core, 1), add_member(core, 2, of=1)
     assert sorted(published(core, sharded=False), key=str) == sorted([primary, replica], key=str)
     assert published(core, sharded=True) == []
-    core.execute(core.now_ms, Replicate(node_id(1), 0))
-    core.take_effects()
+    execute(core, Replicate(node_id(1), 0))
     assert sorted(published(core, sharded=True), key=str) == sorted([primary, replica], key=str)
 
 
 def test_messages_from_members_are_delivered_and_those_from_non_members_are_not() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     assert Deliver(b"a", b"b", True) in deliver(core, 1, bus.ShardPublished(node_id(1), 1, b"a", b"b"))
     assert texts(deliver(core, 1, frame_from_member(1, [b"b"]))) == [b"b"]
     assert not deliver(core, 9, bus.ShardPublished(node_id(9), 1, b"a", b"b"))
@@ -169,8 +164,7 @@ def test_messages_of_a_restarted_publisher_are_delivered() -> None:
 
 
 def test_messages_from_before_a_publishers_restart_are_dropped() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     assert texts(deliver(core, 1, frame_from_member(1, [b"a"], first=1, life=1))) == [b"a"]
     assert texts(deliver(core, 1, frame_from_member(2, [b"b"], first=1, life=2))) == [b"b"]
     assert texts(deliver(core, 1, frame_from_member(3, [b"c"], first=2, life=1))) == []
@@ -178,8 +172,7 @@ def test_messages_from_before_a_publishers_restart_are_dropped() -> None:
 
 
 def test_out_of_order_messages_are_held_and_duplicates_are_dropped() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     assert texts(deliver(core, 1, frame_from_member(1, [b"1"]))) == [b"1"]
     assert texts(deliver(core, 1, frame_from_member(2, [b"3", b"4"], first=3))) == []
     assert texts(deliver(core, 1, frame_from_member(2, [b"3", b"4"], first=3))) == []
@@ -188,15 +181,13 @@ def test_out_of_order_messages_are_held_and_duplicates_are_dropped() -> None:
 
 
 def test_the_first_message_may_arrive_after_the_second() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     assert texts(deliver(core, 1, frame_from_member(2, [b"2"], first=2))) == []
     assert texts(deliver(core, 1, frame_from_member(1, [b"1"], first=1))) == [b"1", b"2"]
 
 
 def test_a_gap_is_skipped_after_the_node_timeout() -> None:
-    core = make_core(node_timeout_ms=5000)
-    add_member(core, 1)
+    core = make_core(node_timeout_ms=5000, members=1)
     deliver(core, 1, frame_from_member(1, [b"1"]))
     deliver(core, 1, frame_from_member(2, [b"3"], first=3))
     deliver(core, 1, frame_from_member(3, [b"5"], first=5))
@@ -205,15 +196,13 @@ def test_a_gap_is_skipped_after_the_node_timeout() -> None:
         (1, [b"3"]),
         (core.settings.node_timeout_ms, [b"5"]),
     ):
-        core.tick(core.now_ms + delay_ms)
-        assert texts(core.take_effects()) == delivered
+        assert texts(tick(core, delay_ms)) == delivered
     assert texts(deliver(core, 1, frame_from_member(4, [b"4"], first=4))) == []
     assert core.stats.publish_gaps == 2
 
 
 def test_held_bytes_are_bounded() -> None:
-    core = make_core(link_sendbuf_limit=1 << 20)
-    add_member(core, 1)
+    core = make_core(link_sendbuf_limit=1 << 20, members=1)
     deliver(core, 1, frame_from_member(1, [b""]))
     half = bytes(HELD_BYTES_MIN // 2)
     assert texts(deliver(core, 1, frame_from_member(2, [half], first=3))) == []
@@ -222,8 +211,7 @@ def test_held_bytes_are_bounded() -> None:
 
 @pytest.mark.slow
 def test_held_empty_messages_are_bounded_too() -> None:
-    core = make_core(link_sendbuf_limit=1 << 20)
-    add_member(core, 1)
+    core = make_core(link_sendbuf_limit=1 << 20, members=1)
     deliver(core, 1, frame_from_member(1, [b""]))
     batch = [b""] * 4096
     effects: list[Effect] = []
@@ -235,22 +223,18 @@ def test_held_empty_messages_are_bounded_too() -> None:
 
 
 def test_an_ack_covers_one_range_of_consecutive_frames() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     runs = []
     for number in (5, 6, 9, 10):
         deliver(core, 1, frame_from_member(number, [b"x"], first=number))
-        core.tick(core.now_ms + publishing.ACK_DELAY_MS)
-        runs += [send.message for send in sent(core.take_effects(), bus.PublishAck)]
+        runs += [send.message for send in sent(tick(core, publishing.ACK_DELAY_MS), bus.PublishAck)]
     assert [(run.first, run.last) for run in runs if isinstance(run, bus.PublishAck)] == [
         (5, 5), (5, 6), (9, 9), (9, 10),
     ]  # fmt: skip
 
 
 def test_a_duplicate_frame_is_forwarded_once_even_after_later_frames() -> None:
-    core = make_core()
-    for number in range(1, 5):
-        add_member(core, number)
+    core = make_core(members=4)
     around = core.members.ids
     until = around[around.index(core.me.node_id) - 1]
     for number, is_first in ((1, True), (1, False), (2, True), (1, False)):
@@ -260,8 +244,7 @@ def test_a_duplicate_frame_is_forwarded_once_even_after_later_frames() -> None:
 
 
 def test_duplicates_of_held_messages_do_not_count_toward_the_limit() -> None:
-    core = make_core(link_sendbuf_limit=1 << 20)
-    add_member(core, 1)
+    core = make_core(link_sendbuf_limit=1 << 20, members=1)
     deliver(core, 1, frame_from_member(1, [b"1"]))
     for number in (2, 3, 4):
         deliver(core, 1, frame_from_member(number, [b"3"], first=3))
@@ -396,8 +379,7 @@ def test_messages_for_a_failed_node_are_counted_and_do_not_delay_it_after_its_re
 
 
 def test_a_node_of_41037ec_is_sent_only_what_it_can_parse():
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.peers[node_id(1)].capabilities = NO_CAPABILITIES
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     for sharded in (False, True):

@@ -8,12 +8,10 @@ from hypothesis import strategies as st
 
 from starling.cluster.core.admin_commands import (
     AddSlots,
-    CommandRefused,
     DelSlots,
     FlushSlots,
     Forget,
     Replicate,
-    SetConfigEpoch,
     SetSlotNode,
 )
 from starling.cluster.core.core import Core
@@ -22,7 +20,7 @@ from starling.cluster.core.effects import RoleChanged, Send, SlotsChanged
 from starling.cluster.core.nodes_format import saved_text
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, refusal, rumor
 
 claims = st.lists(
     st.tuples(st.integers(1, 3), st.integers(2, 9), st.integers(1, 4), st.sets(st.integers(0, 12))),
@@ -57,9 +55,7 @@ def test_ownership_does_not_depend_on_the_order_of_claims(
     ]
     seen = []
     for _ in range(2):
-        core = make_core()
-        for number in (1, 2, 3):
-            add_member(core, number)
+        core = make_core(members=3)
         for fact in facts:
             deliver(core, 1, rumor(1, fact))
         expire_expected_slots(core)
@@ -116,9 +112,7 @@ def test_a_demoted_primarys_successor_counts_as_a_primary_before_its_claim_arriv
 
 def test_a_handed_over_slot_goes_to_the_successor_of_a_replaced_target() -> None:
     for announced in (True, False):
-        core = make_core()
-        core.execute(core.now_ms, SetConfigEpoch(3))
-        core.execute(core.now_ms, AddSlots((1, 2)))
+        core = make_core(epoch=3, slots=(1, 2))
         add_member(core, 1, slots=range(5, 9), epoch=1)
         add_member(core, 2, of=1)
         core.execute(core.now_ms, SetSlotNode(2, node_id(1), 0))
@@ -135,15 +129,12 @@ def test_addslots_is_refused_on_a_replica() -> None:
     core = make_core()
     add_member(core, 1, slots=range(5), epoch=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    with pytest.raises(CommandRefused, match=r"^ERR Please use ADDSLOTS only with masters\.$"):
-        core.execute(core.now_ms, AddSlots((7,)))
+    assert refusal(core, AddSlots((7,))) == "ERR Please use ADDSLOTS only with masters."
     assert core.owners[7] is None
 
 
 def test_lost_slots_are_dropped_and_no_longer_claimed() -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots(tuple(range(10))))
-    add_member(core, 1)
+    core = make_core(slots=range(10), members=1)
     effects = deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 5, "", slotset.from_slots(range(3)))))
     assert SlotsChanged((), (0, 1, 2)) in effects
     assert core.me.claims == core.me.owned == slotset.from_slots(range(3, 10))
@@ -152,26 +143,20 @@ def test_lost_slots_are_dropped_and_no_longer_claimed() -> None:
 
 @pytest.mark.parametrize("allowed", [True, False])
 def test_a_primary_that_loses_its_last_slot_replicates_the_winner_if_allowed(allowed: bool) -> None:
-    core = make_core(allow_replica_migration=allowed)
-    core.execute(core.now_ms, AddSlots((1, 2)))
-    add_member(core, 1)
+    core = make_core(allow_replica_migration=allowed, slots=(1, 2), members=1)
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 5, "", slotset.from_slots(range(3)))))
     assert core.me.is_replica is allowed
 
 
 def test_a_fully_replaced_primary_becomes_a_replica_even_without_replica_migration() -> None:
-    core = make_core(allow_replica_migration=False)
-    core.execute(core.now_ms, AddSlots((1, 2)))
-    add_member(core, 1)
+    core = make_core(allow_replica_migration=False, slots=(1, 2), members=1)
     effects = deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 5, "", slotset.from_slots([1, 2]))))
     assert RoleChanged(node_id(1), "10.0.0.1", 7101) in effects
 
 
 @pytest.mark.parametrize("allowed", [True, False])
 def test_a_replaced_primary_replicates_its_successor_even_if_some_slots_moved_on(allowed: bool) -> None:
-    core = make_core(allow_replica_migration=allowed)
-    core.execute(core.now_ms, AddSlots((1, 2, 3)))
-    add_member(core, 1)
+    core = make_core(allow_replica_migration=allowed, slots=(1, 2, 3), members=1)
     add_member(core, 2, slots=range(5, 9), epoch=2)
     successor = bus.ClaimFact(node_id(1), 2, 5, "", slotset.from_slots([1, 2]), core.me.node_id)
     deliver(core, 1, rumor(1, successor))
@@ -181,9 +166,7 @@ def test_a_replaced_primary_replicates_its_successor_even_if_some_slots_moved_on
 
 @pytest.mark.parametrize(("earlier", "latest"), [(1, 3), (3, 1)])
 def test_a_replaced_primary_replicates_the_later_of_two_successors(earlier: int, latest: int) -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1, 2)))
-    add_member(core, 1)
+    core = make_core(slots=(1, 2), members=1)
     add_member(core, 3)
     for number, slot, epoch in ((earlier, 1, 5), (latest, 2, 7)):
         claim = bus.ClaimFact(node_id(number), 2, epoch, "", slotset.from_slots([slot]), core.me.node_id)
@@ -213,9 +196,7 @@ def test_delslots_is_not_announced_until_another_node_claims_the_slot() -> None:
     """Announcing DELSLOTS at once would take the whole cluster down, although the slot usually gets a new
     owner right away.
     """
-    core = make_core()
-    core.execute(core.now_ms, SetConfigEpoch(9))
-    core.execute(core.now_ms, AddSlots((1, 2, 3)))
+    core = make_core(epoch=9, slots=(1, 2, 3))
     add_member(core, 1, slots=range(10, 20), epoch=4)
     announced, core.outbox.effects = core.me.claim_version, []
     core.execute(core.now_ms, DelSlots((2,)))
@@ -230,8 +211,7 @@ def test_delslots_is_not_announced_until_another_node_claims_the_slot() -> None:
 
 
 def test_a_deleted_slot_can_be_added_again() -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1, 2)))
+    core = make_core(slots=(1, 2))
     add_member(core, 1, slots=range(10, 20), epoch=4)
     core.execute(core.now_ms, FlushSlots())
     core.execute(core.now_ms, AddSlots((2,)))
@@ -240,19 +220,15 @@ def test_a_deleted_slot_can_be_added_again() -> None:
 
 
 def test_add_delete_and_flush() -> None:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1, 2, 3)))
+    core = make_core(slots=(1, 2, 3))
     core.execute(core.now_ms, DelSlots((2,)))
     assert core.queries.slot_ranges(core.me.node_id) == [(1, 1), (3, 3)]
     core.execute(core.now_ms, FlushSlots())
     assert core.queries.slots_assigned() == 0
-    with pytest.raises(CommandRefused, match=r"^ERR Slot 1 is already unassigned$"):
-        core.execute(core.now_ms, DelSlots((1,)))
-    with pytest.raises(CommandRefused, match=r"^ERR Slot 4 specified multiple times$"):
-        core.execute(core.now_ms, AddSlots((4, 4)))
+    assert refusal(core, DelSlots((1,))) == "ERR Slot 1 is already unassigned"
+    assert refusal(core, AddSlots((4, 4))) == "ERR Slot 4 specified multiple times"
     core.execute(core.now_ms, AddSlots((4,)))
-    with pytest.raises(CommandRefused, match=r"^ERR Slot 4 is already busy$"):
-        core.execute(core.now_ms, AddSlots((5, 4)))
+    assert refusal(core, AddSlots((5, 4))) == "ERR Slot 4 is already busy"
     assert core.owners[5] is None
 
 
@@ -267,8 +243,7 @@ def test_a_forgotten_owners_slots_go_to_other_claimants_or_become_unassigned() -
 
 
 def test_our_claim_is_reannounced_above_a_version_that_our_disk_has_lost() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.execute(core.now_ms, AddSlots((1,)))
     old = core.me.claim_version
     deliver(core, 1, bus.Update(node_id(1), 0, bus.ClaimFact(core.me.node_id, old + 100, 0, "", 0)))

@@ -3,12 +3,12 @@
 from dataclasses import replace
 
 from starling.cluster.core.admin_commands import AddSlots, SetSlotNode
-from starling.cluster.core.effects import Address, Persist, Send
+from starling.cluster.core.effects import Address, Persist
 from starling.cluster.core.gossip.dissemination import BUSY_CLAIMS, PERIOD_MS
 from starling.cluster.core.state.outbox import SLOT_SAVE_DELAY_MS
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import ClaimFact, MemberFact, Rumor, Rumors
-from tests.cluster.core.single_core import add_member, make_core, node_id
+from tests.cluster.core.single_core import add_member, make_core, node_id, sent, tick
 
 STEP_MS = 20
 
@@ -20,8 +20,7 @@ def effects_of(core, commands, then_ms):
     for command in [*commands, *[None] * (then_ms // STEP_MS)]:
         if command is not None:
             core.execute(core.now_ms, command)
-        core.tick(core.now_ms + STEP_MS)
-        effects += core.take_effects()
+        effects += tick(core, STEP_MS)
     return effects
 
 
@@ -29,8 +28,7 @@ def test_a_series_of_claims_is_gossiped_once_a_period_and_ends_with_the_latest()
     core = make_core()
     add_member(core, 1, slots=range(100, 200), epoch=4)
     effects = effects_of(core, [AddSlots((slot,)) for slot in range(50)], PERIOD_MS)
-    messages = [each.message for each in effects if isinstance(each, Send)]
-    facts = [rumor.fact for each in messages if isinstance(each, Rumors) for rumor in each.rumors]
+    facts = [rumor.fact for each in sent(effects, Rumors) for rumor in each.message.rumors]
     claims = {fact.slots for fact in facts if isinstance(fact, ClaimFact) and fact.node_id == core.me.node_id}
     assert core.me.claims in claims
     assert len(claims) <= BUSY_CLAIMS + 3 + 50 * STEP_MS // PERIOD_MS
@@ -47,8 +45,7 @@ def test_slots_that_move_between_other_nodes_share_a_write():
 
 def kinds_sent(core, node):
     """Returns the kinds of facts about `node` in each queued message of rumors."""
-    messages = [each.message for each in core.take_effects() if isinstance(each, Send)]
-    batches = [each.rumors for each in messages if isinstance(each, Rumors)]
+    batches = [each.message.rumors for each in sent(core.take_effects(), Rumors)]
     kinds = [{type(rumor.fact) for rumor in batch if rumor.fact.node_id == node} for batch in batches]
     return [each for each in kinds if each]
 
@@ -56,7 +53,6 @@ def kinds_sent(core, node):
 def test_a_claim_that_needs_tcp_shares_its_message_with_the_member_fact():
     core = make_core()
     add_member(core, 1, slots=range(1), epoch=4)
-    core.take_effects()
     core.execute(core.now_ms, AddSlots(tuple(range(2, 16384, 2))))
     assert kinds_sent(core, core.me.node_id) == [{ClaimFact, MemberFact}]
 
@@ -65,7 +61,6 @@ def test_a_forwarder_forwards_such_a_claim_and_member_fact_together():
     core = make_core()
     add_member(core, 1, slots=range(1), epoch=4)
     add_member(core, 2, slots=range(1, 2), epoch=5)
-    core.take_effects()
     author = core.peers[node_id(1)]
     claim = replace(author.claim_fact(), version=99, slots=slotset.from_slots(range(0, 16384, 2)))
     rumors = Rumor(claim), Rumor(replace(author.member_fact(), incarnation=99))

@@ -4,13 +4,7 @@ from typing import Any
 
 import pytest
 
-from starling.cluster.core.admin_commands import (
-    AddSlots,
-    Replicate,
-    SetConfigEpoch,
-    SetSlotImporting,
-    SetSlotMigrating,
-)
+from starling.cluster.core.admin_commands import Replicate, SetSlotImporting, SetSlotMigrating
 from starling.cluster.core.core import Core
 from starling.cluster.core.slots.routing import DOWN, DOWN_FOR_WRITES, TRY_AGAIN, UNBOUND
 from starling.cluster.spec.client_origin import ClientOrigin
@@ -20,9 +14,7 @@ MIGRATING, IMPORTED, MINE, FOREIGN = 7, 9001, 1, 9000
 
 
 def primary(**settings: Any) -> Core:
-    core = make_core(**settings)
-    core.execute(core.now_ms, SetConfigEpoch(1))
-    core.execute(core.now_ms, AddSlots(tuple(range(8192))))
+    core = make_core(slots=range(8192), epoch=1, **settings)
     add_member(core, 1, slots=range(8192, 16384), epoch=2)
     core.execute(core.now_ms, SetSlotMigrating(MIGRATING, node_id(1)))
     core.execute(core.now_ms, SetSlotImporting(IMPORTED, node_id(1)))

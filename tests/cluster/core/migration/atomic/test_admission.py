@@ -6,24 +6,16 @@ from dataclasses import replace
 
 import pytest
 
-from starling.cluster.core.admin_commands import AddSlots, CommandRefused
-from starling.cluster.core.core import Core
+from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_commands import StartExport, StartImport
 from starling.cluster.core.effects import MigrationEnded
 from starling.protocol.gossip.capabilities import NO_CAPABILITIES, Capability
 from starling.protocol.gossip.messages import Update
 from starling.tools.sim.cores.cluster import CoreCluster
-from tests.cluster.core.single_core import add_member, make_core, node_id
+from tests.cluster.core.migration.keys.test_setslot import source
+from tests.cluster.core.single_core import node_id, tick
 
 ID = node_id(99)
-
-
-def primary() -> Core:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1, 2)))
-    add_member(core, 1, slots=range(10, 20), epoch=4)
-    add_member(core, 2, of=1)
-    return core
 
 
 @pytest.mark.parametrize(
@@ -39,14 +31,14 @@ def primary() -> Core:
     ids=lambda each: each if isinstance(each, str) else "",
 )
 def test_an_impossible_migration_is_refused(command: StartExport | StartImport, text: str) -> None:
-    core = primary()
+    core = source()
     with pytest.raises(CommandRefused, match=text):
         core.execute(core.now_ms, command)
     assert not core.slot_map.migrations
 
 
 def test_slots_cannot_move_to_their_owner() -> None:
-    core = primary()
+    core = source()
     with pytest.raises(CommandRefused, match="same shard"):
         core.queries.check_migration(0b10, core.me.node_id, core.me.node_id)
 
@@ -54,27 +46,26 @@ def test_slots_cannot_move_to_their_owner() -> None:
 @pytest.mark.parametrize("capabilities", [NO_CAPABILITIES, Capability.EXTENSIBLE | Capability.SLOT_FAILOVER])
 @pytest.mark.parametrize("number", [1, 2])
 def test_a_member_of_an_older_release_prevents_it(number: int, capabilities: Capability) -> None:
-    core = primary()
+    core = source()
     core.peers[node_id(number)].capabilities = capabilities
     with pytest.raises(CommandRefused, match=f"ERR .* not supported by node {node_id(number)}"):
         core.execute(core.now_ms, StartExport(ID, 0b10, node_id(1)))
 
 
 def test_it_waits_for_unknown_capabilities() -> None:
-    core = primary()
+    core = source()
     core.peers[node_id(2)].capabilities = None
     with pytest.raises(CommandRefused, match=r"TRYAGAIN .* capabilities"):
         core.execute(core.now_ms, StartExport(ID, 0b10, node_id(1)))
 
 
 def test_a_replica_of_an_older_release_that_joins_later_ends_it() -> None:
-    core = primary()
+    core = source()
     core.execute(core.now_ms, StartImport(ID, 1 << 10, node_id(1)))
     replica = core.peers[node_id(2)]
     core.members.set_primary(replica, core.me.node_id)
     replica.capabilities = NO_CAPABILITIES
-    core.tick(core.now_ms)
-    (ended,) = [effect for effect in core.take_effects() if isinstance(effect, MigrationEnded)]
+    (ended,) = [effect for effect in tick(core) if isinstance(effect, MigrationEnded)]
     assert "does not support" in ended.error
     assert core.queries.slots_to_trim(core.slot_map.migrations[ID]) == 1 << 10
 

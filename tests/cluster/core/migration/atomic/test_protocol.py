@@ -14,12 +14,11 @@ from starling.cluster.core.data.migration_commands import (
     StartImport,
 )
 from starling.cluster.core.data.migration_records import Phase
-from starling.cluster.core.effects import Send
 from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.atomic.table import Task
 from starling.cluster.core.server_reports import KeysLoaded
 from starling.protocol.gossip import messages as bus
-from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.fault_search import run_checked
 from starling.tools.sim.cores.script import Script
 from tests.cluster.core.single_core import node_id
@@ -65,17 +64,8 @@ def test_each_step_waits_until_the_previous_one_is_durable() -> None:
 
     make_durable(cluster, "n1")
     assert phases(cluster) == [Phase.RELEASED, Phase.READY]
-    assert (
-        source.slot_map.held_slots,
-        source.slot_map.hidden_slots,
-        target.slot_map.hidden_slots,
-        target.serving[0],
-    ) == (
-        0,
-        SLOTS,
-        0,
-        1,
-    )
+    assert (source.slot_map.held_slots, source.slot_map.hidden_slots) == (0, SLOTS)
+    assert (target.slot_map.hidden_slots, target.serving[0]) == (0, 1)
 
     make_durable(cluster, "n1")
     assert phases(cluster) == [Phase.RELEASED, None]
@@ -144,11 +134,7 @@ def test_a_voter_refuses_an_epoch_that_would_win_migrated_slots_back() -> None:
     old_claim = cluster.core("n1").me.claim_fact()
     script.run(["migrate 0-99 n2 claimed", "stop n1", "run 500"])
     answers: list[bus.Message] = []
-
-    def note(_node: SimNode, effect: Send) -> None:
-        answers.append(effect.message)
-
-    voter, cluster.on_send = cluster.core("n3"), note
+    voter, cluster.on_send = cluster.core("n3"), lambda _, send: answers.append(send.message)
     request = bus.EpochRequest(old_claim.node_id, 50, 50, old_claim)
     voter.receive(voter.now_ms, cluster.nodes["n1"].address, request)
     cluster.run(100)

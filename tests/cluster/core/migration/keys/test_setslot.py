@@ -5,7 +5,6 @@ import random
 import pytest
 
 from starling.cluster.core.admin_commands import (
-    AddSlots,
     AdminCommand,
     CommandRefused,
     DelSlots,
@@ -22,14 +21,22 @@ from starling.cluster.core.server_reports import KeysLoaded
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from tests.cluster.core.recorded import formed
-from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, rumor, sent
+from tests.cluster.core.single_core import (
+    add_member,
+    deliver,
+    make_core,
+    node_id,
+    pass_time,
+    refusal,
+    rumor,
+    sent,
+)
 
 pytestmark = pytest.mark.slow
 
 
 def source() -> Core:
-    core = make_core()
-    core.execute(core.now_ms, AddSlots((1, 2)))
+    core = make_core(slots=(1, 2))
     add_member(core, 1, slots=range(10, 20), epoch=4)
     add_member(core, 2, of=1)
     return core
@@ -55,18 +62,14 @@ def source() -> Core:
 def test_an_invalid_setslot_is_refused_and_changes_nothing(command: AdminCommand, text: str) -> None:
     core = source()
     before = core.queries.nodes_text()
-    with pytest.raises(CommandRefused) as refused:
-        core.execute(core.now_ms, command)
-    assert str(refused.value) == text
+    assert refusal(core, command) == text
     assert core.queries.nodes_text() == before
 
 
 def test_setslot_is_refused_on_a_replica() -> None:
-    core = make_core()
-    add_member(core, 1)
+    core = make_core(members=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    with pytest.raises(CommandRefused, match=r"^ERR Please use SETSLOT only with masters\.$"):
-        core.execute(core.now_ms, SetSlotStable(1))
+    assert refusal(core, SetSlotStable(1)) == "ERR Please use SETSLOT only with masters."
 
 
 def test_open_slots_are_shown_and_closed() -> None:
@@ -252,8 +255,7 @@ def test_the_other_side_of_a_migration_can_be_forgotten() -> None:
 
 
 def test_a_node_that_may_have_been_replaced_does_not_outbid() -> None:
-    core = make_core(write_acks=1)
-    core.execute(core.now_ms, AddSlots((1, 2)))
+    core = make_core(write_acks=1, slots=(1, 2))
     add_member(core, 1, slots=range(10, 20), epoch=4)
     before = core.me.config_epoch
     assert not core.is_ok
