@@ -5,8 +5,8 @@ from __future__ import annotations
 import shutil
 import sys
 
-from tests.model.configurations import ALL
-from tests.model.spin import IncompleteSearchError, search
+from tests.model.configurations import ALL, QUICK
+from tests.model.spin import HOLDS, IncompleteSearchError, search
 
 
 def main(names: list[str]) -> str | None:
@@ -17,7 +17,8 @@ def main(names: list[str]) -> str | None:
     failed = []
     for name in names or ALL:
         try:
-            result = search(ALL[name].constants())
+            is_large = name not in QUICK and ALL[name].outcome == HOLDS
+            result = search(ALL[name].constants(), optimize=is_large)
         except IncompleteSearchError as error:
             return f"The search of {name} did not complete:\n{error}"
         if result.outcome != ALL[name].outcome:

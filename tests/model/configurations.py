@@ -9,13 +9,19 @@ from tests.model.spin import HOLDS
 RULES = (
     "NUMBERED_ANSWERS", "FREEZE", "MERGED_RECORDS", "MERGED_FENCES", "MERGED_CLAIMS", "LIST_WITH_KNOWLEDGE",
     "EPOCH_FLOOR", "NO_REPEATED_VOTE", "OWN_FENCE", "KNOWN_RECORD_FENCE", "SHARD_RECORD", "SHARD_FENCE",
-    "NEW_TERM_RECORD", "NO_RIVAL_DATA", "OWN_GRANT_FENCE",
+    "NEW_TERM_RECORD", "NO_RIVAL_DATA", "OWN_GRANT_FENCE", "NEWER_FORWARDED", "FINAL_WITHDRAWAL",
+    # Unsharded clusters
+    "SINGLE_CHANGE", "AGREED_LIST", "LIST_FENCE", "NEW_TERM_LIST", "CURRENT_LIST", "RECORD_BEFORE_CHANGE",
+    # Restarts
+    "SAVED_EPOCH", "SAVED_RECORDS", "SAVED_FENCES", "SAVED_FREEZE", "SAVED_LIST", "SAVED_SOURCE",
+    "SAVED_FAILED_CHECK", "PROVEN_CANDIDATE", "COMPARISON", "NO_EARLY_SYNC", "IN_SYNC_WITNESS",
+    "PROVEN_WITNESS", "LAST_IN_SYNC", "WINNER_RECORDS", "NO_RIVAL_WITNESS", "NO_RIVAL_BRANCH",
 )  # fmt: skip
 OLD_RULES = "MERGED_RECORDS", "MERGED_FENCES"
 """Release ffe939d4 had only these, for the winner of an election."""
 GOALS = (
     "WRITE_ON_SUCCESSOR", "WRITE_AFTER_REELECTION", "OVERTAKEN_WINNER", "THIRD_ELECTION",
-    "ELECTION_BY_LAST_LIST", "ELECTION_BY_STALE_LIST",
+    "ELECTION_BY_LAST_LIST", "ELECTION_BY_STALE_LIST", "ELECTION_BY_NEW_MEMBERS", "HAND_OVER",
 )  # fmt: skip
 LOST = "write lost"
 
@@ -39,22 +45,35 @@ class Configuration:
     """Whether the third election uses the epoch of the second."""
     stray_records: bool = False
     """Whether a voter may merge any record that was ever proposed, at any time."""
+    withdrawals: bool = False
+    """Whether candidates may give up and have their votes withdrawn."""
+    unsharded: tuple[int, str] | None = None
+    """How often an unsharded cluster's voters may change, and which of nodes 0 to 4 may join or leave."""
+    restarts: str = ""
+    """For each of up to three successive restarts, the nodes that it may hit."""
+    known_gap: bool = False
+    """Whether a primary may lose its files while all its in-sync replicas have an overtaken winner's data."""
     b_fails_over: bool = False
     """Under the old rules: whether the second list results from the election of node 4 to replace node 3."""
     rules: tuple[str, ...] = RULES
     goal: str = ""
     outcome: str = HOLDS
 
-    def without(self, rule: str) -> Configuration:
-        return replace(self, rules=tuple(each for each in RULES if each != rule), outcome=LOST)
+    def needs(self, *rules: str, outcome: str = LOST) -> dict[str, Configuration]:
+        """Returns, by name, a configuration without each of these rules."""
+        return {
+            _name("without", rule): replace(self, rules=tuple({*RULES} - {rule}), outcome=outcome)
+            for rule in rules
+        }
 
-    def reaching(self, goal: str) -> Configuration:
-        return replace(self, goal=goal, outcome="goal reached")
+    def reaches(self, *goals: str) -> dict[str, Configuration]:
+        return {_name("reaches", goal): replace(self, goal=goal, outcome="goal reached") for goal in goals}
 
     def constants(self) -> dict[str, int]:
         lists, is_old = _bitmaps(self.lists), self.rules == OLD_RULES
+        member_changes, changing = self.unsharded or (0, "")
         return {
-            "NODES": max(lists).bit_length(),
+            "NODES": max(0b111, *lists, *_bitmaps(changing)).bit_length(),
             "PROPOSERS": 0 if is_old else self.proposers * (len(lists) - 1),
             "CHANGES": len(lists) - 1,
             **{f"LIST_{number}": each for number, each in enumerate([*lists, 0, 0][:3])},
@@ -64,12 +83,22 @@ class Configuration:
             "GRANT": self.grant,
             "SAME_EPOCH": self.same_epoch,
             "STRAY_RECORDS": self.stray_records,
+            "WITHDRAWALS": self.withdrawals,
+            "UNSHARDED": self.unsharded is not None,
+            "MEMBER_CHANGES": member_changes,
+            "CHANGING": sum(_bitmaps(changing)),
+            "RESTARTS": sum(each << 10 * index for index, each in enumerate(_bitmaps(self.restarts))),
+            "KNOWN_GAP": self.known_gap,
             "B_FAILS_OVER": self.b_fails_over,
             "ALL_RULES": self.rules == RULES,
             "OLD_RULES": is_old,
             **{each: each in self.rules for each in RULES},
             **{each: each == self.goal for each in GOALS},
         }
+
+
+def _name(prefix: str, constant: str) -> str:
+    return f"{prefix}-{constant.lower().replace('_', '-')}"
 
 
 def _bitmaps(sets: str) -> list[int]:
@@ -80,6 +109,15 @@ _ONE_FAILOVER = Configuration("1", 1, "345 567")
 _REELECTION = Configuration("1 0 2", 1, "34567")
 _STALE_LISTS = Configuration("1", 1, "34567 56789", interleaved=True)
 _OLD = Configuration("1", 1, rules=OLD_RULES)
+_WITHDRAWALS = Configuration("1 0 2", 1, "345", withdrawals=True)
+_GROWING = Configuration("1", 1, "012", unsharded=(2, "34"))
+_RIVAL_LISTS = Configuration("1 2", 2, "34", unsharded=(2, "34"))
+_VOTER_REPLACED = Configuration("1", 1, "3", unsharded=(2, "34"), restarts="3")
+_TWO_RESTARTS = Configuration("1 02", 1, "3", restarts="012 012")
+_THREE_RESTARTS = Configuration("12", 0, "3", restarts="012 012 012")
+_RESTART_AND_RIVAL = Configuration("1 0 2", 1, "3", restarts="012")
+_VOTER_RESTARTS = replace(_ONE_FAILOVER, restarts="34567")
+_RESTART_IN_EPOCH = Configuration("1 0 2", 0, "345", same_epoch=True, restarts="345")
 
 QUICK = {
     "interleaved-reelection": Configuration("1 0", 1, "34567", interleaved=True),
@@ -98,32 +136,25 @@ QUICK = {
     "old-two-voters-join": replace(_OLD, lists="034 03456", outcome=LOST),
     "old-two-voters-leave": replace(_OLD, lists="03456 034", outcome=LOST),
     "old-one-voter-joins": replace(_OLD, lists="0345 03456"),
-    **{
-        "without-" + rule.lower().replace("_", "-"): configuration.without(rule)
-        for configuration, rule in (
-            (Configuration("1", 1, "345 456"), "NUMBERED_ANSWERS"),
-            (_ONE_FAILOVER, "FREEZE"),
-            (_ONE_FAILOVER, "MERGED_RECORDS"),
-            (_ONE_FAILOVER, "MERGED_FENCES"),
-            (_ONE_FAILOVER, "LIST_WITH_KNOWLEDGE"),
-            (Configuration("1 0", 1, "034 5", grant=2), "MERGED_CLAIMS"),
-            (Configuration("1 0", 1, "3 4", grant=2), "EPOCH_FLOOR"),
-            (Configuration("1", 1, "345 3", interleaved=True), "NO_REPEATED_VOTE"),
-            (Configuration("1", 1, "034"), "OWN_FENCE"),
-            (Configuration("1 2 1", 1, "134", grant=3), "OWN_GRANT_FENCE"),
-            (Configuration("1", 1, "034 345"), "KNOWN_RECORD_FENCE"),
-            (Configuration("1 2", 2, "034"), "SHARD_RECORD"),
-            (Configuration("1 2", 1, "3 4"), "SHARD_FENCE"),
-            (_REELECTION, "NEW_TERM_RECORD"),
-            (_REELECTION, "NO_RIVAL_DATA"),
-        )
-    },
-    **{
-        "reaches-" + goal.lower().replace("_", "-"): (
-            _STALE_LISTS if goal.endswith("LIST") else _REELECTION
-        ).reaching(goal)
-        for goal in GOALS
-    },
+    **Configuration("1", 1, "345 456").needs("NUMBERED_ANSWERS"),
+    **_ONE_FAILOVER.needs("FREEZE", "MERGED_RECORDS", "MERGED_FENCES", "LIST_WITH_KNOWLEDGE"),
+    **Configuration("1 0", 1, "034 5", grant=2).needs("MERGED_CLAIMS"),
+    **Configuration("1 0", 1, "3 4", grant=2).needs("EPOCH_FLOOR"),
+    **Configuration("1", 1, "345 3", interleaved=True).needs("NO_REPEATED_VOTE"),
+    **Configuration("1", 1, "034").needs("OWN_FENCE"),
+    **Configuration("1 2 1", 1, "134", grant=3).needs("OWN_GRANT_FENCE"),
+    **Configuration("1", 1, "034 345").needs("KNOWN_RECORD_FENCE"),
+    **Configuration("1 2", 2, "034").needs("SHARD_RECORD"),
+    **Configuration("1 2", 1, "3 4").needs("SHARD_FENCE"),
+    **_REELECTION.needs("NEW_TERM_RECORD", "NO_RIVAL_DATA"),
+    **_REELECTION.reaches(
+        "WRITE_ON_SUCCESSOR", "WRITE_AFTER_REELECTION", "OVERTAKEN_WINNER", "THIRD_ELECTION"
+    ),
+    **_STALE_LISTS.reaches("ELECTION_BY_LAST_LIST", "ELECTION_BY_STALE_LIST"),
+    "unsharded-three-to-five": _GROWING,
+    **_GROWING.needs("AGREED_LIST", "RECORD_BEFORE_CHANGE"),
+    "three-restarts": _THREE_RESTARTS,
+    **_THREE_RESTARTS.needs("COMPARISON", "PROVEN_CANDIDATE"),
 }
 """What the tests run."""
 
@@ -142,4 +173,31 @@ ALL = {
     "stray-records": Configuration("1 02", 2, "34567", stray_records=True),
     "three-elections": Configuration("01 012 012", 1, "34567"),
     "one-voter": Configuration("01 012 012", 2, "3", stray_records=True),
+    **Configuration("1", 1, "3", stray_records=True).needs("NEWER_FORWARDED"),
+    "withdrawals": _WITHDRAWALS,
+    **_WITHDRAWALS.needs("FINAL_WITHDRAWAL"),
+    # Unsharded clusters
+    **_GROWING.needs("SINGLE_CHANGE", "LIST_FENCE", "CURRENT_LIST"),
+    "unsharded-any-change": Configuration("1", 1, "012", unsharded=(2, "0123")),
+    "unsharded-interleaved": Configuration("1", 1, "012", unsharded=(1, "23"), interleaved=True),
+    "unsharded-reelection": Configuration("1 0", 1, "012", unsharded=(1, "3")),
+    "unsharded-three-elections": Configuration("1 0 2", 1, "012", unsharded=(0, "")),
+    "unsharded-rival-lists": _RIVAL_LISTS,
+    **_RIVAL_LISTS.needs("NEW_TERM_LIST"),
+    "unsharded-restart": Configuration("1", 1, "012", unsharded=(0, ""), restarts="012"),
+    "unsharded-voter-replaced": _VOTER_REPLACED,
+    **_VOTER_REPLACED.needs("SAVED_LIST"),
+    **_VOTER_REPLACED.reaches("ELECTION_BY_NEW_MEMBERS"),
+    # Restarts
+    **_THREE_RESTARTS.needs("SAVED_FAILED_CHECK", "NO_EARLY_SYNC", "PROVEN_WITNESS"),
+    **_THREE_RESTARTS.reaches("HAND_OVER"),
+    "two-restarts": _TWO_RESTARTS,
+    **_TWO_RESTARTS.needs("IN_SYNC_WITNESS", "LAST_IN_SYNC", "WINNER_RECORDS"),
+    "restart-and-rival": _RESTART_AND_RIVAL,
+    **_RESTART_AND_RIVAL.needs("SAVED_SOURCE", "NO_RIVAL_WITNESS", "NO_RIVAL_BRANCH"),
+    "known-gap": replace(_RESTART_AND_RIVAL, known_gap=True, outcome=LOST),
+    "voter-restarts": _VOTER_RESTARTS,
+    **_VOTER_RESTARTS.needs("SAVED_RECORDS", "SAVED_FENCES", "SAVED_FREEZE"),
+    "restart-in-epoch": _RESTART_IN_EPOCH,
+    **_RESTART_IN_EPOCH.needs("SAVED_EPOCH", outcome="two winners"),
 }

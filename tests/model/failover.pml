@@ -1,5 +1,6 @@
 /*
  * Elections, re-elections, in-sync records and voter changes under cluster-write-acks.
+ * unsharded.pml and restarts.pml add their steps to these.
  * search.pml takes these steps in every order, and configurations.py defines the bounds and the switches.
  * docs/internals/model.md explains the abstractions.
  *
@@ -27,8 +28,8 @@
 #define REPLACES(e)     candidate[basis[e]]
 #define IS_REELECTION(e) (REPLACES(e) == candidate[e])
 #define IS_PRIMARY(n)   (candidate[role[n]] == n)
-/* The writes and records of a primary matter only if the bounds allow a later election. */
-#define IS_AT_RISK(n)   (CANDIDATES >> 3 * role[n])
+/* The writes and records of a primary matter only if the bounds allow a later election or a restart. */
+#define IS_AT_RISK(n)   (CANDIDATES >> 3 * role[n] || RESTARTS)
 
 /* A record has the number 3 * term + version. Record 0 is agreed at the start, and lists both replicas. */
 #define TERM(r)         ((r) / 3)
@@ -59,7 +60,7 @@ mtype = { ASKING, HAS_MAJORITY, WON, LOST };
 mtype phase[4];
 byte candidate[4];
 byte basis[4];          /* The claim that the candidate asks to replace. */
-byte newest[4];         /* The newest record about that primary that the votes have carried. */
+byte newest[4];         /* The newest record that the votes have carried. */
 byte role[SHARD];       /* The claim that makes each node a primary or a replica. */
 byte retired;           /* The claims whose primary has stepped down. */
 
@@ -74,6 +75,12 @@ byte writer = NOBODY;
 byte holders, confirmed;
 byte synced_at[SHARD] = NOBODY; /* The claim of a replica's last source, if a sync has discarded the write. */
 bit written, acknowledged, is_over;
+
+/* Only for restarts. */
+byte unproven;          /* The nodes whose data may lack writes that they have acknowledged. */
+byte comparing;         /* The restarted primaries that do not serve yet. */
+byte chosen;            /* The replicas that such a primary has asked to take over. */
+byte last_record[SHARD], last_in_sync[SHARD];
 
 /* Only for the old rules. Node B is the primary of shard b, and node B2 is its replica. */
 #define B               3
@@ -104,6 +111,9 @@ inline close_round(round) {
 /* Sets `ok` if this answer completes a majority. The collector may have any list, however stale. */
 inline answer(round) {
     my.answers = my.answers | ANSWER(round, my.list);
+#if UNSHARDED
+    count_answers(round);
+#else
     ok = false;
     for (j : 0 .. CHANGES) {
         count = 0; size = 0; found = (j == 0);
@@ -117,7 +127,11 @@ inline answer(round) {
         }
         ok = ok || found && 2 * count > size
     }
-    WHEN(ok) printf("  that is a majority\n"); close_round(round) END;
+#endif
+    WHEN(ok)
+        printf("  that is a majority\n");
+        WHEN(!UNSHARDED || round < RECORD_ROUND(0)) close_round(round) END
+    END;
     running = (ok || INTERLEAVED -> NOBODY : round)
 }
 
@@ -129,6 +143,17 @@ inline report_doubts(round) { rounds_without_b = rounds_without_b | HAS(doubts_b
 #define MAY_OWN(c)      ((c) >= my.claim || HAS(retired, my.claim))
 #define MAY_HEAR(c)     (MAY_ACT && phase[c] == WON && c > role[me])
 
+inline give_up(e) { phase[e] = LOST; newest[e] = 0; close_round(e) }
+
+inline stop_leading() {
+    proposed[me] = NOBODY; agreed[me] = 0; REMOVE(waiting, me); REMOVE(comparing, me); REMOVE(chosen, me);
+    close_round(RECORD_ROUND(me));
+#if UNSHARDED
+    list_acks[me] = 0;
+#endif
+    WHEN(writer == me) writer = NOBODY; confirmed = 0 END
+}
+
 inline hear(c) {
     printf("%d replicates %d, the primary at epoch %d\n", me, candidate[c], c);
     for (k : 0 .. 3) {
@@ -136,13 +161,11 @@ inline hear(c) {
             if
             :: phase[k] == WON -> ADD(retired, k)
             :: phase[k] != WON && k > c && REPLACES(k) == candidate[c] -> basis[k] = c
-            :: else -> phase[k] = LOST; close_round(k)
+            :: else -> give_up(k)
             fi
         END
     }
-    proposed[me] = NOBODY; agreed[me] = 0; REMOVE(waiting, me);
-    close_round(RECORD_ROUND(me));
-    WHEN(writer == me) writer = NOBODY; confirmed = 0 END;
+    stop_leading();
     role[me] = c; RAISE(my.claim, c)
 }
 
@@ -150,14 +173,26 @@ inline hear(c) {
 
 /* A replica joins only if it has all that the primary has acknowledged or inherited. */
 #define READY           (HAS(holders, me) && writer != me -> holders | agreed[me] : 7)
+/* It must also have connected, unless it is the absent predecessor. Only restarts depend on that. The model
+ * assumes that a connected replica has not missed both of the last two claims. */
+#define REPLICA(n)      ((n != me && candidate[role[n]] == me && role[n] >= basis[role[me]]) << n)
+#define REPLICAS        (REPLICA(0) | REPLICA(1) | REPLICA(2))
+#define ARE_KNOWN(set)  (!RESTARTS || !(set & ~(REPLICAS | agreed[me])) || set == BIT(REPLACES(role[me])))
 #define IS_PROPOSING    (HAS(waiting, me) && (!agreed[me] || members[proposed[me]] != agreed[me]))
+#define LAST_RECORD     (RESTARTS -> last_record[me] : proposed[me])
+#define HAS_VERSIONS    (LAST_RECORD != 3 * role[me] + 2)
 #define MAY_PROPOSE(set) (MAY_ACT && proposals < RECORDS && IS_PRIMARY(me) && IS_AT_RISK(me) && \
-    !HAS(set, me) && !(set & ~READY) && \
-    (proposed[me] == NOBODY || proposed[me] % 3 < 2 && set != agreed[me] && !IS_PROPOSING))
+    !HAS(set, me) && !(set & ~READY) && ARE_KNOWN(set) && !HAS(comparing, me) && HAS_VERSIONS && \
+    (proposed[me] == NOBODY || set != agreed[me] && !IS_PROPOSING))
 
 inline propose(set) {
     k = set;
-    proposed[me] = (TERM(proposed[me]) == role[me] -> proposed[me] + 1 : 3 * role[me]);
+    proposed[me] = (TERM(LAST_RECORD) == role[me] -> LAST_RECORD + 1 : 3 * role[me]);
+#if RESTARTS
+    last_record[me] = proposed[me];
+    find_in_sync();
+    last_in_sync[me] = (k -> 0 : (agreed[me] -> agreed[me] : found));
+#endif
     members[proposed[me]] = k;
     printf("%d proposes record %d of term %d with member bitmap %d\n", me, proposed[me], role[me], k);
     ADD(my.records, proposed[me]);
@@ -177,14 +212,24 @@ inline check_fences(term) {
     }
 }
 
+/* Sets `ok` unless this node knows of any attempt to replace the claim. */
+inline check_owner(c) { check_fences(c); ok = ok && MAY_OWN(c) && !(my.records >> 3 * (c + 1)) }
+
+inline agree(n) { agreed[n] = members[proposed[n]]; REMOVE(waiting, n) }
+
 #define IS_NEWS(r)      (members[r] != NOBODY && !(SHARD_RECORD -> my.records >> r : HAS(my.records, r)))
-#define MAY_STORE(n)    (HAS(waiting, n) && IS_AT_RISK(n) && MAY_ANSWER(RECORD_ROUND(n)))
+#if UNSHARDED
+#define SENDS_RECORD(n) ((HAS(waiting, n) || HAS_PLANS(n) && proposed[n] != NOBODY) && HAS(VOTERS(n), me))
+#else
+#define SENDS_RECORD(n) HAS(waiting, n)
+#endif
+#define MAY_STORE(n)    (SENDS_RECORD(n) && IS_AT_RISK(n) && MAY_ANSWER(RECORD_ROUND(n)))
 
 inline store(r) {
     check_fences(TERM(r));
     if
     :: AUTHOR(r) == me -> ok = ok || !OWN_FENCE
-    :: AUTHOR(r) != me && !IS_NEWS(r) -> ok = ok || !KNOWN_RECORD_FENCE && HAS(my.records, r)
+    :: AUTHOR(r) != me && !IS_NEWS(r) -> ok = ok || (UNSHARDED || !KNOWN_RECORD_FENCE) && HAS(my.records, r)
     :: else -> ok = ok && (MAY_OWN(TERM(r)) || candidate[my.claim] == AUTHOR(r))
     fi;
     WHEN(ok)
@@ -193,7 +238,7 @@ inline store(r) {
         ADD(my.records, r);
         report_doubts(RECORD_ROUND(AUTHOR(r)));
         answer(RECORD_ROUND(AUTHOR(r)));
-        WHEN(ok) agreed[AUTHOR(r)] = members[r]; REMOVE(waiting, AUTHOR(r)) END
+        WHEN(ok) agree(AUTHOR(r)) END
     END
 }
 
@@ -215,59 +260,99 @@ inline find_record(primary) {
 
 /* Elections, re-elections and epoch grants (candidate.py, reelection.py, epoch_grants.py and voter.py) */
 
+#define HAS_FIT_DATA    (!HAS(unproven, me) || HAS(chosen, me) || !PROVEN_CANDIDATE)
 #define MAY_STAND(e)    (MAY_ACT && !phase[e] && HAS(CANDIDATES, 3 * (e - 1) + me) && \
-    EPOCH(e) > EPOCH(role[me]) && (e != GRANT || IS_PRIMARY(me)))
+    EPOCH(e) > EPOCH(role[me]) && (IS_PRIMARY(me) || e != GRANT && HAS_FIT_DATA))
 
 inline stand(e) {
     printf("%d asks for epoch %d to replace the claim at epoch %d\n", me, EPOCH(e), role[me]);
     for (k : 1 .. 3) {
-        WHEN(candidate[k] == me && phase[k] == ASKING && !GRANT) phase[k] = LOST; close_round(k) END
+        WHEN(candidate[k] == me && phase[k] == ASKING && !GRANT) give_up(k) END
     }
     phase[e] = ASKING; candidate[e] = me; basis[e] = role[me]; running = e
 }
 
+/* A winner keeps the records of its votes. The other configurations leave that to STRAY_RECORDS. */
+#define LEARNS_RECORDS  (UNSHARDED || RESTARTS)
 #define MAY_WIN(e)      (MAY_ACT && phase[e] == HAS_MAJORITY && candidate[e] == me && e > role[me])
 
 inline win(e) {
     printf("%d is primary at epoch %d\n", me, EPOCH(e));
     REACHED(OVERTAKEN_WINNER, IS_PRIMARY(me) && e - 1 > role[me] && phase[e - 1] == WON);
     REACHED(THIRD_ELECTION, acknowledged && phase[1] == WON && phase[2] == WON);
+    REACHED(HAND_OVER, acknowledged && HAS(chosen & unproven, me) && !HAS(holders, REPLACES(e)));
+    WHEN(LEARNS_RECORDS && !IS_PRIMARY(me))
+        WHEN(WINNER_RECORDS) ADD(my.records, newest[e]) END;
+        REMOVE(unproven, me); REMOVE(chosen, me)
+    END;
+    newest[e] = 0;
     phase[e] = WON; role[me] = e; RAISE(my.claim, e); synced_at[me] = NOBODY;
     WHEN(proposed[me] != NOBODY) propose(members[proposed[me]]) END;
+#if UNSHARDED
+    REACHED(ELECTION_BY_NEW_MEMBERS, acknowledged && !(voters[list_of[me]] & LIST_0));
+    WHEN(NEW_TERM_LIST && TERM(list_of[me]) < e) issue(voters[list_of[me]]) END;
+#endif
     WHEN(NEW_TERM_RECORD && e != GRANT) agreed[me] = 0 END
 }
 
 #define MAY_VOTE(e)     (phase[e] == ASKING && MAY_ANSWER(e) && !(OLD_RULES && me < SHARD))
 #define NAMES(r, n)     (AUTHOR(r) == n || HAS(members[r], n))
 #define HAS_RIVAL_DATA(n, r) (HAS(members[r], n) && synced_at[n] < TERM(r) && \
-    candidate[synced_at[n]] != AUTHOR(r))
+    candidate[synced_at[n]] != AUTHOR(r) && !HAS(chosen, n))
+
+inline decide(e) {
+    phase[e] = (NO_RIVAL_DATA && HAS_RIVAL_DATA(candidate[e], newest[e]) -> LOST : HAS_MAJORITY);
+    WHEN(!LEARNS_RECORDS) newest[e] = 0 END
+}
 
 inline vote(e) {
     find_record(REPLACES(e));
     ok = found == NOBODY || NAMES(found, candidate[e]) || IS_REELECTION(e) && basis[e] > TERM(found);
-    for (i : 1 .. 3) {
-        ok = ok && !(HAS(my.voted, i) && (EPOCH(i) == EPOCH(e) || i > e && REPLACES(i) == REPLACES(e)))
+#if STRAY_RECORDS
+    /* A record that the candidate forwards from another vote admits it, even if this voter cannot store it. */
+    for (i : 3 * basis[e] .. 3 * basis[e] + 2) {
+        WHEN(!ok && members[i] != NOBODY && HAS(members[i], candidate[e]) && (i > found || !NEWER_FORWARDED))
+            ok = true; found = i
+        END
     }
+#endif
+    for (i : 1 .. 3) {
+        ok = ok && !(HAS(my.voted, i) && (EPOCH(i) == EPOCH(e) ||
+            i > e && REPLACES(i) == REPLACES(e) && (HAS(my.fences, i) || !WITHDRAWALS)))
+    }
+#if UNSHARDED
+    j = list_of[candidate[e]];
+    ok = ok && HAS(voters[j], me) && (j >= list_of[me] || !CURRENT_LIST);
+    WHEN(ok && EPOCH(e) > my.floor && MAY_OWN(basis[e])) take_list(j) END;
+#endif
     WHEN(ok && EPOCH(e) > my.floor && MAY_OWN(basis[e]) || !NO_REPEATED_VOTE && HAS(my.voted, e))
         printf("%d votes for %d in epoch %d under list %d\n", name[me], candidate[e], EPOCH(e), my.list);
         RAISE(my.claim, basis[e]);
         ADD(my.voted, e); ADD(my.fences, e); RAISE(my.epoch, EPOCH(e));
-        WHEN(found != NOBODY && TERM(found) > 0 && NAMES(found, REPLACES(e))) RAISE(newest[e], found) END;
+        WHEN(found != NOBODY && (TERM(found) > 0 || LEARNS_RECORDS)) RAISE(newest[e], found) END;
         WHEN(!IS_REELECTION(e)) report_doubts(e) END;
         answer(e);
         WHEN(ok)
-            phase[e] = (NO_RIVAL_DATA && HAS_RIVAL_DATA(candidate[e], newest[e]) -> LOST : HAS_MAJORITY);
-            newest[e] = 0;
+            decide(e);
             REACHED(ELECTION_BY_LAST_LIST, acknowledged && my.list == CHANGES);
             REACHED(ELECTION_BY_STALE_LIST, my.list < node[ALL - 1].list)
         END
     END
 }
 
+/* A replica has its votes withdrawn once it no longer runs, even if it has won and been overtaken. */
+#define MAY_WITHDRAW(e) (running == NOBODY && HAS(my.fences, e) && !IS_REELECTION(e) && \
+    (phase[e] != WON || candidate[role[candidate[e]]] == REPLACES(e)))
+
+inline withdraw(e) {
+    printf("%d withdraws its vote in epoch %d\n", name[me], EPOCH(e));
+    WHEN(phase[e] != WON && FINAL_WITHDRAWAL) give_up(e) END;
+    REMOVE(my.fences, e)
+}
+
 /* A grant sets no fence. The primary does not save its own: it adds it last, and takes the epoch at once. */
 inline grant(e) {
-    check_fences(basis[e]);
-    ok = ok && MAY_OWN(basis[e]) && !(my.records >> 3 * (basis[e] + 1));
+    check_owner(basis[e]);
     if
     :: candidate[e] == me && e > role[me] && (ok || !OWN_GRANT_FENCE) ->
         answer(e);
@@ -335,15 +420,17 @@ inline vote_for_b2() {
 #define SOURCE          candidate[role[me]]
 #define IS_WAITED_FOR   (proposed[SOURCE] != NOBODY && HAS(agreed[SOURCE] | members[proposed[SOURCE]], me))
 #define MAY_CONFIRM     (IS_WAITED_FOR && !HAS(confirmed, me))
-#define IS_LINKED       (MAY_ACT && SOURCE != me && IS_PRIMARY(SOURCE))
+#define IS_LINKED       (MAY_ACT && SOURCE != me && IS_PRIMARY(SOURCE) && \
+    !(HAS(comparing, SOURCE) && NO_EARLY_SYNC))
 #define MAY_SYNC        (IS_LINKED && (HAS(holders, me) != HAS(holders, SOURCE) || \
-    writer == SOURCE && MAY_CONFIRM || synced_at[me] < role[me]))
+    writer == SOURCE && MAY_CONFIRM || synced_at[me] < role[me] || HAS(unproven, me)))
 /* The write takes effect when its first replica gets it. */
 #define MAY_WRITE       (!written && IS_LINKED && agreed[SOURCE] && MAY_CONFIRM && IS_AT_RISK(SOURCE))
 
 inline sync() {
     printf("%d copies the data of %d\n", me, SOURCE);
-    ok = !HAS(holders, SOURCE) && (HAS(holders, me) || synced_at[me] != NOBODY);
+    ok = !HAS(holders, SOURCE) && (HAS(holders | unproven, me) || synced_at[me] != NOBODY);
+    REMOVE(unproven, me); REMOVE(chosen, me);
     synced_at[me] = (ok -> role[me] : NOBODY);
     holders = holders & ~BIT(me) | HAS(holders, SOURCE) << me;
     WHEN(writer == SOURCE && MAY_CONFIRM) ADD(confirmed, me) END
@@ -368,6 +455,6 @@ inline acknowledge() {
 
 inline check() {
     for (i : 0 .. 3) { WHEN(phase[i] == WON) found = candidate[i] END }
-    WHEN(acknowledged && !HAS(holders, found)) printf("write lost\n"); assert(false) END;
+    WHEN(acknowledged && !HAS(holders | comparing, found)) printf("write lost\n"); assert(false) END;
     WHEN(SAME_EPOCH && phase[2] == WON && phase[3] == WON) printf("two winners\n"); assert(false) END
 }

@@ -1,6 +1,14 @@
 /* Takes the steps of failover.pml in every order, and merges the states that are equivalent. */
 
 #include "failover.pml"
+#if UNSHARDED
+#include "unsharded.pml"
+#endif
+#if RESTARTS
+#include "restarts.pml"
+#else
+#define NEXT_TO_RESTART 0
+#endif
 
 /* State reduction */
 
@@ -40,23 +48,30 @@ inline adopt_early(p) {
     END
 }
 
+#define MAY_NEED_RECORDS(n) (RESTARTS && (n < SHARD || CHANGES))
+
 /* Clears what no later step reads. `k` is the lowest epoch in which votes can still be cast. */
 inline forget() {
     k = (IS_OPEN(1) -> 1 : (IS_OPEN(2) -> 2 : (IS_OPEN(3) -> EPOCH(3) : 4)));
-    found = 0;
+    found = (LEARNS_RECORDS -> BIT(0) | BIT(newest[1]) | BIT(newest[2]) | BIT(newest[3]) : 0);
     for (i : 0 .. ALL - 1) {
         WHEN(SHARD_RECORD) keep_greatest(node[i].records) END;
-        WHEN(SHARD_RECORD && SHARD_FENCE) keep_greatest(node[i].fences) END;
+        WHEN(SHARD_RECORD && SHARD_FENCE && !WITHDRAWALS) keep_greatest(node[i].fences) END;
         WHEN(SHARD_FENCE)
             j = (NO_REPEATED_VOTE && node[i].floor >= k -> node[i].floor + 1 : k);
             node[i].voted = node[i].voted >> j << j
         END;
         WHEN(node[i].floor < k) node[i].floor = 0 END;
-        WHEN(node[i].epoch < k || i < NODES && node[i].list == CHANGES) node[i].epoch = 0 END;
+        WHEN(node[i].epoch < k || i < NODES && node[i].list == CHANGES && !NEXT_TO_RESTART)
+            node[i].epoch = 0
+        END;
         /* After the last vote, a node may as well know every record. */
-        WHEN(k == 4 && ALL_RULES) node[i].records = BIT(11); node[i].claim = 0 END;
+        WHEN(k == 4 && ALL_RULES && !UNSHARDED && !MAY_NEED_RECORDS(i))
+            node[i].records = BIT(11); node[i].claim = 0
+        END;
         /* A frozen voter gets back from the proposer all that it has sent. */
-        WHEN(i < NODES && !node[i].listed || node[i].frozen && PROPOSERS == CHANGES && ALL_RULES)
+        WHEN(!MAY_NEED_RECORDS(i) &&
+             (i < NODES && !node[i].listed || node[i].frozen && PROPOSERS == CHANGES && ALL_RULES))
             node[i].claim = 0; node[i].records = 0; node[i].fences = 0;
             node[i].voted = 0; node[i].epoch = 0; node[i].floor = 0
         END;
@@ -69,7 +84,7 @@ inline forget() {
 inline sort_voters() {
     i = SHARD;
     do
-    :: B_FAILS_OVER || i >= NODES - 1 -> break
+    :: B_FAILS_OVER || UNSHARDED || i >= NODES - 1 -> break
     :: else ->
         if
         :: KEY(i) > KEY(i + 1) || KEY(i) == KEY(i + 1) && node[i].answers > node[i + 1].answers ->
@@ -93,18 +108,25 @@ inline sort_voters() {
 
 /* A run ends when the write can no longer be acknowledged, or no longer be lost. */
 #define IS_OVER(e)      (!IS_OPEN(e) && phase[e] != HAS_MAJORITY)
-#define IS_SETTLED      (holders == 7 || written && writer == NOBODY && !acknowledged || \
-    IS_OVER(1) && IS_OVER(2) && IS_OVER(3) && \
+#define IS_SETTLED      (written && writer == NOBODY && !acknowledged || \
+    !NEXT_TO_RESTART && !comparing && IS_SAFE)
+#define IS_SAFE         (holders == 7 || IS_OVER(1) && IS_OVER(2) && IS_OVER(3) && \
     (acknowledged || IS_PRIMARY(0) + IS_PRIMARY(1) + IS_PRIMARY(2) == 1))
 
 proctype Member() provided (!is_over) {
     do
     :: atomic {
         if
+#if GRANT
         :: ANY_4(MAY_VOTE); d_step { if :: x == GRANT -> grant(x) :: else -> vote(x) fi }
+#else
+        :: ANY_4(MAY_VOTE); d_step { vote(x) }
+#endif
         :: ANY_4(MAY_STORE); d_step { x = proposed[x]; store(x) }
+#if PROPOSERS
         :: ANY_4(MAY_ACCEPT); d_step { x = NODES + x; accept(x); adopt_early(x); skip }
         :: ANY_4(MAY_ADOPT); d_step { x = NODES + x; adopt(me, x) }
+#endif
         :: ANY_4(MAY_HEAR); d_step { hear(x) }
         :: ANY_4(MAY_STAND); d_step { stand(x) }
         :: ANY_4(MAY_WIN); d_step { win(x) }
@@ -113,6 +135,19 @@ proctype Member() provided (!is_over) {
         :: d_step { MAY_SYNC -> sync() }
 #if STRAY_RECORDS
         :: ANY_12(MAY_OVERHEAR); d_step { printf("%d merges record %d\n", name[me], x); ADD(my.records, x) }
+#endif
+#if WITHDRAWALS
+        :: ANY_4(MAY_WITHDRAW); d_step { withdraw(x) }
+#endif
+#if UNSHARDED
+        :: ANY_12(MAY_TAKE); d_step { take_list(x) }
+        :: ANY_4(MAY_ACK); d_step { ack_list(x) }
+        :: ANY_8(MAY_CHANGE); d_step { change(x) }
+        :: ANY_8(MAY_RECOUNT); d_step { recount(x) }
+#endif
+#if RESTARTS
+        :: ANY_4(MAY_RESTART); d_step { restart(x) }
+        :: ANY_8(MAY_COMPARE); d_step { compare(x) }; WHEN(x) ANY_4(MAY_KEEP); d_step { keep_data_of(x) } END
 #endif
 #if OLD_RULES
         :: d_step { MAY_SEE_OWNERS -> printf("%d sees the new slot owners\n", name[me]); my.list++ }
@@ -134,6 +169,12 @@ init {
         for (i : 1 .. 11) { members[i] = NOBODY }
         for (i : 1 .. 3) { candidate[i] = NOBODY }
         phase[0] = WON; members[0] = 6; agreed[0] = 6; proposed[1] = NOBODY; proposed[2] = NOBODY;
+#if UNSHARDED
+        voters[0] = LIST_0; list_acks[0] = LIST_0;
+        for (i : 0 .. NODES - 1) {
+            node[i].listed = 1; node[i].answers = HAS(LIST_0, i) * ANSWER(RECORD_ROUND(0), 0)
+        }
+#endif
         for (i : 1 .. NODES) { run Member() }
     }
 }

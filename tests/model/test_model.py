@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from tests.model.configurations import QUICK
+from tests.model.configurations import ALL, GOALS, QUICK, RULES
 from tests.model.spin import IncompleteSearchError, search
 
 pytestmark = [
@@ -24,6 +24,12 @@ def test_the_search_has_the_expected_outcome(name):
     # These searches take less time than the optimizer would.
     result = search(QUICK[name].constants(), optimize=False)
     assert result.outcome == QUICK[name].outcome, "\n".join(result.trail)
+
+
+def test_every_rule_and_goal_has_a_configuration():
+    rule_sets = [{*each.rules} for each in ALL.values()]
+    assert [rule for rule in RULES if {*RULES} - {rule} not in rule_sets] == []
+    assert {each.goal for each in ALL.values()} >= {*GOALS}
 
 
 @pytest.mark.parametrize(
