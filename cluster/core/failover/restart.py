@@ -17,7 +17,7 @@ written since the restart.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.failover.in_sync import InSyncSets
@@ -27,7 +27,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicaReported
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import RestartedWithoutData, RestartedWithoutDataAck
-from starling.protocol.position import Content, DataReport, Position, Relation, is_newer, relation
+from starling.protocol.position import UNCOUNTED, Content, DataReport, Position, Relation, is_newer, relation
 
 RECONNECT_MS = 2000
 """A running replica reconnects within this time: it tries once a second."""
@@ -212,7 +212,20 @@ class Restart:
         return max(self._env.settings.node_timeout_ms, RECONNECT_MS)
 
     def _data(self, node_id: str) -> DataReport:
-        return NO_DATA if node_id in self._declined else self._reports[node_id][1].data
+        """Returns a replica's report, as far as it counts.
+
+        A winner that we have overtaken has branched off from the replication id that we served. A replica
+        that has synced from it has lost what it acknowledged to us after that point. So it proves nothing,
+        and any copy that got further under our id is better.
+        """
+        data = NO_DATA if node_id in self._declined else self._reports[node_id][1].data
+        served_id = self._replication.served_id
+        branched_at = dict(data.position.ancestors).get(served_id, UNCOUNTED)
+        if branched_at == UNCOUNTED or not self._is_strict():
+            return data
+        copies = (self.loaded or NO_DATA, *(report.data for _, report in self._reports.values()))
+        reached = max(dict(each.position.lineage).get(served_id, 0) for each in copies)
+        return NO_DATA if reached > branched_at else replace(data, is_live=False)
 
     def _is_strict(self) -> bool:
         return bool(self._env.settings.write_acks and self._in_sync_ids())
