@@ -196,8 +196,8 @@ class StepCommand(AutopilotMessage):
 class ChangeRequest(AutopilotMessage):
     """Forwards an administrator's change to the coordinator.
 
-    It applies only to the ClusterConfig of this `revision`, so that a late duplicate cannot undo a later
-    change.
+    `revision` is that of the sender's ClusterConfig when its client asked. The change never overwrites what a
+    later revision has set.
     """
 
     kind: ClassVar[str] = "change-req"

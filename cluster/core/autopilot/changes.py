@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
-from starling.cluster.core.autopilot.config_rules import completed, with_change
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.coordination.timing import REPEAT_MS
 from starling.cluster.core.coordination.voters import Messenger
@@ -53,9 +52,10 @@ class ChangeForwarder:
 
     def receive(self, reply: ChangeReply) -> None:
         # Until the change has reached this node, the request is repeated. The client can then read it here.
-        if reply.request_id in self.pending and (
-            reply.error or reply.revision <= self._management.config.revision
-        ):
+        # The refusal of an earlier coordinator says nothing about the copy that its successor may have.
+        saved = self._management.saved
+        is_final = reply.term >= saved.term if reply.error else reply.revision <= saved.config.revision
+        if is_final and reply.request_id in self.pending:
             self._answer(reply.request_id, reply.error and f"ERR {reply.error}", reply.revision)
 
     def deadline_ms(self) -> int | None:
@@ -63,27 +63,13 @@ class ChangeForwarder:
 
     def update(self) -> None:
         for request_id, pending in list(self.pending.items()):
-            if self._env.now_ms >= pending.expires_ms or self._may_be_overridden(pending):
+            if self._env.now_ms >= pending.expires_ms:
                 self._answer(request_id, _NO_ANSWER, 0)
             elif self._env.now_ms >= pending.due_ms:
                 pending.due_ms = self._env.now_ms + REPEAT_MS
                 change, revision = pending.command.change, pending.revision
                 request = ChangeRequest(*self._messenger.header(), request_id, revision, change)
                 self._messenger.send(self._reporter.coordinator_id, request)
-
-    def _may_be_overridden(self, pending: _Pending) -> bool:
-        """Returns whether the change may have been applied and undone since, as after a lost reply or the
-        client's retry on another node. Repeating the request would then undo the later change.
-
-        The request moves on to a revision without the change only if it has skipped none.
-        """
-        config = self._management.config
-        if config.revision == pending.revision:
-            return False
-        if with_change(config, completed(pending.command.change, config), ()) == config:
-            return False
-        pending.revision += 1
-        return config.revision != pending.revision
 
     def _answer(self, request_id: int, error: str, revision: int) -> None:
         self._outbox.emit(ChangeAnswered(self.pending.pop(request_id).command.request_id, error, revision))

@@ -10,11 +10,11 @@ from collections import Counter
 from dataclasses import dataclass, replace
 
 from starling.cluster.core.autopilot import config_rules
-from starling.cluster.core.autopilot.changes import PENDING_MAX
 from starling.cluster.core.autopilot.log import CoordinatorLog
 from starling.cluster.core.autopilot.observer import Observer
 from starling.cluster.core.autopilot.planning import planner, refusals
 from starling.cluster.core.autopilot.reporter import Reporter
+from starling.cluster.core.autopilot.requests import ChangeRequests
 from starling.cluster.core.autopilot.snapshot import Plan, Snapshot
 from starling.cluster.core.autopilot.steps import OpenStep
 from starling.cluster.core.coordination.polling import Polling
@@ -24,7 +24,7 @@ from starling.cluster.core.peers import make_node_id
 from starling.cluster.core.shared.editor import Editor
 from starling.cluster.core.shared.member import SharedMember
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest, Report
+from starling.protocol.gossip.autopilot_messages import ChangeRequest, Report
 from starling.protocol.gossip.autopilot_state import (
     WARNINGS_MAX,
     Activity,
@@ -74,7 +74,7 @@ class Coordinator:
         self._closed_with = ""
         """The error of the step that the pending record closes."""
         self._reports_due_ms = self._env.now_ms + POLL_MS
-        self._requests: dict[tuple[str, int], ChangeRequest] = {}
+        self._requests = ChangeRequests(self._messenger, self.polling)
         self._log.elected(self.polling.term)
 
     @property
@@ -91,8 +91,7 @@ class Coordinator:
             self.wake()
 
     def receive_request(self, request: ChangeRequest) -> None:
-        if len(self._requests) < PENDING_MAX:
-            self._requests[request.sender, request.request_id] = request
+        if self._requests.receive(request):
             self.wake()
 
     def receive_edits(self, request: EditRequest) -> None:
@@ -125,6 +124,7 @@ class Coordinator:
             self.observer.current_from, self._reports_due_ms = record.number, self._env.now_ms + POLL_MS
         if before.term:
             self._log.config_changed(before.config, record.config)
+            self._requests.config_changed(before.config, record.config)
         self._reporter.apply(record.config)
         is_inherited = record.step is not None and not before.term
         if record.step is not None and self._open is None:
@@ -206,7 +206,7 @@ class Coordinator:
         before = record.config
         config = replace(
             config,
-            revision=max(before.revision, self.polling.highest_revision) + 1,
+            revision=self.polling.next_revision,
             cluster_id=before.cluster_id or self._management.cluster_id or make_node_id(self._env.rng),
         )
         # The open step was planned for the old settings. The planner repeats it if it is still wanted.
@@ -233,7 +233,7 @@ class Coordinator:
         if (
             config.shape.shards
             and has_reports
-            and (changed := self._apply_requests(snapshot, shapes)) != config
+            and (changed := self._requests.next_config(snapshot, shapes, self._env.now_ms)) != config
         ):
             return changed, ""
         is_new = not config.revision and bool(self._management.cluster_id)
@@ -252,21 +252,6 @@ class Coordinator:
             if refusal
             else (wanted, "")
         )
-
-    def _apply_requests(self, snapshot: Snapshot, shapes: list[Shape]) -> ClusterConfig:
-        """Answers the requests that need no change, and returns the settings after the first that does."""
-        config = snapshot.config
-        for key, request in list(self._requests.items()):
-            change = config_rules.completed(request.change, config)
-            wanted = config_rules.with_change(config, change, shapes)
-            error = refusals.why_refused(snapshot, change) if wanted != config else ""
-            if wanted == config or error:
-                reply = ChangeReply(*self._messenger.header(), request.request_id, config.revision, error)
-                self._messenger.send(request.sender, reply)
-            elif request.revision == config.revision:
-                return wanted
-            del self._requests[key]
-        return config
 
 
 def _disagreement(shapes: list[Shape]) -> str:

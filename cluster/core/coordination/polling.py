@@ -76,6 +76,10 @@ class Polling:
     def is_agreed(self) -> bool:
         return self.agreed is self.record
 
+    @property
+    def next_revision(self) -> int:
+        return max(self.record.config.revision, self.highest_revision) + 1
+
     def check_agreement(self) -> bool:
         """Returns True once for each proposal, when a majority has stored it."""
         if self.is_agreed or not self.is_on_majority():
@@ -152,6 +156,11 @@ class Polling:
         return node_id not in self._members.failing and (
             contact is None or self.recent_report(node_id) is not None
         )
+
+    def has_spread(self, revision: int) -> bool:
+        """Returns whether all members that seem reachable have reported this revision of the settings."""
+        reports = map(self.last_report, filter(self.expects_report, self._members.ids))
+        return all(each is not None and each.condition.revision >= revision for each in reports)
 
     def voter_reports(self) -> Iterator[Report]:
         return filter(None, map(self.recent_report, self._voters.ids))

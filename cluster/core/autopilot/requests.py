@@ -1,0 +1,111 @@
+"""The coordinator's side of an administrator's changes: decides each request once, however often it arrives.
+
+A request names the revision that its member had when the client asked. It changes a setting only if no later
+revision has set that setting, so neither a duplicate nor a delayed request can undo a later one. Every
+accepted request gets a revision, even if it changes nothing: `resume` must also beat a delayed `pause`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import asdict, replace
+
+from starling.cluster.core.autopilot import config_rules
+from starling.cluster.core.autopilot.changes import PENDING_MAX
+from starling.cluster.core.autopilot.planning import refusals
+from starling.cluster.core.autopilot.snapshot import Snapshot
+from starling.cluster.core.coordination.polling import Polling
+from starling.cluster.core.coordination.voters import Messenger
+from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest
+from starling.protocol.gossip.autopilot_state import KEEP, Change, ChangeKind, ClusterConfig, Shape
+from starling.protocol.values import value
+
+REMEMBERED_MAX = 4 * PENDING_MAX
+SPREAD_MS = 500
+"""How long an answer waits for the members to have its revision. The client may ask any of them next."""
+
+
+@value
+class _Decision:
+    revision: int
+    error: str = ""
+    answer_by_ms: int = 0
+
+
+class ChangeRequests:
+    """Lives for one term."""
+
+    def __init__(self, messenger: Messenger, polling: Polling) -> None:
+        self._messenger = messenger
+        self._polling = polling
+        self._waiting: dict[tuple[str, int], ChangeRequest] = {}
+        self._decisions: dict[tuple[str, int], _Decision | None] = {}
+        """None stands for an outdated request. It gets no answer, so that its member replies TRYAGAIN: a
+        ChangeReply can only refuse for good.
+        """
+        self._set_at: dict[str, int] = {}
+        """By setting, the revision that has last set it."""
+        self._unknown_up_to = polling.record.config.revision
+        """The revisions up to this one may have set anything."""
+
+    def receive(self, request: ChangeRequest) -> bool:
+        """Returns whether the request is queued. One for an earlier coordinator may have been refused."""
+        if request.term != self._polling.term or len(self._waiting) >= PENDING_MAX:
+            return False
+        if request.revision >= self._polling.next_revision:
+            return False  # After a takeover, the member has yet to report that revision.
+        self._waiting.setdefault((request.sender, request.request_id), request)
+        return True
+
+    def config_changed(self, before: ClusterConfig, after: ClusterConfig) -> None:
+        """Notes an agreed revision, which may come from directives, or skip those that a takeover lost."""
+        if after.revision > before.revision + 1 or len(self._set_at) > REMEMBERED_MAX:
+            self._unknown_up_to = after.revision - 1
+            self._set_at = {name: at for name, at in self._set_at.items() if at == after.revision}
+        for name, count in asdict(after.shape).items():
+            if before.shape.shards and count != getattr(before.shape, name):
+                self._set_at[name] = after.revision
+
+    def next_config(self, snapshot: Snapshot, directives: list[Shape], now_ms: int) -> ClusterConfig:
+        """Answers the decided requests, and returns the settings after the next one that is accepted.
+
+        The caller must have those settings agreed before it calls again.
+        """
+        for key, request in list(self._waiting.items()):
+            if key not in self._decisions:
+                if len(self._decisions) >= REMEMBERED_MAX:
+                    del self._decisions[next(iter(self._decisions))]
+                self._decisions[key], config = self._decide(request, snapshot, directives, now_ms)
+                if config != snapshot.config:
+                    return config
+            if (decision := self._decisions[key]) is not None:
+                if now_ms < decision.answer_by_ms and not self._polling.has_spread(decision.revision):
+                    continue
+                reply = ChangeReply(
+                    *self._messenger.header(), request.request_id, decision.revision, decision.error
+                )
+                self._messenger.send(request.sender, reply)
+            del self._waiting[key]
+        return snapshot.config
+
+    def _decide(
+        self, request: ChangeRequest, snapshot: Snapshot, directives: list[Shape], now_ms: int
+    ) -> tuple[_Decision | None, ClusterConfig]:
+        config, settings = snapshot.config, _settings(request.change)
+        change = config_rules.completed(request.change, config)
+        wanted = config_rules.with_change(config, change, directives)
+        if wanted != config:
+            if error := refusals.why_refused(snapshot, change):
+                return _Decision(config.revision, error), config
+            set_at = max(self._set_at.get(each, self._unknown_up_to) for each in settings)
+            if request.revision < set_at:
+                return None, config
+        revision = self._polling.next_revision
+        self._set_at.update(dict.fromkeys(settings, revision))
+        return _Decision(revision, answer_by_ms=now_ms + SPREAD_MS), replace(wanted, revision=revision)
+
+
+def _settings(change: Change) -> list[str]:
+    """Returns what a change sets: parts of the shape, whether a node is drained, or the pause."""
+    if change.kind is ChangeKind.SHAPE:
+        return [name for name, count in asdict(change.shape).items() if count != KEEP]
+    return [change.node_id if change.kind in (ChangeKind.DRAIN, ChangeKind.UNDRAIN) else "paused"]
