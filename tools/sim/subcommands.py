@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
@@ -19,7 +19,6 @@ from rich.table import Table
 from starling.protocol.gossip.autopilot_state import StepKind
 from starling.tools.drawing import require_matplotlib
 from starling.tools.output import out, print_error, say
-from starling.tools.sim.autopilot import kinds as autopilot_kinds
 from starling.tools.sim.autopilot.invariants import TRANSITIONS
 from starling.tools.sim.autopilot.run import DURATION_MS as AUTOPILOT_DURATION_MS
 from starling.tools.sim.autopilot.run import try_autopilot
@@ -38,10 +37,10 @@ from starling.tools.sim.cores.script_args import (
     SEED_MAX,
     ScriptError,
 )
-from starling.tools.sim.history import kinds as history_kinds
+from starling.tools.sim.history.kinds import NAMES, NOT_BY_HAND, NOT_SELF_MANAGING, select
 from starling.tools.sim.history.migrations import STEPS as MIGRATION_STEPS
+from starling.tools.sim.history.outcome import Outcome as HistoryOutcome
 from starling.tools.sim.history.run import DURATION_MS, try_history
-from starling.tools.sim.history.run import Outcome as HistoryOutcome
 from starling.tools.sim.nodes.power_cuts import POLICIES, try_power_cuts
 from starling.tools.sim.pairs.plan import KINDS as PAIR_KINDS
 from starling.tools.sim.pairs.run import Pair, try_pair
@@ -52,6 +51,9 @@ app = typer.Typer()
 _Item = TypeVar("_Item")
 _Outcome = TypeVar("_Outcome", bound=HistoryOutcome | Pair)
 
+_HISTORY_KINDS = [name for name in NAMES if name not in NOT_BY_HAND]
+_AUTOPILOT_KINDS = [name for name in NAMES if name not in NOT_SELF_MANAGING]
+_ONLY = "Use only these operations and faults (comma-separated): {}."
 _SEEDS_MAX = 1_000_000
 _DURATION_MS_MAX = 86_400_000
 
@@ -234,12 +236,7 @@ def history(
     seed: Seed = 1,
     acks: Annotated[int, typer.Option(help="The nodes' cluster-write-acks.", min=0, max=1000)] = 1,
     workers: Workers = 0,
-    only: Annotated[
-        list[str] | None,
-        typer.Option(
-            help=f"Use only these operations and faults (comma-separated): {', '.join(history_kinds.NAMES)}."
-        ),
-    ] = None,
+    only: Annotated[list[str] | None, typer.Option(help=_ONLY.format(", ".join(_HISTORY_KINDS)))] = None,
     without: Without = None,
     shards: Annotated[
         int | None, typer.Option(help="Number of shards; by default, each seed picks one.", min=3, max=5)
@@ -254,23 +251,16 @@ def history(
     Each seed simulates whole nodes and clients while admin operations and faults run concurrently. Exits with
     1 if any seed fails.
     """
-    known = history_kinds.NAMES
-    kinds = history_kinds.select(_kinds(only, known, "--only"), _kinds(without, known, "--without"))
+    kinds = select(_kinds(only, _HISTORY_KINDS, "--only"), _kinds(without, _HISTORY_KINDS, "--without"))
     work = partial(
         try_history, acks=acks, kinds=kinds, shards=shards, duration_ms=duration_ms, with_timeline=timeline
     )
-    results = run_jobs(work, range(seed, seed + seeds), workers=workers or None)
-    results = _one_line_each(results) if brief and not as_json else progress(results, seeds, "history")
-    found = sorted(results, key=lambda outcome: outcome.seed)
-    broken = [outcome for outcome in found if outcome.is_broken]
+    found, broken = _search("history", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
     lost = sum(len(outcome.appends.lost) for outcome in found)
     if as_json:
         as_dict = [asdict(outcome) for outcome in broken]
         typer.echo(json.dumps({"seeds": seeds, "acks": acks, "lost": lost, "broken": as_dict}))
     else:
-        for outcome in found if timeline and seeds == 1 else broken:
-            if not brief:
-                _show_outcome(outcome)
         operations = sum(outcome.operations for outcome in found)
         acknowledged = sum(outcome.appends.acknowledged for outcome in found)
         say(f"{seeds} seeds with cluster-write-acks {acks}: {operations} operations")
@@ -289,13 +279,7 @@ def autopilot(
     seeds: Seeds = 100,
     seed: Seed = 1,
     workers: Workers = 0,
-    only: Annotated[
-        list[str] | None,
-        typer.Option(
-            help="Use only these operations and faults (comma-separated): "
-            f"{', '.join(autopilot_kinds.NAMES)}."
-        ),
-    ] = None,
+    only: Annotated[list[str] | None, typer.Option(help=_ONLY.format(", ".join(_AUTOPILOT_KINDS)))] = None,
     without: Without = None,
     unsharded: Annotated[
         bool, typer.Option("--unsharded", help="Simulate unsharded clusters of three and five voters.")
@@ -310,24 +294,17 @@ def autopilot(
     Each seed simulates whole nodes that found a cluster, and keep its shape through operations and faults
     while clients use it. Exits with 1 if any seed fails.
     """
-    known = autopilot_kinds.NAMES
-    kinds = autopilot_kinds.select(_kinds(only, known, "--only"), _kinds(without, known, "--without"))
+    kinds = select(_kinds(only, _AUTOPILOT_KINDS, "--only"), _kinds(without, _AUTOPILOT_KINDS, "--without"))
     work = partial(
         try_autopilot, unsharded=unsharded, kinds=kinds, duration_ms=duration_ms, with_timeline=timeline
     )
-    results = run_jobs(work, range(seed, seed + seeds), workers=workers or None)
-    results = _one_line_each(results) if brief and not as_json else progress(results, seeds, "autopilot")
-    found = sorted(results, key=lambda outcome: outcome.seed)
-    broken = [outcome for outcome in found if outcome.is_broken]
+    found, broken = _search("autopilot", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
     steps = sum((Counter(outcome.steps) for outcome in found), Counter[str]())
     hits = sum((Counter(outcome.hits) for outcome in found), Counter[str]())
     if as_json:
         as_dict = [asdict(outcome) for outcome in broken]
         typer.echo(json.dumps({"seeds": seeds, "steps": steps, "hits": hits, "broken": as_dict}))
     else:
-        for outcome in found if timeline and seeds == 1 else broken:
-            if not brief:
-                _show_outcome(outcome)
         _show_coverage(steps, hits)
         operations = sum(outcome.operations for outcome in found)
         say(f"{seeds} seeds, {operations} checked client operations; {len(broken)} seeds failed")
@@ -355,20 +332,12 @@ def pairs(
     """
     kinds = tuple(_kinds(only, PAIR_KINDS, "--only")) or PAIR_KINDS
     work = partial(try_pair, kinds=kinds, with_timeline=timeline)
-    results = run_jobs(work, range(seed, seed + seeds), workers=workers or None)
-    results = _one_line_each(results) if brief and not as_json else progress(results, seeds, "pairs")
-    found = sorted(results, key=lambda pair: pair.seed)
-    broken = [pair for pair in found if pair.is_broken]
+    found, broken = _search("pairs", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
     hits = sum((Counter(pair.on.hits) for pair in found), Counter[str]())
     if as_json:
         as_dict = [asdict(pair) | {"reason": pair.reason} for pair in broken]
         typer.echo(json.dumps({"seeds": seeds, "hits": hits, "broken": as_dict}))
     else:
-        for pair in found if timeline and seeds == 1 else broken:
-            if not brief:
-                _show_outcome(pair.on, ", on")
-                _show_outcome(pair.off, ", off")
-                typer.echo(f"{pair.plan}\n{pair.reason}")
         _show_hits("Runs with the directive that had", hits)
         _show_service(found)
         acknowledged = sum(pair.on.appends.acknowledged for pair in found)
@@ -410,14 +379,27 @@ def _show_hits(title: str, hits: Counter[str]) -> None:
         say(f"{title}: {', '.join(f'{name} {count}' for name, count in sorted(hits.items()))}")
 
 
-def _one_line_each(outcomes: Iterable[_Outcome]) -> Iterator[_Outcome]:
-    """Passes the simulation results through, printing the seed and the reason of each failed one as it
-    arrives.
-    """
-    for outcome in outcomes:
-        if outcome.is_broken:
+def _search(
+    name: str,
+    work: Callable[[int], _Outcome],
+    seeds: range,
+    workers: int,
+    timeline: bool,
+    brief: bool,
+    as_json: bool,
+) -> tuple[list[_Outcome], list[_Outcome]]:
+    """Runs the seeds and, except for JSON, prints the failures. Returns all outcomes, and the failed ones."""
+    results, found = run_jobs(work, seeds, workers=workers or None), []
+    for outcome in results if brief and not as_json else progress(results, len(seeds), name):
+        found.append(outcome)
+        if outcome.is_broken and brief and not as_json:
             typer.echo(f"seed {outcome.seed}: {outcome.reason}")
-        yield outcome
+    found.sort(key=lambda outcome: outcome.seed)
+    broken = [outcome for outcome in found if outcome.is_broken]
+    if not (brief or as_json):
+        for outcome in found if timeline and len(seeds) == 1 else broken:
+            _show_outcome(outcome)
+    return found, broken
 
 
 def _kinds(values: list[str] | None, known: Collection[str], option: str) -> list[str]:
@@ -426,7 +408,12 @@ def _kinds(values: list[str] | None, known: Collection[str], option: str) -> lis
     return names
 
 
-def _show_outcome(outcome: HistoryOutcome, variant: str = "") -> None:
+def _show_outcome(outcome: HistoryOutcome | Pair, variant: str = "") -> None:
+    if isinstance(outcome, Pair):
+        _show_outcome(outcome.on, ", on")
+        _show_outcome(outcome.off, ", off")
+        typer.echo(f"{outcome.plan}\n{outcome.reason}")
+        return
     out.rule(f"seed {outcome.seed}{variant}")
     say(outcome.reason)
     if outcome.timeline:

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from starling.tools.admin.client import AdminError
 from starling.tools.sim.cores.fault_search import SeedFailure
-from starling.tools.sim.history.run import Outcome
+from starling.tools.sim.history.outcome import Outcome
 from starling.tools.sim.linearizability import Appends
 from starling.tools.sim.subcommands import app, format_figure
 

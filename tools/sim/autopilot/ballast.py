@@ -23,7 +23,7 @@ class Ballast:
 
     def write(self) -> None:
         """Writes the keys. No fault may be in force."""
-        fleet = self._state.fleet
+        fleet = self._state.cluster
         for third, count in enumerate(_KEYS_PER_THIRD):
             keys = (f"ballast:{number}" for number in itertools.count())
             self._keys += itertools.islice((key for key in keys if _slot(key) * 3 // 16384 == third), count)
@@ -34,7 +34,7 @@ class Ballast:
     def check(self) -> None:
         for key in self._keys:
             try:
-                if self._state.fleet.ask("GETRANGE", key, str(-len(key)), "-1") != key.encode():
+                if self._state.cluster.ask("GETRANGE", key, str(-len(key)), "-1") != key.encode():
                     self._state.violated(7, f"{key} is lost")
             except NoReplyError as error:
                 self._state.violated(11, f"{key} cannot be read: {error}")

@@ -10,13 +10,13 @@ from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.health import NodeHealth
 from starling.tools.sim.autopilot.invariants import Invariants
-from starling.tools.sim.autopilot.machines import Machine
 from starling.tools.sim.autopilot.state import ManagedState
-from starling.tools.sim.autopilot.survival import is_in_sync
+from starling.tools.sim.history.machines import Machine
+from starling.tools.sim.history.redundancy import is_in_sync
 from starling.tools.sim.history.sickness import unwell
+from starling.tools.sim.history.state import POLL_MS, NotRecovered
 
 LIMIT_MS = 45_000
-_POLL_MS = 100
 _QUIET_MS = 1500
 _STEPS_PER_NODE_MAX = 6
 _FAILURE_DETECTION = ("ping", "pong")
@@ -24,10 +24,6 @@ _IDLE_MESSAGES_MAX = 24
 """The most messages other than probes that a node may send in the quiet time: reports to the coordinator, and
 greetings to and from the seeds. It does not depend on the number of nodes.
 """
-
-
-class GaveUp(Exception):
-    """The run cannot go on. The reason has been recorded as a violated invariant."""
 
 
 class Convergence:
@@ -40,20 +36,20 @@ class Convergence:
         self._replanned_ms = 0
 
     def wait(self, problem: Callable[[], str]) -> None:
-        """Runs the simulation until `problem` returns "". Raises GaveUp if that takes too long."""
+        """Runs the simulation until `problem` returns "". Raises NotRecovered if that takes too long."""
         state = self._state
         end_ms, probation_ends_ms = state.now_ms + LIMIT_MS, state.now_ms + PROBATION_MAX_MS
         while text := problem():
             if state.now_ms < probation_ends_ms and self._has_probation():
-                end_ms += _POLL_MS
+                end_ms += POLL_MS
             if state.now_ms > end_ms:
                 state.violated(11, f"{text}; the autopilot says {self._status()}")
             if state.failures:
-                raise GaveUp
+                raise NotRecovered(state.failures[0])
             self._add_missing_machines()
             if state.config().is_paused:
                 state.resume_autopilot()
-            state.fleet.simulation.run_for(_POLL_MS)
+            state.cluster.simulation.run_for(POLL_MS)
 
     def _has_probation(self) -> bool:
         return any(each.core.me.health is NodeHealth.RECOVERING for each in self._state.running())
@@ -146,12 +142,7 @@ class Convergence:
 
     def shards(self) -> list[list[Machine]]:
         """Returns each running primary that has slots, followed by its running replicas."""
-        running = self._state.running()
-        return [
-            [primary, *(each for each in running if each.core.me.primary_id == primary.node_id)]
-            for primary in running
-            if primary.core.me.owned
-        ]
+        return [[primary, *self._state.replicas_of(primary)] for primary in self._state.primaries()]
 
     def check_outcome(self, wanted: Shape | None, steps_before: int) -> None:
         """Checks the settled cluster. It took `steps_before` steps during the faults."""
@@ -176,7 +167,7 @@ class Convergence:
         state, steps = self._state, self._invariants.steps
         count = len(steps)
         before = {each: Counter(each.core.outbox.messages_sent) for each in state.running()}
-        state.fleet.simulation.run_for(_QUIET_MS)
+        state.cluster.simulation.run_for(_QUIET_MS)
         if len(steps) > count:
             state.violated(11, f"the settled cluster takes another step: {steps[count].reason}")
             return ""

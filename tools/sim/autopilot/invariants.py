@@ -17,10 +17,10 @@ from starling.cluster.core.data import saved_autopilot as saved
 from starling.cluster.core.data.migration_records import Phase
 from starling.protocol.gossip.autopilot_state import NO_RECORD, Record, Step, StepKind
 from starling.protocol.gossip.slotset import without
-from starling.tools.sim.autopilot.machines import Machine
-from starling.tools.sim.autopilot.state import MAIN, ManagedState
-from starling.tools.sim.autopilot.survival import is_in_sync
+from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.autopilot.voting import Voting
+from starling.tools.sim.history.machines import MAIN, Machine
+from starling.tools.sim.history.redundancy import is_in_sync
 
 FOUNDING_MOMENTS = ("seated", "founded")
 TRANSITIONS = ("proposed", "agreed", "started", "ended", "cancelled", "closed")
@@ -81,8 +81,6 @@ class Invariants:
     def __init__(self, state: ManagedState, on_moment: OnMoment) -> None:
         self.steps: list[Step] = []
         self.latest = NO_RECORD
-        self.names: dict[str, str] = {}
-        """The machine's name for every node id that has existed."""
         self._state = state
         self._on_moment = on_moment
         self._watched: dict[Machine, _Watched] = {}
@@ -94,13 +92,13 @@ class Invariants:
         self._claims: dict[str, _Claim] = {}
         self._voters_before: set[str] = set()
         self._voting = Voting(state) if state.setup.shape.is_unsharded else None
-        state.fleet.on_start = self._started
-        state.fleet.on_event = self._check
+        state.cluster.on_start = self._started
+        state.cluster.on_event = self._check
         state.later(_SAMPLE_MS, self._sample)
 
     def _started(self, machine: Machine) -> None:
         now, before = _look_at(machine), self._watched.get(machine)
-        self.names[now.node_id] = machine.name
+        self._state.names[now.node_id] = machine.name
         watched = self._watched[machine] = _Watched(now, machine.core.members.shard_id(machine.core.me))
         if before is not None and before.seen.node_id == now.node_id:
             watched.synced_ms = before.synced_ms
@@ -140,7 +138,7 @@ class Invariants:
 
     def _check_identity(self, machine: Machine, before: _Seen, now: _Seen) -> None:
         violated = self._state.violated
-        self.names[now.node_id] = machine.name
+        self._state.names[now.node_id] = machine.name
         if machine.is_member:
             self._cluster_of[now.node_id] = now.cluster_id
             if self._founded.setdefault(machine.group, now.cluster_id) != now.cluster_id:

@@ -11,8 +11,8 @@ from starling.tools.admin.autopilot.control import Control
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.sim.autopilot.state import ManagedState
-from starling.tools.sim.autopilot.survival import may_disturb
-from starling.tools.sim.history.state import ADMIN_HOST
+from starling.tools.sim.history.faults import Faults
+from starling.tools.sim.history.machines import ADMIN_HOST
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 
@@ -30,47 +30,41 @@ class Administrator:
     `wanted` is the shape that the cluster has last accepted, or None if that is not known.
     """
 
-    def __init__(self, state: ManagedState) -> None:
+    def __init__(self, state: ManagedState, faults: Faults) -> None:
         self.wanted: Shape | None = state.setup.shape
         self._state = state
         self._random = state.random("operations")
         self._process: SimProcess | None = None
         self._has_changed_directives = False
-        weighted: dict[str, tuple[int, Operation]] = {
+        self._operations: dict[str, tuple[int, Operation]] = {
             "scale": (4, self._scale),
             "scale-nodes": (3, self._scale_nodes),
-            "failover": (2, self._fail_over),
+            "failover": (2, lambda *_: faults.fail_over()),
             "replicas": (5 if state.setup.shape.is_unsharded else 2, self._change_replicas),
             "drain": (4, self._drain),
             "pause-autopilot": (1, self._pause),
             "add-machine": (1, self._add_machine),
             "directives": (1, self._change_directives),
         }
-        self._choices = [
-            (kind, operation)
-            for kind, (weight, operation) in weighted.items()
-            if kind in state.kinds
-            for _ in range(weight)
-        ]
 
     @property
     def is_busy(self) -> bool:
         return self._process is not None and self._process.alive
 
     def start(self) -> None:
-        if self._choices:
-            self._process = SimProcess(self._state.fleet, ADMIN_HOST, self._work)
+        if self._state.kinds & self._operations.keys():
+            self._process = SimProcess(self._state.cluster, ADMIN_HOST, self._work)
 
     def _work(self, process: SimProcess) -> None:
         state, rng = self._state, self._random
         process.sleep(state.head_start_ms() / 1000 + rng.uniform(0, 0.5))
         while not state.is_over:
-            kind, operation = rng.choice(self._choices)
+            kind = state.draw(rng, {kind: weight for kind, (weight, _) in self._operations.items()})
             entry = rng.choice([each for each in state.running() if each.is_member] or state.machines())
             # The tool knows no other address until the first reply, and this one may be given up for good.
             with closing(Control((entry.host, PORT), timeout_s=_TIMEOUT_S, expects_node=True)) as control:
                 try:
-                    operation(process, control)
+                    self._operations[kind][1](process, control)
                 except WaitTimeoutError as error:
                     self.wanted = None
                     state.note("ADMIN", f"{kind}: {error}")
@@ -82,7 +76,7 @@ class Administrator:
 
     def _set_shape(self, control: Control, shape: Shape) -> None:
         state = self._state
-        if shape.size > _NODES_MAX or shape.replicas < state.fleet.write_acks:
+        if shape.size > _NODES_MAX or shape.replicas < state.cluster.write_acks:
             return
         state.note("ADMIN", f"scale to {shape}")
         has_machines_first = self._random.random() < 0.5
@@ -97,7 +91,7 @@ class Administrator:
     def _add_machines_for(self, shape: Shape) -> None:
         state = self._state
         for _ in range(shape.size - len(state.usable())):
-            state.add_machine(state.free_ordinal())
+            state.add_machine()
 
     def _scale(self, _: SimProcess, control: Control) -> None:
         shape = self._state.config().shape
@@ -107,14 +101,6 @@ class Administrator:
     def _change_replicas(self, _: SimProcess, control: Control) -> None:
         shape = self._state.config().shape
         self._set_shape(control, _other_replicas(shape))
-
-    def _fail_over(self, *_: object) -> None:
-        state, rng = self._state, self._random
-        replicas = [each for each in state.running() if each.is_member and each.core.me.is_replica]
-        if replicas and may_disturb(state):
-            machine, mode = rng.choice(replicas), rng.choice(((), (), ("FORCE",)))
-            state.note("ADMIN", " ".join(("failover to", machine.name, *mode)))
-            state.fleet.send(machine.host, "CLUSTER", "FAILOVER", *mode)
 
     def _scale_nodes(self, _: SimProcess, control: Control) -> None:
         """Shrinks the cluster as a Helm upgrade does. The surplus machines stop when the tool returns."""
@@ -130,7 +116,6 @@ class Administrator:
         for machine in state.machines():
             if machine.ordinal >= shape.size:
                 state.note("ADMIN", f"{machine.name} is deleted")
-                machine.crash()
                 state.retire(machine)
 
     def _drain(self, process: SimProcess, control: Control) -> None:
@@ -157,7 +142,7 @@ class Administrator:
 
     def _add_machine(self, *_: object) -> None:
         if len(self._state.machines()) < _NODES_MAX:
-            self._state.add_machine(self._state.free_ordinal())
+            self._state.add_machine()
 
     def _change_directives(self, process: SimProcess, _: Control) -> None:
         state, setup = self._state, self._state.setup
@@ -172,8 +157,7 @@ class Administrator:
         state.note("ADMIN", f"{name} becomes {value}")
         setup.shape = self.wanted = shape
         for machine in state.machines():
-            machine.settings[name.replace("-", "_")] = str(value)
-            state.fleet.send(machine.host, "CONFIG", "SET", name, str(value))
+            machine.configure(name, value)
             process.sleep(self._random.uniform(0, 0.1))
         # A later `starling scale` would race with the directives.
         while replace(state.config().shape, nodes=0) != shape:

@@ -5,7 +5,6 @@ clients use it, and must then reach its shape without help.
 from __future__ import annotations
 
 import random
-import traceback
 from collections import Counter
 from dataclasses import dataclass, field
 from functools import partial
@@ -13,29 +12,22 @@ from functools import partial
 from starling.protocol.gossip.autopilot_state import Shape, StepKind
 from starling.tools.sim.autopilot.aiming import ManagedAiming
 from starling.tools.sim.autopilot.ballast import FULLEST_BYTES, Ballast
-from starling.tools.sim.autopilot.convergence import LIMIT_MS, Convergence, GaveUp
-from starling.tools.sim.autopilot.faults import Faults
+from starling.tools.sim.autopilot.convergence import Convergence
 from starling.tools.sim.autopilot.invariants import Invariants
-from starling.tools.sim.autopilot.kinds import DEFAULT, OUTAGES, SHARDED_ONLY
-from starling.tools.sim.autopilot.machines import Fleet
 from starling.tools.sim.autopilot.operations import Administrator
 from starling.tools.sim.autopilot.shared_changes import SharedChanges
 from starling.tools.sim.autopilot.shared_checks import SharedChecks
-from starling.tools.sim.autopilot.state import REPLACE_AFTER_MS, SETTLE_MS, ManagedState, Setup
-from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
-from starling.tools.sim.history.copies import differing_copy
-from starling.tools.sim.history.events import LOG_LEVEL
-from starling.tools.sim.history.kinds import draw_outage, is_drawn
-from starling.tools.sim.history.outages import Outage
-from starling.tools.sim.history.run import Outcome, evaluate, without_gc
-from starling.tools.sim.history.state import NODE_TIMEOUT_MS
-from starling.tools.sim.nodes.process import SimProcess
+from starling.tools.sim.autopilot.state import ManagedState
+from starling.tools.sim.clock import START_US
+from starling.tools.sim.history.kinds import DEFAULT, NOT_SELF_MANAGING, draw_outage
+from starling.tools.sim.history.outcome import Outcome
+from starling.tools.sim.history.phases import Run, new_state, without_gc
+from starling.tools.sim.history.state import REPLACE_AFTER_MS, Setup
 
 DURATION_MS = 4000
-_CLIENTS = 2
-_CLIENT_PAUSE_S_MAX = 0.2
+_SLOTS = (0, 5460, 5462, 10921, 10923, 16383)
+"""The slots of the clients' keys. They lie at the ends of three shards' ranges, which move first."""
 _RESTARTED_NODES = 4
-_FOUNDING_FAULTS_MS = 1200
 
 
 @dataclass
@@ -61,18 +53,16 @@ def try_autopilot(
     """
     with without_gc():
         # No variable may refer to the run, or the collection at the end of this block could not free it.
-        return _Run(_new_state(seed, kinds, unsharded=unsharded), duration_ms).run(
-            with_timeline=with_timeline
-        )
+        return _Run(_new_state(seed, kinds - NOT_SELF_MANAGING, unsharded), duration_ms).run(with_timeline)
 
 
-def _new_state(seed: int, kinds: frozenset[str], *, unsharded: bool) -> ManagedState:
+def _new_state(seed: int, kinds: frozenset[str], unsharded: bool) -> ManagedState:
     rng = random.Random(f"autopilot {seed}")
     acks = int(rng.random() < 0.85)
     shape = Shape(*rng.choice(((3, 1), (3, 1), (3, 1), (3, 1), (4, 1), (4, 1), (3, 2 * acks))))
     if unsharded:
-        acks, shape, kinds = 1, Shape(1, rng.choice((2, 2, 4))), kinds - SHARDED_ONLY
-    outage = draw_outage(seed, kinds, OUTAGES)
+        acks, shape, kinds = 1, Shape(1, rng.choice((2, 2, 4))), kinds - {"scale", "memory"}
+    outage = draw_outage(seed, kinds)
     if outage == "dead-candidate" or (outage and not unsharded and rng.random() < 0.5):
         shape = Shape(1, 4) if unsharded else Shape(3, 2)
     if outage and rng.random() < 0.2:
@@ -81,157 +71,83 @@ def _new_state(seed: int, kinds: frozenset[str], *, unsharded: bool) -> ManagedS
     has_memory = "memory" in kinds and acks and (rng.random() < 0.15 or len(kinds) == 1)
     setup = Setup(
         shape,
-        spares,
+        spares=spares,
         zones=rng.choice((0, 2, 3, 3, 3)),
         seeds=(0, 1, 2) if rng.random() < 0.7 else tuple(rng.sample(range(shape.size + spares), 3)),
         has_hostnames=rng.random() < 0.8,
         has_service=rng.random() < 0.3,
         maxmemory=int(FULLEST_BYTES * rng.choice((1.15, 1.5, 3))) if has_memory else 0,
     )
-    settings = {
-        "cluster_node_timeout": str(NODE_TIMEOUT_MS),
-        "cluster_write_acks": str(acks),
-        "cluster_settle_ms": str(SETTLE_MS),
-        "cluster_replace_after_ms": str(REPLACE_AFTER_MS),
-        "loglevel": LOG_LEVEL,
-    }
-    fsync = rng.choice(("", "", "everysec", "always"))
-    if is_drawn(seed, kinds, "blackout", 0.2):
-        fsync = "always"
-    if outage == "majority-returns":
-        fsync = "always" if acks else fsync or "everysec"
-    if fsync:
-        settings |= {"appendonly": "yes", "appendfsync": fsync}
-    if unsharded:
-        settings["cluster_fast_failover"] = rng.choice(("yes", "no"))
-    state = ManagedState(Fleet(seed, **settings), kinds, setup, any_crash=fsync == "always")
-    state.outage = outage
-    state.log.append(f"{setup}, {settings}")
-    return state
+    return new_state(ManagedState, seed, kinds, acks, _SLOTS, setup)
 
 
-class _Run:
+class _Run(Run[ManagedState]):
     def __init__(self, state: ManagedState, duration_ms: int) -> None:
-        self._state = state
-        self._duration_ms = duration_ms
-        self._random = state.random("run")
-        self._faults = Faults(state)
-        self._strikes_founding = self._draws("founding", 0.35) and state.outage != "founder-loss"
-        self._aiming = ManagedAiming(state, self._faults, strikes_founding=self._strikes_founding)
-        self._invariants = Invariants(state, self._aiming.reached)
+        super().__init__(state, duration_ms)
+        state.cluster.data_slots.update(state.slots)
+        aiming = ManagedAiming(state, self._faults, strikes_founding=self._strikes_founding)
+        self._invariants = Invariants(state, aiming.reached)
         self._convergence = Convergence(state, self._invariants)
-        self._administrator = Administrator(state)
+        self._administrator = Administrator(state, self._faults)
         self._ballast = Ballast(state)
         self._shared = SharedChanges(state)
         self._shared_checks = SharedChecks(state, self._faults, self._shared)
-        self._has_other_cluster = self._draws("other-cluster", 0.1)
 
-    def _draws(self, kind: str, probability: float) -> bool:
-        """Returns whether this run has a kind of fault. One that is selected alone is in every run."""
-        kinds = self._state.kinds
-        return (self._random.random() < probability and kind in kinds) or kinds == {kind}
-
-    def run(self, *, with_timeline: bool = False) -> ManagedOutcome:
-        state, invariants = self._state, self._invariants
-        if with_timeline:
-            state.timeline, state.fleet.simulation.trace = [], []
-        started_ms = state.now_ms
-        state.detail("SETUP", state.log[0])
-        try:
-            self._found()
-            if self._draws("rolling-restart", 0.09) and not state.setup.maxmemory:
-                self._restart_in_turn()
-            else:
-                self._disturb()
-            self._recover()
-            if state.outage not in ("", "founder-loss") and not state.failures:
-                Outage(state).run()
-                self._recover()
-        except GaveUp:
-            state.detail("CHECK", "the run ends early")
-        except Exception as error:
-            # A real node would have crashed, or logged the exception and left its work unfinished.
-            state.failures.append(f"exception: {error!r}")
-            state.note("CHECK", traceback.format_exc())
-        if not state.fleet.write_acks:
-            state.operations.clear()  # Asynchronous replication may lose writes.
-        history = evaluate(state, [], invariants.names)
+    def run(self, with_timeline: bool) -> ManagedOutcome:
+        history, simulated_ms = super().run(with_timeline), self._state.now_ms - START_US // 1000
         if history.wrong or history.appends.lost:
             history.stuck = "; ".join(filter(None, ("invariant 7", history.stuck)))
-        steps = Counter(each.kind.name for each in invariants.steps)
-        return ManagedOutcome(**vars(history), steps=dict(steps), simulated_ms=state.now_ms - started_ms)
+        steps = Counter(each.kind.name for each in self._invariants.steps)
+        return ManagedOutcome(**vars(history), steps=dict(steps), simulated_ms=simulated_ms)
 
-    def _found(self) -> None:
-        state, rng = self._state, self._random
-        if self._has_other_cluster:
-            state.add_other_cluster(rng.choice(("", "other")))
+    def _evaluate(self) -> Outcome:
+        if not self._state.cluster.write_acks:
+            self._state.operations.clear()  # Asynchronous replication may lose writes.
+        return super()._evaluate()
+
+    def _form(self) -> None:
+        state = self._state
         for ordinal in range(state.setup.shape.size + state.setup.spares):
-            state.later(rng.uniform(0, 200), partial(state.add_machine, ordinal))
-        state.fleet.simulation.run_for(200)
-        for number in range(_CLIENTS):
-            work = partial(HistoryClient(number, state).work, pause_s_max=_CLIENT_PAUSE_S_MAX)
-            SimProcess(state.fleet, CLIENT_HOST, work)
-        for _ in range(rng.choice((0, 1, 2)) * self._strikes_founding):
-            state.later(rng.uniform(0, _FOUNDING_FAULTS_MS), self._faults.inject)
-        if state.outage == "founder-loss":
-            self._lose_founder()
+            state.later(self._random.uniform(0, 200), partial(state.add_machine, ordinal))
+        state.cluster.simulation.run_for(200)
+        self._start_clients(2, pause_s_max=0.2)
+        self._disturb_founding()
         self._convergence.wait(self._convergence.not_founded)
         if state.setup.maxmemory:
-            self._calm_down()
-            self._ballast.write()
-            state.is_protected = False
+            with self._without_faults():
+                self._settle()
+                self._ballast.write()
 
-    def _lose_founder(self) -> None:
-        state = self._state
-        client = HistoryClient(next(state.client_numbers), state)
-
-        def write(process: SimProcess) -> None:
-            while not client.write(process, keys_of(state.slots[0])[2]):
-                process.sleep(0.005)
-
-        state.is_protected = True
-        writer = SimProcess(state.fleet, CLIENT_HOST, write)
-        state.fleet.until(lambda: not writer.alive, LIMIT_MS)
-        state.fleet.simulation.run_for(self._random.randint(0, self._random.choice((0, 0, 20, 1000))))
-        Outage(state).run()
-        self._calm_down()
-        state.is_protected = False
-
-    def _calm_down(self) -> None:
-        self._state.is_protected = True
-        self._faults.stop()
+    def _settle(self) -> None:
         self._convergence.wait(self._convergence.unsettled)
 
     def _disturb(self) -> None:
-        state, rng, faults = self._state, self._random, self._faults
-        if is_drawn(state.fleet.simulation.seed, state.kinds, "shared", 0.3):
+        state = self._state
+        may_restart = "rolling-restart" in state.kinds and not state.setup.maxmemory
+        if may_restart and (self._random.random() < 0.09 or len(state.kinds) == 1):
+            with self._without_faults():
+                self._restart_in_turn()
+            return
+        if state.has("shared", 0.3):
             self._shared_checks.start()
             self._shared.start()
         self._administrator.start()
-        self._aiming.start()
-        for _ in range(0 if state.is_aimed else rng.choice((0, 1, 2, 2, 3))):
-            state.later(self._duration_ms * rng.random() ** 2, faults.inject)
-        for _ in range(2 * self._has_other_cluster):
-            state.later(rng.uniform(0, self._duration_ms), faults.swap_with_other_cluster)
-        if self._draws("wiped-seeds", 0.12):
-            faults.wipe_seeds()
-        state.fleet.simulation.run_for(self._duration_ms)
+        super()._disturb()
 
     def _restart_in_turn(self) -> None:
         """Restarts nodes one at a time, each within the replacement delay, and checks invariant 10."""
         state, convergence, rng = self._state, self._convergence, self._random
-        self._calm_down()
+        self._settle()
         steps = self._invariants.steps
         count, before = len(steps), self._layout()
         for machine in rng.sample(state.running(), min(_RESTARTED_NODES, len(state.running()))):
-            state.note("ADMIN", f"rolling restart: SIGTERM {machine.name}")
             state.hits["rolling restart"] += 1
             # The delay counts from the FAIL, which a fast failover brings at once if there is no handover.
             is_fast = any(each.core.settings.fast_failover for each in state.running())
             margin_ms = -300 if is_fast and not machine.core.settings.unsharded else 300
-            self._faults.terminate(machine, rng.choice((50, 600, REPLACE_AFTER_MS + margin_ms)))
+            self._faults.supervisor.terminate(machine, rng.choice((50, 600, REPLACE_AFTER_MS + margin_ms)))
             convergence.wait(partial(convergence.not_ready, machine, machine.world))
-        convergence.wait(convergence.unsettled)
+        self._settle()
         for step in steps[count:]:
             if step.kind in (StepKind.MOVE, StepKind.REMOVE):
                 state.violated(10, f"a rolling restart has caused a {step.kind.name} step")
@@ -243,37 +159,13 @@ class _Run:
         return {shard[0].core.me.owned: {each.node_id for each in shard} for shard in shards}
 
     def _recover(self) -> None:
-        state, convergence, administrator = self._state, self._convergence, self._administrator
-        shared = self._shared
-        state.is_over = True
-        state.note("CHECK", "faults end")
-        self._aiming.stop()
-        self._faults.stop()
+        convergence, admin, shared = self._convergence, self._administrator, self._shared
         steps_before = len(self._invariants.steps)
         convergence.wait(
-            lambda: (
-                convergence.unsettled()
-                or "an operation does not end" * (administrator.is_busy or shared.is_busy)
-            )
+            lambda: convergence.unsettled() or "an operation does not end" * (admin.is_busy or shared.is_busy)
         )
-        reader = SimProcess(state.fleet, CLIENT_HOST, self._use_keys)
-        convergence.check_outcome(administrator.wanted, steps_before)
-        convergence.wait(lambda: "keys cannot be read or written" * reader.alive)
-        convergence.wait(partial(differing_copy, state))
+        convergence.check_outcome(admin.wanted, steps_before)
         convergence.wait(self._shared_checks.unsettled)
         shared.start_check()
         convergence.wait(lambda: "the shared state cannot be read" * shared.is_busy)
         self._ballast.check()
-        for machine in self._faults.exited():
-            state.failures.append(f"node exited: {machine.name}: {machine.world.lines[-1]}")
-
-    def _use_keys(self, process: SimProcess) -> None:
-        """Reads every key that was used, so that a lost write shows, and writes to every slot."""
-        state = self._state
-        client = HistoryClient(-1, state)
-        reads = [
-            partial(client.read, process, key) for key in sorted({each.key for each in state.operations})
-        ]
-        for attempt in (*reads, *(partial(client.write, process, keys_of(slot)[0]) for slot in state.slots)):
-            while not attempt():
-                process.sleep(0.1)

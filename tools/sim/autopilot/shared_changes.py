@@ -11,7 +11,7 @@ from typing import Any
 
 from starling.tools.admin.client import AdminError, Client, ServerError
 from starling.tools.sim.autopilot.state import ManagedState
-from starling.tools.sim.history.state import ADMIN_HOST
+from starling.tools.sim.history.machines import ADMIN_HOST
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 
@@ -50,7 +50,7 @@ class SharedChanges:
 
     def start(self) -> None:
         """Creates a few users, so that some can be deleted during the first fault, and starts the changes."""
-        fleet = self._state.fleet
+        fleet = self._state.cluster
         self._expected[_DIRECTIVE] = _Expected(
             lambda call: int(call("CONFIG", "GET", _DIRECTIVE)[1]), fleet.options().slowlog_max_len
         )
@@ -64,7 +64,7 @@ class SharedChanges:
         if not state.is_over:
             changes = self._add_user, self._delete_user, self._add_pattern, self._configure, self._load
             for change in rng.choices(changes, (1, 4, 4, 1, 1), k=2):
-                self._processes.append(SimProcess(state.fleet, ADMIN_HOST, change))
+                self._processes.append(SimProcess(state.cluster, ADMIN_HOST, change))
             state.later(rng.uniform(0, _PAUSE_MS_MAX), self._next_round)
 
     def _add_user(self, _: SimProcess) -> None:
@@ -121,7 +121,7 @@ class SharedChanges:
 
     def start_check(self) -> None:
         """Reads every change back from every node, as a client."""
-        self._processes = [SimProcess(self._state.fleet, ADMIN_HOST, self._check)]
+        self._processes = [SimProcess(self._state.cluster, ADMIN_HOST, self._check)]
 
     def _check(self, _: SimProcess) -> None:
         state = self._state

@@ -10,15 +10,13 @@ from typing import NamedTuple
 from starling.cluster.core.data.shared_content import Kind
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.tools.admin.client import AdminError, Client
-from starling.tools.sim.autopilot.faults import Faults
-from starling.tools.sim.autopilot.machines import Machine
 from starling.tools.sim.autopilot.shared_changes import PASSWORD, SharedChanges
-from starling.tools.sim.autopilot.state import MAIN, ManagedState
-from starling.tools.sim.history.clients import CLIENT_HOST
+from starling.tools.sim.autopilot.state import ManagedState
+from starling.tools.sim.history.faults import Faults
+from starling.tools.sim.history.machines import CLIENT_HOST, MAIN, Machine
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 
-_STRIKES_MAX = 3
 _STRIKE_CHANCE = 0.06
 
 
@@ -44,17 +42,16 @@ class SharedChecks:
         self._holders: dict[Stamp, set[str]] = defaultdict(set)
         self._recorded = {NO_STAMP}
         self._agreed: dict[int, Stamp] = {}
-        self._strikes_left = _STRIKES_MAX
 
     def start(self) -> None:
-        check_others = self._state.fleet.on_event
+        check_others = self._state.cluster.on_event
 
         def on_event(machine: Machine) -> None:
             check_others(machine)
             if machine.group == MAIN:
                 self._check(machine)
 
-        self._state.fleet.on_event = on_event
+        self._state.cluster.on_event = on_event
 
     def unsettled(self) -> str:
         """Describes how the members' shared state differs."""
@@ -77,7 +74,7 @@ class SharedChecks:
         if before is None or before[:2] != now[:2] or (before.is_replica and core.me.owned):
             self._deleted[machine] = list(self._changes.deleted)
             for user in self._still_known(machine)[:1] or self._changes.deleted[-1:]:
-                SimProcess(self._state.fleet, CLIENT_HOST, partial(self._log_in, machine, user))
+                SimProcess(self._state.cluster, CLIENT_HOST, partial(self._log_in, machine, user))
         if now.is_current and machine.is_member and (users := self._still_known(machine)):
             self._state.violated(16, f"{machine.name} is ready for clients with the deleted user {users[0]}")
         self._check_versions(machine, now)
@@ -110,11 +107,5 @@ class SharedChecks:
         rng = self._random
         for moment in ("staged", "recorded", "agreed"):
             if getattr(now, moment) > getattr(before, moment) and rng.random() < _STRIKE_CHANCE:
-                self._state.later(
-                    rng.choice((0, rng.uniform(0, 4))), partial(self._strike, coordinator, moment)
-                )
-
-    def _strike(self, coordinator: Machine, moment: str) -> None:
-        if self._strikes_left and self._faults.strike(coordinator):
-            self._strikes_left -= 1
-            self._state.hits[f"shared version {moment}"] += 1
+                strike = partial(self._faults.strike_at, f"shared version {moment}", "shared", coordinator)
+                self._state.later(rng.choice((0, rng.uniform(0, 4))), strike)

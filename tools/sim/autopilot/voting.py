@@ -5,8 +5,8 @@ from __future__ import annotations
 from itertools import combinations
 
 from starling.protocol.gossip.messages import VoterList
-from starling.tools.sim.autopilot.machines import Machine
 from starling.tools.sim.autopilot.state import ManagedState
+from starling.tools.sim.history.machines import Machine
 
 
 class Voting:

@@ -4,16 +4,17 @@ progress.
 
 from __future__ import annotations
 
-import traceback
 from collections.abc import Callable
 from functools import partial
 
 from starling.protocol.resp.reader import ReplyReader
 from starling.tools.admin.client import AdminError
 from starling.tools.sim.history.faults import Faults
-from starling.tools.sim.history.migrations import Migrations
+from starling.tools.sim.history.machines import ADMIN_HOST
+from starling.tools.sim.history.migrations import Migrations, open_slots
 from starling.tools.sim.history.operator import Operator
-from starling.tools.sim.history.state import ADMIN_HOST, RunState, open_slots
+from starling.tools.sim.history.settings import config_set
+from starling.tools.sim.history.state import RunState
 from starling.tools.sim.nodes.process import SimProcess
 
 _SHOWN_CHARACTERS = 200
@@ -29,7 +30,7 @@ class Admin:
     """
 
     def __init__(self, state: RunState, faults: Faults) -> None:
-        self.migrations = Migrations(state, faults, self.spawn, self._failover)
+        self.migrations = Migrations(state, faults, self.spawn)
         self.operator = operator = Operator(state, self.migrations.aim)
         self._state = state
         self._faults = faults
@@ -50,8 +51,8 @@ class Admin:
             "add-primary": operator.add_primary,
             "del-node": operator.del_node,
             "add-replica": operator.add_replica,
-            "failover": self._failover,
-            "config-set": operator.config_set,
+            "failover": faults.fail_over,
+            "config-set": partial(config_set, state, self._random),
         }
 
     def start(self) -> None:
@@ -83,15 +84,12 @@ class Admin:
             if self._state.timeline is not None:
                 process.after_receive = partial(self._show_reply, name, process)
             process.before_send = partial(self._before_send, name, process)
-            try:
-                operation()
-            except AdminError as error:
-                self._state.note("ADMIN", f"{name} failed: {error}")
-            except Exception as error:
-                self._state.failures.append(f"tool crashed: {name}: {error!r}")
-                self._state.note("ADMIN", traceback.format_exc())
-            else:
-                self._state.detail("ADMIN", f"{name} is done")
+            with self._state.recording_failure(f"tool crashed: {name}"):
+                try:
+                    operation()
+                    self._state.detail("ADMIN", f"{name} is done")
+                except AdminError as error:
+                    self._state.note("ADMIN", f"{name} failed: {error}")
 
         self._processes.append(SimProcess(self._state.cluster, ADMIN_HOST, body))
         return self._processes[-1]
@@ -123,11 +121,6 @@ class Admin:
             self.spawn(kind, self._operations[kind])
             self._state.later(self._random.uniform(100, 2500), self._next_concurrent)
 
-    def _failover(self) -> None:
-        state = self._state
-        migration_hosts = [host for host in state.members() if host.host in self._faults.targets]
-        self.operator.failover([replica for host in migration_hosts for replica in state.replicas_of(host)])
-
     def _before_send(self, name: str, process: SimProcess, host: str, data: bytes) -> None:
         """Runs before an admin tool sends a command. Around MIGRATE and CLUSTER SETSLOT, it randomly adds a
         delay, a fault or a failover, so that they hit a slot migration in progress.
@@ -144,7 +137,7 @@ class Admin:
             if chance < 0.08:
                 state.later(delay_ms, self._faults.inject)
             elif chance < 0.11 and self._draw("failover"):
-                self.spawn("failover", self._failover)
+                self._faults.fail_over()
             elif chance < 0.13 and self._draw("kill-tool"):
                 state.later(delay_ms, partial(self._kill, process))
         if state.timeline is not None:

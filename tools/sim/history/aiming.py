@@ -1,4 +1,4 @@
-"""Aims faults at protocol events, in `starling sim history` and `starling sim autopilot`.
+"""Aims faults at protocol events.
 
 A first fault provokes elections or syncs. Each of their events may start another fault, which provokes more.
 """
@@ -7,14 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Protocol
 
 from starling.tools.sim.history.clients import start_burst, watch_for_successor
 from starling.tools.sim.history.events import AGREED, EPOCH, SYNCED, VOTE, VOTERS, WON, event_in
+from starling.tools.sim.history.faults import Faults
+from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.regrouping import Regrouping
 from starling.tools.sim.history.settings import MixedSettings
-from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of, id_of
-from starling.tools.sim.nodes.cluster import PORT, SimHost
+from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState
+from starling.tools.sim.history.survival import may_disturb
+from starling.tools.sim.nodes.cluster import PORT
 
 _STRIKES_MAX = 4
 _CHANCES = {VOTERS: 0.05, VOTE: 0.1, WON: 0.2, EPOCH: 0.5, SYNCED: 0.6, AGREED: 0.8}
@@ -23,34 +25,22 @@ _DELAYS_MS = {SYNCED: (0, 3, 100, 200), AGREED: (0, 20, 50, 200)}
 """After these events, the writes that are acknowledged next are at stake."""
 
 
-class Injector(Protocol):
-    """The faults of either simulator. Each is skipped if the cluster could not survive it."""
-
-    def may_disturb(self) -> bool: ...
-
-    def strike(self, host: SimHost, /) -> bool:
-        """Injects a random fault into one node, and returns whether it did."""
-
-    def restart(self, host: SimHost, downtime_ms: int, /) -> None:
-        """Kills a node, and starts it again later."""
-
-
 class Aiming:
     """Injects the faults of kinds.AIMED. `state.hits` counts those that struck at each event.
 
     `change_voters` gives several primaries their first slot or takes their last, and returns how many.
     """
 
-    def __init__(self, state: RunState, faults: Injector, change_voters: Callable[[], int] = int) -> None:
+    def __init__(self, state: RunState, faults: Faults) -> None:
+        self.change_voters: Callable[[], int] = lambda: 0
         self._state = state
         self._network = state.cluster.network
         self._faults = faults
-        self._change_voters = change_voters
         self._random = state.random("aiming")
         self._regrouping = Regrouping(state)
         self._event_strikes_left = _STRIKES_MAX * ("events" in state.kinds)
         self._is_striking = False
-        self._winners: set[SimHost] = set()
+        self._winners: set[Machine] = set()
 
     def start(self) -> None:
         state, rng = self._state, self._random
@@ -84,7 +74,7 @@ class Aiming:
         if not state.is_over:
             state.later(self._random.uniform(2500, 6000), self._provoke)
 
-    def _logged(self, host: SimHost, line: str) -> None:
+    def _logged(self, host: Machine, line: str) -> None:
         state, rng = self._state, self._random
         if state.is_over or not (event := event_in(line)) or host not in state.cluster.hosts:
             return
@@ -92,7 +82,7 @@ class Aiming:
         if event == WON:
             self._winners.add(host)
         # A primary that is alone in its in-sync set acknowledges nothing yet.
-        if not self._event_strikes_left or self._is_striking or (event == AGREED and id_of(host) in line):
+        if not self._event_strikes_left or self._is_striking or (event == AGREED and host.node_id in line):
             return
         if rng.random() < self._chance(event, host):
             self._is_striking = True
@@ -101,16 +91,16 @@ class Aiming:
             delay_ms = rng.choice(_DELAYS_MS.get(event, (0, 0, 2))) * rng.uniform(0.5, 1.5)
             state.later(delay_ms, partial(self._strike_at, event, host))
 
-    def _chance(self, event: str, host: SimHost) -> float:
+    def _chance(self, event: str, host: Machine) -> float:
         """Saves the few faults of a run for new kinds of events, and lets a regrouped partition play out."""
         state = self._state
         is_routine = event == AGREED and host not in self._winners
         reasons = state.hits[event] + is_routine + bool(self._network.sides) + (not state.is_aimed)
         return _CHANCES[event] * 0.2**reasons
 
-    def _strike_at(self, event: str, host: SimHost) -> None:
+    def _strike_at(self, event: str, host: Machine) -> None:
         state, self._is_striking = self._state, False
-        primaries = [each for each in state.shard_of(host) if core_of(each).me.owned]
+        primaries = [each for each in state.shard_of(host) if each.core.me.owned]
         victim = self._random.choice([host, *primaries * (4 if event == SYNCED else 1)])
         weights = {
             "events": 6,
@@ -124,31 +114,29 @@ class Aiming:
             state.hits[event] += 1
             state.detail("FAULT", f"that was at the event '{event}' of {host.host}")
 
-    def _inject(self, weights: dict[str, int], host: SimHost) -> bool:
+    def _inject(self, weights: dict[str, int], host: Machine) -> bool:
         state, logged = self._state, len(self._state.log)
-        faults: dict[str, Callable[[SimHost], object]] = {
+        faults: dict[str, Callable[[Machine], object]] = {
             "events": self._strike_node,
             "regroup": self._regroup,
             "restart-replicas": self._restart_replicas,
             "blocked-replication": self._block_replication,
             "blackout": self._black_out,
         }
-        kinds = [kind for kind, weight in weights.items() if kind in state.kinds for _ in range(weight)]
-        if kinds and host.world.alive and self._faults.may_disturb():
-            faults[self._random.choice(kinds)](host)
-            state.is_disturbed = True
+        if (kind := state.draw(self._random, weights)) and host.world.alive and may_disturb(state):
+            faults[kind](host)
         return len(state.log) > logged
 
-    def _strike_node(self, host: SimHost) -> None:
+    def _strike_node(self, host: Machine) -> None:
         if self._faults.strike(host) and host.world.alive:
             watch_for_successor(self._state, host)
 
-    def _regroup(self, _: SimHost) -> None:
+    def _regroup(self, _: Machine) -> None:
         state, rng = self._state, self._random
         if self._network.sides:
             return
         primaries = state.primaries()
-        if rng.random() < (0.25 if len(primaries) > 3 else 0.8) and (count := self._change_voters()):
+        if rng.random() < (0.25 if len(primaries) > 3 else 0.8) and (count := self.change_voters()):
             self._regrouping.begin([], rng.choice((EPOCH, EPOCH, VOTERS)), count)
             return
         # Only a shard with the clients' keys can be seen to lose a write.
@@ -158,17 +146,17 @@ class Aiming:
         event = rng.choice((VOTE, WON, WON, WON, WON, VOTERS, SYNCED))
         self._regrouping.begin(primaries[:count], event, rng.randint(1, 3) if event == VOTE else count)
 
-    def _restart_replicas(self, host: SimHost) -> None:
+    def _restart_replicas(self, host: Machine) -> None:
         for each in self._state.shard_of(host):
-            if core_of(each).me.is_replica:
+            if each.core.me.is_replica:
                 self._faults.restart(each, self._random.randint(10, 100))
 
-    def _black_out(self, _: SimHost) -> None:
+    def _black_out(self, _: Machine) -> None:
         self._state.note("FAULT", "blackout")
-        for host in self._state.cluster.alive():
+        for host in self._state.running():
             self._faults.restart(host, self._random.randint(10, 600))
 
-    def _block_replication(self, primary: SimHost) -> None:
+    def _block_replication(self, primary: Machine) -> None:
         state, rng = self._state, self._random
         replicas = [each.host for each in state.replicas_of(primary)]
         if not replicas:

@@ -12,7 +12,8 @@ from typing import Any
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import NO_AUTH, Address, Arg, Client, Clients, ServerError, UnreachableError
 from starling.tools.sim.history.forms import draw_form
-from starling.tools.sim.history.state import RunState, core_of
+from starling.tools.sim.history.machines import READER_HOST
+from starling.tools.sim.history.state import RunState
 from starling.tools.sim.linearizability import (
     ACQUIRE,
     APPEND,
@@ -29,9 +30,6 @@ from starling.tools.sim.nodes.cluster import PORT, SimHost
 from starling.tools.sim.nodes.process import SimProcess
 from starling.tools.sim.recording import PLAIN, RETRY_S, RecordingClient, is_refused, tag_of
 
-CLIENT_HOST = "10.9.9.9"
-READER_HOST = "10.9.9.7"
-"""A client machine that reaches both sides of every partition."""
 REPLY_S = 1.3
 """How long a client waits for a reply. It is slightly longer than cluster-write-acks-timeout-ms, the time
 that a primary waits for replica acks.
@@ -132,7 +130,7 @@ class HistoryClient(RecordingClient):
         state = self._state
         replicas = state.replicas_of(old)
         for slot in state.slots_of(old)[:1]:
-            while not (new := next((each for each in replicas if core_of(each).serving[slot]), None)):
+            while not (new := next((each for each in replicas if each.core.serving[slot]), None)):
                 if state.is_over:
                     return
                 process.sleep(_WATCH_S)

@@ -1,342 +1,287 @@
-"""The faults of `starling sim history`: crashes, restarts with lost files, partitions, pauses and packet
-loss.
-"""
+"""The fault engine, which picks the faults and their victims in every kind of cluster."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import math
+import random
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
-from starling.cluster.node.clients.ports import StartError
 from starling.tools.sim.history import liveness, sickness
-from starling.tools.sim.history.clients import CLIENT_HOST, watch_for_successor
+from starling.tools.sim.history.clients import HistoryClient
+from starling.tools.sim.history.machines import CLIENT_HOST, OTHER, Machine
+from starling.tools.sim.history.network_faults import NetworkFaults
 from starling.tools.sim.history.overlaps import Overlap
-from starling.tools.sim.history.redundancy import is_redundant, is_replaceable
-from starling.tools.sim.history.state import ADMIN_HOST, RunState, core_of, id_of
-from starling.tools.sim.nodes.cluster import SimHost
-from starling.tools.sim.nodes.network import Conditions
+from starling.tools.sim.history.state import POLL_MS, SETTLE_MS, RunState
+from starling.tools.sim.history.supervisor import Supervisor
+from starling.tools.sim.history.survival import may_crash, may_disturb, may_lose
+from starling.tools.sim.nodes.process import SimProcess
 
-_NODES_CONF = "nodes.conf"
-_ERRORS = ("EMFILE", "ENOSPC", "EIO", "ENOMEM")
-_SUPERVISOR_MS = 250
+_SHORT_MS, _LONG_MS = (10, 100, 200, 600), (1500, 2200, 3000, 4500)
+"""How long a node stays away: unnoticed, or until its failover or even its removal."""
+_ANY_MS = _SHORT_MS + _LONG_MS
+_CUT_MS = (20, 200, 600, 1000, *_LONG_MS)
+_LONELY_MS = SETTLE_MS + 1700
+"""How long wiped seeds stay cut off with blank nodes. It is enough to found a cluster."""
+_STRIKES_MAX = 3
+
+_Table = dict[str, tuple[int, Sequence[int], Callable[[Machine, int], object]]]
+"""The weight of each kind, its possible durations, and the function that takes a victim and a duration."""
 
 
 class Faults:
-    """Injects faults into the simulated cluster at random times.
+    """Injects faults, and skips those that the cluster could not survive (survival.py).
 
-    `targets` has the IP addresses of the nodes involved in the current slot migration, which are hit more
-    often.
+    `targets` has the IP addresses of the nodes in the latest slot migration, which are hit more often.
     """
 
     def __init__(self, state: RunState) -> None:
         self.targets: Sequence[str] = ()
+        self.supervisor = supervisor = Supervisor(state)
+        self._network = network = NetworkFaults(state)
+        self._overlap = Overlap(state, supervisor, network)
         self._state = state
-        self._cluster = state.cluster
         self._random = state.random("faults")
-        self._down: dict[str, Callable[[], None]] = {}
-        """Maps the IP address of each crashed node to a callback that restarts it."""
-        self._backups: dict[str, dict[str, bytes]] = {}
-        self._has_wiped = False
-        self._held_until_ms = 0
-        weighted: dict[str, tuple[int, Callable[[SimHost], None]]] = {
-            "crash": (2, partial(self._crash, (1800, 2500, 4000))),
-            "quick-restart": (3, partial(self._crash, (10, 100, 600))),
-            "partition": (2, partial(self._partition, cut=self._cut)),
-            "reject": (2, partial(self._partition, cut=self._reject)),
-            "one-way-reject": (1, partial(self._partition, cut=self._reject_one_way)),
-            "pause": (1, self._pause),
-            "syscall-errors": (1, self._fail_system_calls),
-            "sick-disk": (2, self._break_disk),
-            "stuck-script": (1, self._loop),
+        self._backups: dict[Machine, dict[str, bytes]] = {}
+        self._borrowed: list[Machine] = []
+        self._strikes = Counter[str]()
+        self._of_one: _Table = {
+            "crash": (4, _LONG_MS, self.restart),
+            "quick-restart": (5, _SHORT_MS, self.restart),
+            "wipe": (2, _ANY_MS, self._wipe),
+            "machine-loss": (1, _ANY_MS, lambda machine, _: self._lose_for_good([machine])),
+            "new-address": (1, _ANY_MS, self._change_address),
+            "partition": (4, _CUT_MS, partial(network.partition, [""])),
+            "reject": (2, _CUT_MS, partial(network.partition, ["in and out"])),
+            "one-way-reject": (1, _CUT_MS, partial(network.partition, ["in", "in", "out"])),
+            "firewall": (1, _CUT_MS, partial(network.partition, ["in", "out", "in and out"])),
+            "pause": (3, _CUT_MS, lambda machine, duration_ms: supervisor.pause([machine], duration_ms)),
+            "syscall-errors": (2, sickness.DURATIONS_MS, partial(self._sicken, sickness.fail_system_calls)),
+            "sick-disk": (3, sickness.DURATIONS_MS, partial(self._sicken, sickness.break_disk)),
+            "stuck-script": (2, sickness.DURATIONS_MS, partial(sickness.start_stuck_script, state)),
         }
-        self._choices = [
-            fault for kind, (weight, fault) in weighted.items() if kind in state.kinds for _ in range(weight)
-        ]
+        self._of_many: _Table = {
+            "zone-loss": (3, _ANY_MS, self._lose_zone),
+            "sigterm": (2, (100, 600, 1500), self._terminate_many),
+            "stale-dns": (1, _ANY_MS, lambda machine, _: network.hide_name(machine)),
+            "hanging-resolver": (1, sickness.DURATIONS_MS, lambda _, ms: sickness.hang_resolver(state, ms)),
+            "bad-network": (1, _ANY_MS, lambda *_: network.degrade()),
+        }
 
-    def start(self) -> None:
-        """Starts injecting faults at random times, along with periodic BGSAVEs and restarts of nodes that
-        exit.
+    def start(self, duration_ms: int) -> None:
+        """Starts injecting faults at random times."""
+        state, rng = self._state, self._random
+        if not state.is_aimed:
+            state.repeat(partial(rng.uniform, 50, rng.choice((1500, 1800, 3500))), self.inject)
+            self._overlap.start()
+        state.repeat(partial(rng.uniform, 50, 700), self._save)
+        if "bad-network" in state.kinds and rng.random() < 0.3:
+            self._network.degrade()
+        for _ in range(2 * bool(state.machines(OTHER))):
+            state.later(rng.uniform(0, duration_ms), self._swap_with_other_cluster)
+        if state.has("wiped-seeds", 0.1):
+            self._wipe_seeds([])
+
+    def stop(self, timeout_ms: int) -> None:
+        """Ends all faults, and restarts the nodes that are down. One primary stays down until the cluster has
+        replaced it (liveness.py), for which it has `timeout_ms`.
         """
-        if not self._state.is_aimed:
-            self._state.later(self._random.uniform(100, 2000), self._inject_repeatedly)
-            Overlap(self._state, self._lose, self._hold_up).start()
-        self._state.later(self._random.uniform(100, 1000), self._save_repeatedly)
-        self._supervise()
-        if "bad-network" in self._state.kinds and self._random.random() < 0.4:
-            self._vary_network()
-
-    def stop(self) -> SimHost | None:
-        """Ends all faults and restarts the nodes that are down, except for one primary that the cluster must
-        replace by itself (liveness.py). Returns that primary, which restart_all() starts.
-        """
-        state = self._state
-        self._cluster.simulation.run_for(max(0, self._held_until_ms - self._cluster.simulation.now_ms))
-        self._heal()
-        self._cluster.network.conditions = Conditions()
-        for host in self._cluster.hosts:
-            sickness.repair_disk(host)
-            host.world.resume()
-        down = [host for host in self._cluster.hosts if host.host in self._down]
-        for host in [host for host in down if not core_of(host).me.owned]:
-            down.remove(host)
-            self._down[host.host]()
-        dead = next((host for host in down if core_of(host).me.owned and liveness.holders(state, host)), None)
-        for host in down:
-            if host is not dead:
-                self._down[host.host]()
-        return dead
-
-    def restart_all(self) -> None:
-        for restart in list(self._down.values()):
-            restart()
+        state, supervisor = self._state, self.supervisor
+        supervisor.down = dict.fromkeys(supervisor.down, math.inf)
+        state.cluster.simulation.run_for(max(0, self._overlap.ends_ms - state.now_ms))
+        self._return_borrowed()
+        self._network.stop()
+        for machine in state.machines():
+            supervisor.repair(machine, machine.world)
+            machine.world.resume()
+        down = [each for each in state.machines() if not each.world.alive and each.core.me.owned]
+        supervisor.restart([each for each in supervisor.down if each not in down])
+        if dead := next((each for each in down if liveness.holders(state, each)), None):
+            supervisor.restart([each for each in down if each is not dead])
+            state.checked_liveness |= liveness.must_be_replaced(state, dead)
+            state.note("CHECK", f"{dead.host} stays down")
+            state.wait("needs an operator", partial(liveness.unserved, state, dead), timeout_ms)
+        supervisor.restart(down)
 
     def inject(self) -> bool:
-        """Injects one random fault into a random node now, preferring nodes that are migrating a slot.
-        Returns False if it has injected none, because the cluster could not survive it.
-        """
-        hosts = self._cluster.alive()
-        targeted = [host for host in hosts if host.host in self.targets]
-        if targeted and self._random.random() < 0.7:
-            hosts = targeted
-            if self._random.random() < 0.25:
-                hosts = [each for host in targeted for each in self._state.replicas_of(host)] or targeted
-        return bool(hosts) and self.strike(self._random.choice(hosts))
+        """Injects a random fault into a random node, and returns whether it did."""
+        rng, machines = self._random, self._state.running()
+        if (targeted := [each for each in machines if each.host in self.targets]) and rng.random() < 0.7:
+            machines = (rng.random() < 0.25 and self._targeted_replicas()) or targeted
+        return bool(machines) and self._apply(self._of_one | self._of_many, rng.choice(machines))
 
-    def may_disturb(self) -> bool:
-        return not self._state.is_over and self._state.may_disturb()
+    def strike(self, machine: Machine) -> bool:
+        """Injects a random fault into one node, and returns whether it did."""
+        return any(self._apply(self._of_one, machine) for _ in range(3))
 
-    def restart(self, host: SimHost, downtime_ms: int) -> None:
-        self._crash((downtime_ms,), host)
+    def strike_at(self, moment: str, kind: str, machine: Machine | None) -> None:
+        """Strikes a node, unless this run has had its few strikes of that `kind`, and counts the `moment`."""
+        if machine is not None and self._strikes[kind] < _STRIKES_MAX and self.strike(machine):
+            self._strikes[kind] += 1
+            self._state.hits[moment] += 1
+            self._state.detail("FAULT", f"that was aimed at: {moment}")
 
-    def strike(self, host: SimHost) -> bool:
-        """Injects one random fault into a node. Returns False if the cluster could not survive it."""
-        logged = len(self._state.log)
-        if self._choices and host.world.alive and self.may_disturb():
-            self._random.choice(self._choices)(host)
-            self._state.is_disturbed = True
-        return len(self._state.log) > logged
+    def _apply(self, table: _Table, machine: Machine) -> bool:
+        state, logged = self._state, len(self._state.log)
+        kind = state.draw(self._random, {kind: weight for kind, (weight, *_) in table.items()})
+        if kind and machine.is_up and may_disturb(state):
+            _, durations_ms, fault = table[kind]
+            fault(machine, self._random.choice(durations_ms))
+        return len(state.log) > logged
 
-    def _note(self, text: str) -> None:
-        self._state.note("FAULT", text)
+    # Migrations and failovers
 
-    def _inject_repeatedly(self) -> None:
-        if not self._state.is_over:
-            self.inject()
-            self._state.later(self._random.uniform(100, 1800), self._inject_repeatedly)
-
-    # Crashes and restarts
-
-    def _crash(self, downtimes_ms: Sequence[int], host: SimHost) -> None:
-        state, driver = self._state, host.node.driver
-        if len(core_of(host).peers) == 1 and driver is not None and not driver.is_config_saved:
-            return  # The crash would undo a CLUSTER RESET, and bring back a forgotten node.
-        if state.any_crash or is_redundant(state, host):
-            self._kill(host, "" if state.any_crash else self._choose_damage(host), downtimes_ms)
-
-    def _kill(self, host: SimHost, damage: str, downtimes_ms: Sequence[int]) -> None:
+    def prepare_move(self, source: Machine, target: Machine, slots: Sequence[int]) -> None:
+        """Keeps one of the `slots` busy during a migration, and sometimes stalls the migration."""
         state, rng = self._state, self._random
-        self._note(f"kill -9 {host.host} ({'replica' if core_of(host).me.is_replica else 'primary'})")
-        host.crash()
-        if "power-cut" in state.kinds and rng.random() < 0.3:
-            self._note(f"power cut at {host.host}")
-            host.disk.cut_power(rng)
-        world = host.world
+        self.targets = source.host, target.host
+        if slots:
+            client = HistoryClient(next(state.client_numbers), state)
+            SimProcess(state.cluster, CLIENT_HOST, partial(client.burst, rng.choice(slots)))
+        if "stalled-move" in state.kinds and rng.random() < 0.15:
+            state.later(rng.uniform(0, 10), partial(self._stall, source, target))
 
-        def restart() -> None:
-            if host.world is world and host.host in self._down:
-                del self._down[host.host]
-                self._damage(host, damage)
-                self._start(host)
+    def _stall(self, source: Machine, target: Machine) -> None:
+        if may_disturb(self._state):
+            self._network.cut([source], self._random.choice((1000, 2500)), [target])
+            # The autopilot cancels the migration if a shard loses its replica.
+            self._state.later(self._random.uniform(0, 300), self.inject)
 
-        self._down[host.host] = restart
-        if downtimes_ms:
-            state.later(rng.choice(downtimes_ms), lambda: None if state.is_over else restart())
+    def fail_over(self) -> None:
+        """Starts a manual failover, usually of one of the `targets`."""
+        state, rng = self._state, self._random
+        replicas = [each for each in state.members() if each.core.me.is_replica]
+        if replicas and may_disturb(state):
+            machine = rng.choice((rng.random() < 0.7 and self._targeted_replicas()) or replicas)
+            command = rng.choice(("CLUSTER FAILOVER", "CLUSTER FAILOVER FORCE"))
+            state.note("ADMIN", f"{command} at", [machine])
+            state.cluster.send(machine.host, *command.split())
 
-    def _lose(self, host: SimHost) -> None:
-        """Kills a node that stays down until the faults have ended."""
-        self._kill(host, "", ())
-        self._state.is_disturbed = True
+    def _targeted_replicas(self) -> list[Machine]:
+        targeted = (each for each in self._state.members() if each.host in self.targets)
+        return [replica for each in targeted for replica in self._state.replicas_of(each)]
 
-    def _choose_damage(self, host: SimHost) -> str:
-        state = self._state
-        is_primary = not core_of(host).me.is_replica
-        is_undisturbed = not state.is_disturbed or "wipe-overlap" in state.kinds
-        # Wipe at most one node per run: a second wipe could leave no majority for an election.
-        may_wipe = not self._has_wiped and (is_undisturbed or not is_primary) and is_replaceable(state, host)
-        kinds = ["changed-settings", "lost-files", *(["wipe"] if may_wipe else [])]
-        damage = self._random.choice([*(kind for kind in kinds if kind in state.kinds), "", ""])
-        if damage == "wipe":
-            self._has_wiped = True
-            state.wiped_primary = id_of(host) if is_primary else ""
-        return damage
+    # Crashes and damaged files
 
-    def _damage(self, host: SimHost, kind: str) -> None:
-        rng, disk = self._random, host.disk
-        if kind == "changed-settings":
-            host.settings["appendonly"] = rng.choice(("yes", "no"))
-            host.settings["appendfsync"] = rng.choice(("always", "always", "everysec", "no"))
-            self._note(f"{host.host} is configured with {host.settings}")
-        elif kind == "wipe":
-            self._note(f"{host.host} loses all files, and with them its node id")
-            self._state.former_ids[id_of(host)] = host.host
-            self._replace_files(host, lambda _: True, {})
-        elif kind == "lost-files" and host.host in self._backups and rng.random() < 0.5:
-            self._note(f"{host.host} gets older data files")
-            self._replace_files(host, lambda name: _NODES_CONF not in name, self._backups[host.host])
-        elif kind == "lost-files":
-            prefixes = rng.choice((("appendonly",), ("dump",), ("appendonly", "dump")))
-            if any(name.startswith(prefixes) for name in disk.contents):
-                self._note(f"{host.host} loses {' and '.join(f'{each}*' for each in prefixes)}")
-                self._replace_files(host, lambda name: name.startswith(prefixes), {})
+    def restart(self, machine: Machine, downtime_ms: float) -> bool:
+        """Kills a node, perhaps changes its settings or files, and returns whether it did."""
+        state, rng = self._state, self._random
+        if not may_crash(state, machine):
+            return False
+        self.supervisor.kill(machine, downtime_ms)
+        damage = state.draw(rng, {"changed-settings": 1, "lost-files": 1}) if rng.random() < 0.5 else ""
+        if damage == "changed-settings" and not state.any_crash:
+            is_on, fsync = rng.choice(("yes", "no")), rng.choice(("always", "always", "everysec", "no"))
+            machine.settings |= {"appendonly": is_on, "appendfsync": fsync}
+            state.note("FAULT", f"{machine.host} gets appendonly {is_on} and appendfsync {fsync}")
+        elif damage == "lost-files" and not state.any_crash:
+            self._lose_files(machine)
+        return True
 
-    @staticmethod
-    def _replace_files(host: SimHost, matches: Callable[[str], bool], files: dict[str, bytes]) -> None:
-        disk = host.disk
-        for name in [name for name in (*disk.contents, *disk.unsynced) if matches(name)]:
+    def _lose_files(self, machine: Machine) -> None:
+        rng, disk, both = self._random, machine.disk, ("appendonly", "dump")
+        older = self._backups.get(machine, {}) if rng.random() < 0.5 else {}
+        prefixes = both if older else rng.choice((both[:1], both[1:], both))
+        self._state.note("FAULT", f"{machine.host} {'gets older' if older else 'loses'} files: {prefixes}")
+        for name in [name for name in (*disk.contents, *disk.unsynced) if name.startswith(prefixes)]:
             disk.contents.pop(name, None)
             disk.synced(name)
-        disk.contents.update({name: data for name, data in files.items() if matches(name)})
+        disk.contents.update({name: data for name, data in older.items() if name.startswith(prefixes)})
 
-    def _start(self, host: SimHost) -> None:
-        self._note(f"{host.host} starts")
-        sickness.repair_disk(host)
-        try:
-            host.start()
-        except StartError as error:
-            self._state.failures.append(f"node does not start: {host.host}: {error}")
-            self._down[host.host] = lambda: None
-            host.crash()
-
-    def _supervise(self) -> None:
-        """Restarts nodes that have exited by themselves, as an init system would."""
-        for host in self._cluster.hosts:
-            if not host.world.alive and host.host not in self._down and host not in self._state.victims:
-                if host.host not in self._state.failing:
-                    self._state.failures.append(f"node exited: {host.host}: {host.world.lines[-1]}")
-                self._start(host)
-        self._state.later(_SUPERVISOR_MS, self._supervise)
-
-    def _save_repeatedly(self) -> None:
-        """Periodically sends BGSAVE to a random node, so that a later restart loads stale data.
-
-        It also keeps one early copy of each node's files, which a fault can restore to simulate an old
-        backup.
-        """
-        if self._state.is_over:
-            return
-        host = self._random.choice(self._cluster.hosts)
-        self._backups.setdefault(host.host, dict(host.disk.contents))
+    def _save(self) -> None:
+        """Sends BGSAVE, so that a restart loads stale data, and keeps an early backup of each node."""
+        machine = self._random.choice(self._state.machines())
+        self._backups.setdefault(machine, dict(machine.disk.contents))
         if self._random.random() < 0.5:
-            self._cluster.send(host.host, "BGSAVE")
-        self._state.later(self._random.uniform(50, 700), self._save_repeatedly)
+            self._state.cluster.send(machine.host, "BGSAVE")
 
-    def _fail_system_calls(self, host: SimHost) -> None:
-        """Makes a node's system calls fail for a while, with an error such as ENOSPC.
+    def _sicken(
+        self, fault: Callable[[RunState, Machine, random.Random], None], machine: Machine, duration_ms: int
+    ) -> None:
+        if machine not in self._state.failing and may_crash(self._state, machine):
+            fault(self._state, machine, self._random)
+            self.supervisor.repair_after(machine, duration_ms)
 
-        The node may exit as a result, so this is skipped if a crash of the node could lose acknowledged
-        writes.
+    def _terminate_many(self, _: Machine, downtime_ms: int) -> None:
+        rng, running = self._random, [it for it in self._state.running() if it not in self._state.failing]
+        for machine in rng.sample(running, min(len(running), rng.choice((2, 3, len(running))))):
+            self.supervisor.terminate(machine, downtime_ms + rng.uniform(0, 500))
+
+    def _change_address(self, machine: Machine, downtime_ms: int) -> None:
+        if self.restart(machine, downtime_ms):
+            self._network.move(machine)
+
+    def _swap_with_other_cluster(self) -> None:
+        """Restarts a node of each cluster at the other's address."""
+        state, rng = self._state, self._random
+        ours = [each for each in state.running() if may_crash(state, each)]
+        theirs = [each for each in state.machines(OTHER) if each.is_up and each.is_member]
+        if not (ours and theirs and may_disturb(state)):
+            return
+        pair = rng.choice(ours), rng.choice(theirs)
+        state.hits["reused address"] += 1
+        for machine, address in zip(pair, (pair[1].host, pair[0].host), strict=True):
+            self.supervisor.kill(machine, rng.choice((20, 200, 1500)))
+            # Only the cluster name keeps a blank node from joining the cluster that its seed name leads to.
+            self._network.move(machine, address, may_be_stale=bool(pair[1].settings["cluster_name"]))
+
+    # Lost disks and machines
+
+    def _wipe(self, machine: Machine, downtime_ms: int) -> None:
+        if may_lose(self._state, [machine]):
+            self.supervisor.wipe(machine, downtime_ms)
+            if self._random.random() < 0.3 and "new-address" in self._state.kinds:
+                self._network.move(machine)
+
+    def _lose_for_good(self, machines: Collection[Machine]) -> None:
+        state = self._state
+        # Founding needs every seed, and new machines need one through which to join.
+        is_founded = any(each.is_member for each in state.machines())
+        if (is_founded or not set(state.seeds()) & set(machines)) and may_lose(state, machines):
+            state.note("FAULT", "lost for good:", machines)
+            for machine in machines:
+                state.lost[machine.node_id] = machine, machine.host
+                state.retire(machine)
+
+    def _lose_zone(self, machine: Machine, duration_ms: int) -> None:
+        state, chance, logged = self._state, self._random.random(), len(self._state.log)
+        if not machine.zone:
+            return
+        machines = [each for each in state.running() if each.zone == machine.zone]
+        if chance < 0.35:
+            self._lose_for_good(machines)
+        elif chance < 0.7:
+            for each in machines:
+                self.restart(each, duration_ms + self._random.uniform(0, 300))
+        else:
+            self._network.cut(machines, duration_ms)
+        state.hits["zone loss"] += len(state.log) > logged
+
+    def _wipe_seeds(self, side: list[Machine]) -> None:
+        """Wipes two seeds, each as soon as the cluster can lose it, and cuts them off together with enough
+        blank machines to found a cluster. They are a majority of the seeds, and must not found one.
         """
-        rng = self._random
-        if not self._may_fail(host):
-            return
-        error, probability = rng.choice(_ERRORS), rng.choice((0.1, 0.5, 1.0))
-        duration_ms = rng.choice((200, 1000, 3000))
-        self._note(f"{error} at {host.host} for {duration_ms} ms, with probability {probability}")
-        host.disk.errors.fail(error, probability=probability, seed=rng.getrandbits(32))
-        self._repair_after(host, duration_ms)
-
-    def _break_disk(self, host: SimHost) -> None:
-        if self._may_fail(host):
-            sickness.break_disk(self._state, host, self._random)
-            self._repair_after(host, self._random.choice(sickness.DURATIONS_MS))
-
-    def _loop(self, host: SimHost) -> None:
-        sickness.start_stuck_script(self._state, host, self._random.choice(sickness.DURATIONS_MS))
-
-    def _may_fail(self, host: SimHost) -> bool:
         state = self._state
-        return host.host not in state.failing and (state.any_crash or is_redundant(state, host))
-
-    def _repair_after(self, host: SimHost, duration_ms: int) -> None:
-        state = self._state
-        state.failing.add(host.host)
-        state.later(duration_ms, lambda: None if state.is_over else sickness.repair_disk(host))
-        state.later(duration_ms + 2 * _SUPERVISOR_MS, partial(state.failing.discard, host.host))
-
-    # Network faults and pauses
-
-    def _partition(self, host: SimHost, cut: Callable[[list[str], list[str]], None]) -> None:
-        rng, hosts = self._random, self._cluster.hosts
-        isolated = {host.host, *(each.host for each in rng.sample(hosts, rng.choice((0, 0, 1, 2, 3))))}
-        if rng.random() < 0.2:
-            isolated.update(each.host for each in self._state.replicas_of(host))
-        sides = [sorted(isolated), [each.host for each in hosts if each.host not in isolated]]
-        cut(*sides)
-        voters = {each.host for each in hosts if core_of(each).me.owned}
-        for each in hosts:
-            if each.host in isolated & voters:
-                watch_for_successor(self._state, each)
-        for side in sides:
-            if "partition-admin" not in self._state.kinds and 2 * len(voters.intersection(side)) <= len(
-                voters
-            ):
-                self._cluster.network.cut(side, [ADMIN_HOST])
-        self._state.later(rng.uniform(200, 3500), self._heal)
-
-    def _cut(self, isolated: list[str], others: list[str]) -> None:
-        self._note(f"cut off: {isolated}")
-        self._cluster.network.cut(isolated, others)
-
-    def _reject(self, isolated: list[str], others: list[str]) -> None:
-        self._note(f"rejected both ways: {isolated}")
-        self._state.rejected.update(isolated)
-        self._cluster.network.reject(isolated, others)
-        self._cluster.network.reject(others, isolated)
-        if self._random.random() < 0.5:
-            # A write that waits for acks would hold up all reads, and so hide a stale one.
-            self._note("the clients are rejected too, and replication links are reset")
-            self._cluster.network.reject([CLIENT_HOST], isolated)
-            for host in self._cluster.alive():
-                if host.host in isolated:
-                    for replica in self._state.replicas_of(host):
-                        self._cluster.send(replica.host, "CLIENT", "KILL", "TYPE", "master")
-
-    def _reject_one_way(self, isolated: list[str], others: list[str]) -> None:
-        sources, targets = (isolated, others) if self._random.random() < 0.3 else (others, isolated)
-        self._note(f"rejected from {sources} to {targets}")
-        self._state.rejected.update(isolated)
-        self._cluster.network.reject(sources, targets)
-
-    def _heal(self) -> None:
-        self._note("healed")
-        self._cluster.network.heal()
-
-    def _pause(self, host: SimHost) -> None:
-        duration_ms = self._random.choice((200, 1500, 3000))
-        self._note(f"SIGSTOP {host.host} for {duration_ms} ms")
-        host.world.pause()
-        self._state.later(duration_ms, host.world.resume)
-
-    def _hold_up(self, hosts: Sequence[SimHost], duration_ms: int) -> None:
-        """Suspends or cuts off nodes, beyond the end of the other faults if need be."""
-        state, names = self._state, [host.host for host in hosts]
-        state.is_disturbed = True
-        self._held_until_ms = self._cluster.simulation.now_ms + duration_ms
-        if self._random.random() < 0.3:
-            self._cut(names, [host.host for host in self._cluster.hosts if host not in hosts])
-            state.later(duration_ms, self._heal)
+        if state.is_over:
             return
-        self._note(f"SIGSTOP {', '.join(names)} for {duration_ms} ms")
-        for host in hosts:
-            host.world.pause()
-            state.later(duration_ms, host.world.resume)
-
-    def _vary_network(self) -> None:
-        if self._state.is_over:
+        # A voter can be lost only while there is no partition, so it goes first.
+        for seed in sorted(state.seeds(), key=lambda each: not each.core.me.owned):
+            if len(side) < 2 and may_disturb(state) and may_lose(state, [seed]):
+                self.supervisor.wipe(seed)
+                side.append(seed)
+        if len(side) < 2:
+            state.later(POLL_MS, partial(self._wipe_seeds, side))
             return
-        rng = self._random
-        latency_us, jitter_us = rng.choice(((500, 500), (500, 500), (500, 20_000), (5_000, 100_000)))
-        conditions = Conditions(latency_us, jitter_us, rng.choice((0.0, 0.0, 0.05, 0.3)))
-        self._note(str(conditions))
-        self._cluster.network.conditions = conditions
-        self._state.later(rng.uniform(100, 2000), self._vary_network)
+        state.hits["wiped seeds"] += 1
+        self._network.cut(side, _LONELY_MS)
+        self.supervisor.restart(side)
+        while len(side) < state.setup.shape.size:
+            side.append(state.add_machine(100 + len(side)))
+            self._borrowed.append(side[-1])
+            state.partitions.apply()
+        state.later(_LONELY_MS - 1, self._return_borrowed)
+
+    def _return_borrowed(self) -> None:
+        while self._borrowed:
+            self._state.retire(self._borrowed.pop())

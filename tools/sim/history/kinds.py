@@ -1,9 +1,9 @@
-"""The kinds of admin operations and faults that `starling sim history` draws from."""
+"""The kinds of admin operations and faults that `starling sim history` and `autopilot` draw from."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
 VARIATIONS = {
     "scripts": "clients also send commands in scripts, some read-only and some that return data in an error",
@@ -18,19 +18,20 @@ AIMED = {
     "slow-rewrite": "AOF rewrites take up to 5 s",
     "blackout": "at an event, all nodes are killed, if they have appendfsync always",
 }
-"""Like VARIATIONS, these are also kinds of `starling sim autopilot`."""
 OUTAGES = {
     "sick-disk": "a disk is full, read-only, slow or hanging, or fails at fsync or at BGSAVE",
     "all-sick": "BGSAVE fails on every node, and primaries must not flap",
     "stuck-script": "a script writes and then loops",
     "majority-returns": "all nodes or a whole shard lose power, and some stay down",
     "dead-candidate": "a primary is killed, and then the candidate that gets the first vote",
+    "hanging-resolver": "DNS lookups take 20 s",
+    "founder-loss": "a primary is killed or suspended within a second of the first acknowledged write",
 }
 """The faults that last until the cluster serves in spite of them (outages.py)."""
 _OUTAGE_SHARE = 0.4
 _FEW_KINDS = 8
 
-OPERATIONS = {
+BY_HAND = {
     "cli-reshard": "the commands of redis-cli --cluster reshard",
     "reshard": "starling reshard, key by key",
     "atomic-reshard": "starling reshard, with atomic migrations",
@@ -39,9 +40,26 @@ OPERATIONS = {
     "add-primary": "add-node of a primary and its replicas, which then gets its first slots",
     "add-replica": "add-node of a replica, which may be a node that was removed before",
     "del-node": "del-node of a spare replica, or of a primary after all its slots were moved away",
+    "change-voters": "several primaries gain their first slot, or lose their last, at once",
+}
+"""The operations on a cluster that is formed by hand."""
+SELF_MANAGING = {
+    "scale": "starling scale to one shard more or fewer",
+    "scale-nodes": "starling scale --nodes --wait-drained, after which the surplus machines stop",
+    "replicas": "starling scale to one replica more or fewer, or between three and five voters",
+    "drain": "starling drain, which may be undone",
+    "pause-autopilot": "starling pause and starling resume",
+    "add-machine": "another machine starts with the same directives",
+    "directives": "one node after the other gets another cluster-shards or, if unsharded, cluster-replicas",
+    "rolling-restart": "nodes restart one after the other, with no fault meanwhile",
+    "memory": "unevenly spread data, with maxmemory and cluster-balance memory",
+    "shared": "shared users, directives and libraries change, and faults hit the coordinator meanwhile",
+}
+OPERATIONS = {
+    **BY_HAND,
+    **SELF_MANAGING,
     "failover": "CLUSTER FAILOVER, with and without FORCE",
     "config-set": "CONFIG SET of persistence and replication settings, BGSAVE and BGREWRITEAOF",
-    "change-voters": "several primaries gain their first slot, or lose their last, at once",
     **VARIATIONS,
 }
 FAULTS = {
@@ -51,9 +69,18 @@ FAULTS = {
     "changed-settings": "a crashed node restarts with another appendonly or appendfsync",
     "lost-files": "a crashed node restarts with its RDB or AOF files missing, or with older ones",
     "wipe": "a crashed node restarts with an empty folder, and so with a new node id",
+    "slow-load": "a restarted node takes up to 3 s to load its data, and may be stopped meanwhile",
+    "sigterm": "several nodes, or all, get SIGTERM at once",
+    "machine-loss": "a machine never comes back",
+    "zone-loss": "a whole zone is cut off, crashes or is lost for good",
+    "wiped-seeds": "two of the three seeds are wiped, and cut off together with enough blank nodes to found",
+    "new-address": "a node restarts at another IP address",
+    "stale-dns": "a name resolves to nothing or to its old address for a while",
+    "other-cluster": "a node swaps addresses with a node of a second cluster",
     "partition": "some nodes are cut off from the others",
     "reject": "a firewall resets the connections to and from some nodes, so that they look crashed",
     "one-way-reject": "a firewall resets the connections to some nodes, or those from them",
+    "firewall": "either of these two",
     "partition-admin": "admin tools reach both sides of a partition",
     "pause": "SIGSTOP and SIGCONT",
     "overlap": "a primary dies for good while its replicas, its predecessor or a voter are paused or cut off",
@@ -61,6 +88,9 @@ FAULTS = {
     "syscall-errors": "a node's system calls fail with EMFILE, ENOSPC, EIO or ENOMEM for a while",
     "kill-tool": "the tool that moves slots is killed midway",
     "migrate-timeout": "redis-cli gives MIGRATE a timeout of a few milliseconds",
+    "stalled-move": "the source of a slot migration cannot reach the target, so that the step is cancelled",
+    "founding": "faults also strike while the cluster is founded",
+    "transitions": "faults are aimed at the coordinator and the participants at each transition of a step",
     **AIMED,
     **OUTAGES,
 }
@@ -84,6 +114,12 @@ GROUPS = {
     "key-by-key": tuple(sorted(KEY_BY_KEY)),
 }
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)
+NOT_BY_HAND = frozenset((
+    *SELF_MANAGING, "slow-load", "sigterm", "machine-loss", "zone-loss", "wiped-seeds", "new-address",
+    "other-cluster", "firewall", "stalled-move", "founding", "transitions", "hanging-resolver",
+    "stale-dns", "founder-loss",
+))  # fmt: skip
+NOT_SELF_MANAGING = frozenset((*BY_HAND, "changed-settings", "lost-files", "overlap", "syscall-errors"))
 DEFAULT = frozenset(GROUPS["all"])
 
 
@@ -91,7 +127,7 @@ def select(only: Iterable[str] = (), without: Iterable[str] = ()) -> frozenset[s
     """Returns the names of the faults and admin operations to enable: those in `only` (default: all) minus
     those in `without`. Both also accept the groups in GROUPS.
     """
-    return (expand(only, GROUPS) or DEFAULT) - expand(without, GROUPS)
+    return (_expand(only) or DEFAULT) - _expand(without)
 
 
 def is_drawn(seed: int, kinds: frozenset[str], kind: str, share: float) -> bool:
@@ -101,14 +137,22 @@ def is_drawn(seed: int, kinds: frozenset[str], kind: str, share: float) -> bool:
     return kind in kinds and (len(kinds) <= _FEW_KINDS or random.Random(f"{kind} {seed}").random() < share)
 
 
-def draw_outage(seed: int, kinds: frozenset[str], outages: Iterable[str]) -> str:
+def is_aimed(seed: int, kinds: frozenset[str]) -> bool:
+    """Returns whether a run's faults follow from protocol events. Faults at random times would interrupt most
+    such chains, so it has none.
+    """
+    provoking = ("events", "regroup", "blocked-replication", "restart-replicas")
+    return is_drawn(seed, kinds, next((kind for kind in provoking if kind in kinds), ""), 0.5)
+
+
+def draw_outage(seed: int, kinds: frozenset[str]) -> str:
     """Returns the kind of a run's outage, or "" if it has none."""
     rng = random.Random(f"kind of outage {seed}")
     # These two have the most variants.
-    choices = [kind for kind in (*outages, *("sick-disk", "majority-returns") * 2) if kind in kinds]
+    choices = [kind for kind in (*OUTAGES, *("sick-disk", "majority-returns") * 2) if kind in kinds]
     return rng.choice(choices) if choices and is_drawn(seed, kinds, choices[0], _OUTAGE_SHARE) else ""
 
 
-def expand(names: Iterable[str], groups: Mapping[str, Iterable[str]]) -> frozenset[str]:
+def _expand(names: Iterable[str]) -> frozenset[str]:
     """Replaces the name of each group with its members."""
-    return frozenset(kind for name in names for kind in groups.get(name, (name,)))
+    return frozenset(kind for name in names for kind in GROUPS.get(name, (name,)))

@@ -1,4 +1,4 @@
-"""The liveness rule of `starling sim history`: a shard replaces a dead primary without an operator, whenever
+"""The liveness rule after the faults: a shard replaces a dead primary without an operator, whenever
 a majority of the voters and a node with every acknowledged write are alive.
 
 A node that has restarted counts if its files prove that it lost nothing, as with `appendfsync always`. A
@@ -7,37 +7,38 @@ voter does not count if a node that is gone may have won the election to replace
 
 from __future__ import annotations
 
-from starling.tools.sim.history.state import RunState, core_of, id_of
-from starling.tools.sim.nodes.cluster import SimHost
+from starling.tools.sim.history.machines import Machine
+from starling.tools.sim.history.redundancy import is_reliable
+from starling.tools.sim.history.state import RunState
 
 
-def holders(state: RunState, primary: SimHost) -> list[SimHost]:
+def holders(state: RunState, primary: Machine) -> list[Machine]:
     """Returns the running nodes without which `primary` could not have acknowledged its last write."""
-    core = core_of(primary)
+    core = primary.core
     awaited = {*(core.agreed_in_sync or ())} & {*(core.proposed_in_sync or ())}
-    found = [host for host in state.members() if id_of(host) in awaited] + state.held_up.get(primary.host, [])
+    found = [host for host in state.members() if host.node_id in awaited] + state.held_up.get(primary, [])
     return [host for host in found if host is not primary and has_its_data(state, host, primary)]
 
 
-def has_its_data(state: RunState, host: SimHost, primary: SimHost) -> bool:
+def has_its_data(state: RunState, host: Machine, primary: Machine) -> bool:
     """Returns whether a node still has the data that it shared with `primary`, as its replica or as a former
     primary that has yet to learn of it.
     """
-    core = core_of(host)
-    if host not in state.members() or host.host in state.failing or core.replication.syncing:
+    core = host.core
+    if host not in state.members() or not is_reliable(state, host) or core.replication.syncing:
         return False
     if core.me.is_replica:
-        return core.replication.synced and core.me.primary_id == id_of(primary)
-    return bool(core.me.owned & core_of(primary).me.owned) and not core.replication.is_comparing_data
+        return core.replication.synced and core.me.primary_id == primary.node_id
+    return bool(core.me.owned & primary.core.me.owned) and not core.replication.is_comparing_data
 
 
-def must_be_replaced(state: RunState, dead: SimHost) -> bool:
+def must_be_replaced(state: RunState, dead: Machine) -> bool:
     """Returns whether the rule applies to a node that is down."""
-    core = core_of(dead)
-    alive = {id_of(host) for host in state.members()}
+    core = dead.core
+    alive = {host.node_id for host in state.members()}
     in_doubt = {
         vote.primary_id
-        for voter in map(core_of, state.members())
+        for voter in (each.core for each in state.members())
         for vote in voter.votes.open_votes()
         if vote.candidate_id not in alive and (peer := voter.members.get(vote.primary_id))
         if vote.epoch > peer.config_epoch
@@ -46,14 +47,14 @@ def must_be_replaced(state: RunState, dead: SimHost) -> bool:
     return bool(state.cluster.write_acks and core.me.owned and has_majority and holders(state, dead))
 
 
-def unserved(state: RunState, dead: SimHost) -> str:
+def unserved(state: RunState, dead: Machine) -> str:
     """Describes what keeps the slots of a dead primary from being read, or returns ""."""
     if not must_be_replaced(state, dead):
         return ""
-    slots = core_of(dead).me.owned
+    slots = dead.core.me.owned
     for host in state.members():
-        core = core_of(host)
-        if (peer := core.peers.get(id_of(dead))) is not None and peer.owned:
+        core = host.core
+        if (peer := core.peers.get(dead.node_id)) is not None and peer.owned:
             return f"{dead.host} is not replaced in the view of {host.host}"
         if core.me.owned & slots and core.agreed_in_sync is None:
             return f"{host.host} has replaced {dead.host}, but has no in-sync set"

@@ -11,11 +11,10 @@ from functools import partial
 from starling.cluster.core.data.migration_records import Phase
 from starling.protocol.gossip import slotset
 from starling.tools.admin.client import AdminError, Arg, Client
-from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient
 from starling.tools.sim.history.faults import Faults
-from starling.tools.sim.history.state import RunState, core_of, id_of
-from starling.tools.sim.nodes.cluster import PORT, SimHost
-from starling.tools.sim.nodes.process import SimProcess
+from starling.tools.sim.history.machines import Machine
+from starling.tools.sim.history.state import RunState
+from starling.tools.sim.nodes.cluster import PORT
 
 CLAIMED = "claimed"
 STEPS = (
@@ -36,23 +35,16 @@ _NEIGHBOURS = 40
 class Migrations:
     """Sends the commands of Redis and of Valkey that start and cancel an atomic migration.
 
-    The `spawn` callback runs an operation as a simulated admin tool, and `failover` starts a manual failover
-    of one of the nodes in `faults.targets`.
+    The `spawn` callback runs an operation as a simulated admin tool.
     """
 
     def __init__(
-        self,
-        state: RunState,
-        faults: Faults,
-        spawn: Callable[[str, Callable[[], None]], object],
-        failover: Callable[[], None],
+        self, state: RunState, faults: Faults, spawn: Callable[[str, Callable[[], None]], object]
     ) -> None:
         self._state = state
         self._faults = faults
         self._spawn = spawn
-        self._failover = failover
         self._random = state.random("migrations")
-        self._client_numbers = itertools.count(100)
 
     def start(self) -> None:
         """Starts one migration, or several at once, and does not wait for their end."""
@@ -63,12 +55,12 @@ class Migrations:
     def _migrate(self, slot: int) -> None:
         state, rng = self._state, self._random
         # A replaced primary that has not noticed yet is as good a choice as its successor.
-        primaries = [host for host in state.members() if not core_of(host).me.is_replica]
-        sources = [host for host in primaries if slotset.contains(core_of(host).me.owned, slot)]
+        primaries = [host for host in state.members() if not host.core.me.is_replica]
+        sources = [host for host in primaries if slotset.contains(host.core.me.owned, slot)]
         targets = [
             host
             for host in primaries
-            if host not in sources and (core_of(host).me.owned or state.replicas_of(host))
+            if host not in sources and (host.core.me.owned or state.replicas_of(host))
         ]
         if not sources or not targets:
             raise AdminError(f"slot {slot} has no running source or target")
@@ -82,67 +74,63 @@ class Migrations:
         Returns the number of migrations that it has started.
         """
         state, rng = self._state, self._random
-        large = [host for host in state.primaries() if core_of(host).me.owned.bit_count() > _FEW_SLOTS]
+        large = [host for host in state.primaries() if host.core.me.owned.bit_count() > _FEW_SLOTS]
         if "change-voters" not in state.kinds or not large:
             return 0
-        primaries = [host for host in state.members() if not core_of(host).me.is_replica]
+        primaries = [host for host in state.members() if not host.core.me.is_replica]
         others = [host for host in primaries if host not in large and state.replicas_of(host)]
         rng.shuffle(large)
         pairs = list(zip(others, itertools.cycle(large)))
         moves = [
-            (1 << rng.choice(list(slotset.to_slots(core_of(source).me.owned))), source, host)
+            (1 << rng.choice(list(slotset.to_slots(source.core.me.owned))), source, host)
             for host, source in pairs
-            if not core_of(host).me.owned
-        ] or [(core_of(host).me.owned, host, target) for host, target in pairs]
+            if not host.core.me.owned
+        ] or [(host.core.me.owned, host, target) for host, target in pairs]
         for move in moves:
             self._spawn("change-voters", partial(self._move, *move))
         return len(moves)
 
-    def _move(self, slots: int, source: SimHost, target: SimHost) -> None:
+    def _move(self, slots: int, source: Machine, target: Machine) -> None:
         ranges = slotset.to_ranges(slots)
         bounds = [bound for each in ranges for bound in each]
         self._state.note("ADMIN", f"migrate-slots: {list(ranges)} from {source.host} to {target.host}")
         if self._random.random() < 0.5:
-            self._call(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *bounds, "NODE", id_of(target))
+            self._call(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *bounds, "NODE", target.node_id)
         else:
             self._call(target, "CLUSTER", "MIGRATION", "IMPORT", *bounds)
 
-    def _choose_slots(self, slot: int, source: SimHost, target: SimHost) -> int:
+    def _choose_slots(self, slot: int, source: Machine, target: Machine) -> int:
         """Returns a bitmap with `slot`, and perhaps with other test slots and neighbours of the source."""
         rng, test_slots = self._random, self._state.slots
         slots = slotset.from_slots(each for each in test_slots if each == slot or rng.random() < 0.3)
         # A primary that has only test slots keeps it that way, so that it can lose its last one.
-        if core_of(target).me.owned.bit_count() > len(test_slots) and rng.random() < 0.4:
+        if target.core.me.owned.bit_count() > len(test_slots) and rng.random() < 0.4:
             slots |= slotset.from_ranges([(slot - rng.randint(0, _NEIGHBOURS), slot + _NEIGHBOURS)])
-        return slots & core_of(source).me.owned
+        return slots & source.core.me.owned
 
     @staticmethod
-    def _call(host: SimHost, *args: Arg) -> None:
+    def _call(host: Machine, *args: Arg) -> None:
         Client((host.host, PORT), timeout_s=_TIMEOUT_S).call(*args)
 
-    def aim(self, source: SimHost, target: SimHost, slot: int) -> None:
+    def aim(self, source: Machine, target: Machine, slot: int) -> None:
         """Usually arranges for a fault, a failover or a cancellation at a random step of the migration of
         `slot` that is about to start. An extra client keeps the slot busy meanwhile.
         """
-        self._faults.targets = source.host, target.host
-        client = HistoryClient(next(self._client_numbers), self._state)
-        SimProcess(self._state.cluster, CLIENT_HOST, partial(client.burst, slot))
+        self._faults.prepare_move(source, target, [slot])
         if self._random.random() < _AIMED_SHARE:
             (step,) = self._random.choices(STEPS, _WEIGHTS)
-            until_ms = self._state.cluster.simulation.now_ms + _WATCH_MS
+            until_ms = self._state.now_ms + _WATCH_MS
             self._watch(source, target, slot, step, until_ms)
 
-    def _watch(self, source: SimHost, target: SimHost, slot: int, step: str, until_ms: int) -> None:
+    def _watch(self, source: Machine, target: Machine, slot: int, step: str, until_ms: int) -> None:
         state = self._state
-        if state.is_over or state.cluster.simulation.now_ms > until_ms:
+        if state.is_over or state.now_ms > until_ms:
             return
-        records = (
-            each for host in (source, target) for each in core_of(host).slot_map.own_migrations.values()
-        )
+        records = (each for host in (source, target) for each in host.core.slot_map.own_migrations.values())
         steps: set[str] = {each.phase for each in records if slotset.contains(each.slots, slot)}
         if Phase.RELEASED in steps and step == Phase.TRIMMING and len(steps) == 1:
             steps.add(step)  # The few keys are deleted at once, so strike just before.
-        if Phase.READY in steps and slotset.contains(core_of(target).me.owned, slot):
+        if Phase.READY in steps and slotset.contains(target.core.me.owned, slot):
             steps.add(CLAIMED)
         if step in steps:
             delay_ms = self._random.choice((0, self._random.uniform(0, 3)))
@@ -150,7 +138,7 @@ class Migrations:
         else:
             state.later(_POLL_MS, partial(self._watch, source, target, slot, step, until_ms))
 
-    def _strike(self, source: SimHost, target: SimHost, step: str) -> None:
+    def _strike(self, source: Machine, target: Machine, step: str) -> None:
         state, rng = self._state, self._random
         if state.is_over:
             return
@@ -160,17 +148,28 @@ class Migrations:
         if chance < 0.1:
             self._spawn("cancel", partial(self._cancel, rng.choice((source, target))))
         elif chance < 0.3 and "failover" in state.kinds:
-            self._spawn("failover", self._failover)
+            self._faults.fail_over()
             state.struck_steps.append(step)
         elif self._faults.inject():
             state.struck_steps.append(step)
             if rng.random() < 0.3:
                 state.later(rng.uniform(0, 5), self._faults.inject)
 
-    def _cancel(self, host: SimHost) -> None:
+    def _cancel(self, host: Machine) -> None:
         command = self._random.choice(("CLUSTER CANCELSLOTMIGRATIONS", "CLUSTER MIGRATION CANCEL ALL"))
         self._state.note("ADMIN", f"{command} at {host.host}")
         self._call(host, *command.split())
+
+
+def open_slots(state: RunState) -> str:
+    """Returns a message such as "slots [5] at 10.0.0.1" for the first primary that is migrating or importing
+    slots, or "" if none is.
+    """
+    for host in state.members():
+        core = host.core
+        if not core.me.is_replica and (core.migrating or core.importing):
+            return f"slots {sorted({*core.migrating, *core.importing})} at {host.host}"
+    return ""
 
 
 def unfinished(state: RunState) -> str:
@@ -179,12 +178,12 @@ def unfinished(state: RunState) -> str:
     """
     members = state.members()
     for host in members:
-        for record in core_of(host).slot_map.migrations.values():
+        for record in host.core.slot_map.migrations.values():
             # A replica whose primary is lost for good cannot learn more.
-            if not core_of(host).me.is_replica or host.node.replication.link_up:
+            if not host.core.me.is_replica or host.node.replication.link_up:
                 return f"{host.host} stays in phase {record.phase}"
     for slot in state.slots:
-        owners = [host.host for host in members if slotset.contains(core_of(host).me.owned, slot)]
+        owners = [host.host for host in members if slotset.contains(host.core.me.owned, slot)]
         if len(owners) != 1:
             return f"slot {slot} is owned by {owners}"
     return ""
@@ -195,7 +194,7 @@ def stray_keys(state: RunState) -> str:
     its own shard's slots. Returns "" if there is none.
     """
     for host in state.members():
-        core, database = core_of(host), host.node.server.databases[0]
+        core, database = host.core, host.node.server.databases[0]
         if core.me.is_replica and not host.node.replication.link_up:
             continue
         owned = (core.members.my_primary() or core.me).owned

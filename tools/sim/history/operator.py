@@ -1,5 +1,4 @@
-"""The admin operations that `starling sim history` runs during faults, such as reshard, add-node and
-failover.
+"""The admin operations that `starling sim history` runs during faults, such as reshard and add-node.
 
 Each runs as a simulated client process and may raise AdminError.
 """
@@ -21,31 +20,14 @@ from starling.tools.admin.migration.plan import Move
 from starling.tools.admin.nodes.replicas import missing
 from starling.tools.admin.nodes.topology import Cluster, Member
 from starling.tools.sim.history import redis_cli
+from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.redundancy import is_replaceable
-from starling.tools.sim.history.state import RunState, core_of, id_of
-from starling.tools.sim.nodes.cluster import PORT, SimHost
+from starling.tools.sim.history.state import RunState
+from starling.tools.sim.nodes.cluster import PORT
 
 HOSTS_MAX = 11
 _TIMEOUT_S = 2.0
 """How long the admin tools wait for a node to reply: twice the simulated cluster-node-timeout."""
-_REPLICATION_COMMANDS = (
-    "CONFIG SET repl-backlog-size 16384",
-    "CONFIG SET repl-diskless-sync no",
-    "CONFIG SET repl-diskless-load swapdb",
-    "CONFIG SET repl-diskless-load on-empty-db",
-    "CONFIG SET cluster-write-acks-timeout-ms 300",
-    "CONFIG SET cluster-allow-replica-migration no",
-    "CONFIG SET cluster-fast-failover no",
-    "CONFIG SET cluster-fast-failover yes",
-    "BGREWRITEAOF",
-)
-_PERSISTENCE_COMMANDS = (
-    "CONFIG SET appendonly yes",
-    "CONFIG SET appendonly no",
-    "CONFIG SET appendfsync always",
-    "CONFIG SET appendfsync everysec",
-    "CONFIG SET appendonly yes appendfsync always",
-)
 
 
 class Operator:
@@ -53,11 +35,11 @@ class Operator:
     code. The `aim` callback receives the source, the target and a slot of each atomic migration.
     """
 
-    def __init__(self, state: RunState, aim: Callable[[SimHost, SimHost, int], None]) -> None:
+    def __init__(self, state: RunState, aim: Callable[[Machine, Machine, int], None]) -> None:
         self._state = state
         self._aim = aim
         self._random: random.Random = state.random("operator")
-        self._removed: list[SimHost] = []
+        self._removed: list[Machine] = []
 
     def _note(self, text: str) -> None:
         self._state.note("ADMIN", text)
@@ -120,8 +102,10 @@ class Operator:
         tools = self._state.kinds & {"cli-reshard", "reshard", "atomic-reshard"}
         return self._random.choice(sorted(tools) or ["atomic-reshard"])
 
-    def _host_of(self, member: Member) -> SimHost:
-        return next(each for each in self._state.cluster.hosts if each.host == member.address[0])
+    def _host_of(self, member: Member) -> Machine:
+        if (host := self._state.by_id(member.id)) is None:
+            raise AdminError(f"the node at {member.address[0]} is gone")
+        return host
 
     def fix(self) -> None:
         """Runs `starling fix`, which completes or cancels interrupted slot migrations."""
@@ -149,9 +133,9 @@ class Operator:
 
     def _add(self, cluster: Cluster, primary: Member | None) -> str:
         # A power cut can undo the CLUSTER RESET of a removed node. Do not reuse such a node.
-        self._removed = [each for each in self._removed if len(core_of(each).peers) == 1]
-        host = self._removed.pop() if self._removed else self._state.cluster.add_host()
-        self._state.leaving.discard(host.host)
+        self._removed = [each for each in self._removed if len(each.core.peers) == 1]
+        host = self._removed.pop() if self._removed else self._state.add_machine()
+        self._state.leaving.discard(host)
         self._note(f"add-node {host.host} as {f'replica of {primary.address[0]}' if primary else 'primary'}")
         return membership.add_node(cluster, (host.host, PORT), primary, lambda _: None)
 
@@ -187,18 +171,18 @@ class Operator:
     def _remove(self, cluster: Cluster, member: Member) -> None:
         state = self._state
         host = self._host_of(member)
-        me = core_of(host).me
-        if me.node_id != member.id or me.owned or (me.is_replica and not is_replaceable(state, host)):
+        me = host.core.me
+        if me.owned or (me.is_replica and not is_replaceable(state, host)):
             raise AdminError(f"{host.host} is needed")
         # A node that del-node refuses to remove stays a member.
         membership.require_removable(cluster, member)
         self._note(f"del-node {host.host}")
-        state.leaving.add(host.host)
+        state.leaving.add(host)
         # If the node were promoted while the others forget it, its slots would leave the cluster with it.
         cluster.client(member).call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
         membership.del_node(cluster, member, lambda text: self._note(f"del-node: {text}"))
         cluster.client(member).call("CONFIG", "SET", "cluster-replica-no-failover", "no")
-        if len(core_of(host).peers) == 1:
+        if len(host.core.peers) == 1:
             self._removed.append(host)
 
     def forget_absent(self) -> None:
@@ -208,29 +192,7 @@ class Operator:
         Such ids remain after a node restarts with an empty disk, or after an interrupted del-node.
         """
         members = self._state.members()
-        ids = {id_of(host) for host in members}
+        ids = {host.node_id for host in members}
         for host in members:
-            absent = [
-                each for each, peer in core_of(host).peers.items() if each not in ids and not peer.owned
-            ]
+            absent = [each for each, peer in host.core.peers.items() if each not in ids and not peer.owned]
             Client((host.host, PORT)).pipeline([("CLUSTER", "FORGET", each) for each in sorted(absent)])
-
-    # Single commands
-
-    def failover(self, preferred: list[SimHost]) -> None:
-        """Starts a manual failover, usually on one of the `preferred` replicas."""
-        rng = self._random
-        replicas = [host for host in self._state.members() if core_of(host).me.is_replica]
-        if replicas and self._state.may_disturb():
-            self._state.is_disturbed = True
-            host = rng.choice(preferred if preferred and rng.random() < 0.7 else replicas)
-            self._command(host, rng.choice(("CLUSTER FAILOVER", "CLUSTER FAILOVER FORCE")))
-
-    def config_set(self) -> None:
-        """Changes a random replication or persistence setting on a random node."""
-        commands = _REPLICATION_COMMANDS + (() if self._state.any_crash else _PERSISTENCE_COMMANDS)
-        self._command(self._random.choice(self._state.cluster.hosts), self._random.choice(commands))
-
-    def _command(self, host: SimHost, command: str) -> None:
-        self._note(f"{command} at {host.host}")
-        Client((host.host, PORT), timeout_s=_TIMEOUT_S).call(*command.split())

@@ -1,4 +1,4 @@
-"""Faults that last until the cluster serves in spite of them, in `starling sim history` and `autopilot`.
+"""Faults that last until the cluster serves in spite of them.
 
 Each strikes a cluster that is otherwise well, so that the time without service has a bound (service.py).
 """
@@ -10,16 +10,15 @@ from collections.abc import Callable, Collection
 
 from starling.tools.sim.history import sickness
 from starling.tools.sim.history.events import VOTE, event_in
+from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.service import Service
-from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of, id_of
-from starling.tools.sim.nodes.cluster import SimHost
+from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, RunState
 
 BOUND_MS = 10_000
 _LONG_TIMEOUT_MS = 6000
 """With this node timeout, a cluster that waits for two of them exceeds the bound."""
 _CALM_MS = 1200
 _WATCH_MS = 8000
-_POLL_MS = 100
 
 
 class Outage:
@@ -35,7 +34,7 @@ class Outage:
     def run(self) -> None:
         """Injects the fault if the cluster has the nodes to survive it, requires service, and repairs it."""
         state, rng, kind = self._state, self._random, self._state.outage
-        faults: dict[str, Callable[[SimHost], None]] = {
+        faults: dict[str, Callable[[Machine], None]] = {
             "sick-disk": self._break_disks,
             "all-sick": self._fail_all_snapshots,
             "stuck-script": self._loop,
@@ -69,26 +68,25 @@ class Outage:
                 host.start()
 
     def _configure(self, name: str, value: object) -> None:
-        for host in self._cluster.alive():
-            host.settings[name.replace("-", "_")] = str(value)
-            self._cluster.send(host.host, "CONFIG", "SET", name, str(value))
+        for host in self._state.running():
+            host.configure(name, value)
 
-    def _can_spare(self, hosts: Collection[SimHost]) -> bool:
+    def _can_spare(self, hosts: Collection[Machine]) -> bool:
         """Returns whether the others are a majority of the voters, with a complete copy of every shard."""
         state = self._state
-        others = {id_of(host) for host in state.members() if host not in hosts}
+        others = {host.node_id for host in state.members() if host not in hosts}
         for primary in state.primaries():
-            core = core_of(primary)
-            copies = {id_of(host) for host in state.replicas_of(primary) if host.node.replication.link_up}
+            core = primary.core
+            copies = {host.node_id for host in state.replicas_of(primary) if host.node.replication.link_up}
             if self._cluster.write_acks:
                 copies &= {*(core.agreed_in_sync or ())}
             if not (
-                others & {id_of(primary), *copies} and core.voters.is_majority(dict.fromkeys(others, ()))
+                others & {primary.node_id, *copies} and core.voters.is_majority(dict.fromkeys(others, ()))
             ):
                 return False
         return True
 
-    def _minority(self, primary: SimHost, among: list[SimHost]) -> list[SimHost]:
+    def _minority(self, primary: Machine, among: list[Machine]) -> list[Machine]:
         """Picks nodes that the cluster can do without, usually including `primary`."""
         rng = self._random
         chosen = [primary] if rng.random() < 0.75 else []
@@ -97,12 +95,12 @@ class Outage:
                 chosen.append(host)
         return chosen
 
-    def _kill(self, host: SimHost) -> None:
+    def _kill(self, host: Machine) -> None:
         self._state.note("FAULT", f"kill -9 {host.host}, which stays down")
         self._state.victims.append(host)
         host.crash()
 
-    def _stop(self, host: SimHost) -> None:
+    def _stop(self, host: Machine) -> None:
         if self._random.random() < 0.6:
             self._kill(host)
         else:
@@ -110,7 +108,7 @@ class Outage:
             self._state.victims.append(host)
             host.world.pause()
 
-    def _break_disks(self, primary: SimHost) -> None:
+    def _break_disks(self, primary: Machine) -> None:
         state = self._state
         state.victims += self._minority(primary, state.shard_of(primary))
         may_fail_over = primary not in state.victims and self._can_spare([primary, *state.victims])
@@ -120,15 +118,15 @@ class Outage:
             self._run_for(self._random.randint(0, 2000))
             self._stop(primary)
 
-    def _fail_all_snapshots(self, _: SimHost) -> None:
+    def _fail_all_snapshots(self, _: Machine) -> None:
         """A primary may hand over before it learns that its successor is sick too, but only once."""
         state, changes = self._state, Counter[int]()
         hosts, before = state.members(), state.primaries()
         for host in hosts:
             sickness.fail_snapshots(state, host)
-        for _poll in range(_WATCH_MS // _POLL_MS):
-            self._run_for(_POLL_MS)
-            changes.update(core_of(host).me.owned for host in state.primaries() if host not in before)
+        for _poll in range(_WATCH_MS // POLL_MS):
+            self._run_for(POLL_MS)
+            changes.update(host.core.me.owned for host in state.primaries() if host not in before)
             before = state.primaries()
         if (most := max(changes.values(), default=0)) > 1:
             state.failures.append(f"primaries flap: a shard had {most} failovers while all nodes were sick")
@@ -136,17 +134,16 @@ class Outage:
             sickness.repair_disk(host)
         self._service.require((), BOUND_MS)
 
-    def _loop(self, primary: SimHost) -> None:
+    def _loop(self, primary: Machine) -> None:
         self._state.victims.append(primary)
         sickness.start_stuck_script(self._state, primary, BOUND_MS + 500)
 
-    def _hang_resolver(self, primary: SimHost) -> None:
-        self._state.note("FAULT", f"lookups take {sickness.LOOKUP_MS} ms")
-        self._cluster.network.lookup_ms = sickness.LOOKUP_MS
+    def _hang_resolver(self, primary: Machine) -> None:
+        sickness.hang_resolver(self._state)
         self._run_for(self._random.randint(0, 1500))
         self._stop(primary)
 
-    def _cut_power(self, primary: SimHost) -> None:
+    def _cut_power(self, primary: Machine) -> None:
         state, rng = self._state, self._random
         hosts = rng.choice((state.members(), state.shard_of(primary)))
         absent = self._minority(primary, hosts)
@@ -159,8 +156,7 @@ class Outage:
             host.disk.cut_power(rng)
             self._run_for(rng.randint(0, spread_ms))
         if "hanging-resolver" in state.kinds and rng.random() < 0.3:
-            state.note("FAULT", f"lookups take {sickness.LOOKUP_MS} ms")
-            self._cluster.network.lookup_ms = sickness.LOOKUP_MS
+            sickness.hang_resolver(state)
         for host in rng.sample(hosts, len(hosts)):
             if host not in absent:
                 self._run_for(rng.choice((1, 10, 100, 1500)))
@@ -168,7 +164,7 @@ class Outage:
                 state.victims.remove(host)
                 host.start()
 
-    def _kill_candidate(self, primary: SimHost) -> None:
+    def _kill_candidate(self, primary: Machine) -> None:
         state, cluster = self._state, self._cluster
         spare = [host for host in state.replicas_of(primary) if self._can_spare([primary, host])]
         if not spare:
@@ -176,11 +172,11 @@ class Outage:
         self._configure("cluster-fast-failover", "yes")
         self._configure("cluster-node-timeout", _LONG_TIMEOUT_MS)
         self._run_for(_CALM_MS)
-        candidates: list[SimHost] = []
+        candidates: list[Machine] = []
 
-        def logged(voter: SimHost, line: str) -> None:
+        def logged(voter: Machine, line: str) -> None:
             if event_in(line) == VOTE:
-                candidates.extend(host for host in spare if id_of(host) in line and host is not voter)
+                candidates.extend(host for host in spare if host.node_id in line and host is not voter)
 
         cluster.on_log = logged
         self._kill(primary)

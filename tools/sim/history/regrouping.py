@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from functools import partial
 
-from starling.tools.sim.history.clients import CLIENT_HOST, watch_for_successor
-from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of
-from starling.tools.sim.nodes.cluster import SimHost
+from starling.tools.sim.history.clients import watch_for_successor
+from starling.tools.sim.history.machines import CLIENT_HOST, Machine
+from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState
 
 _BEHIND, _UNDECIDED, _AHEAD = "behind", "undecided", "ahead"
 
@@ -26,12 +26,12 @@ class Regrouping:
         self._random = state.random("regrouping")
         self._event = ""
         self._events_left = 0
-        self._old_primaries: list[SimHost] = []
+        self._old_primaries: list[Machine] = []
         self._has_cut_off = False
         self._step = 0
         """Counts the changes of the partition. Each one outdates the timer of the previous one."""
 
-    def begin(self, cut_off: Sequence[SimHost], event: str, count: int) -> None:
+    def begin(self, cut_off: Sequence[Machine], event: str, count: int) -> None:
         """Cuts off some nodes, perhaps none, and regroups at the next `count` events of a kind."""
         self._event, self._events_left = event, count
         self._old_primaries, self._has_cut_off = self._state.primaries(), bool(cut_off)
@@ -44,7 +44,7 @@ class Regrouping:
         for host in self._old_primaries:
             watch_for_successor(self._state, host)
 
-    def reached(self, event: str, host: SimHost) -> None:
+    def reached(self, event: str, host: Machine) -> None:
         """Called while `host` handles an event, before it has sent the messages that follow from it."""
         state, rng = self._state, self._random
         if event != self._event or not self._events_left or self._sides.get(host.host) != _UNDECIDED:
@@ -59,10 +59,10 @@ class Regrouping:
             state.later(0, partial(self._move, moving, rng.choice((_AHEAD, _BEHIND))))
         self._advance_after(NODE_TIMEOUT_MS if self._events_left else rng.choice((0, rng.uniform(0, 200))))
 
-    def _undecided(self, hosts: Iterable[SimHost]) -> list[SimHost]:
+    def _undecided(self, hosts: Iterable[Machine]) -> list[Machine]:
         return [host for host in hosts if self._sides.get(host.host) == _UNDECIDED]
 
-    def _move(self, hosts: Sequence[SimHost], side: str) -> None:
+    def _move(self, hosts: Sequence[Machine], side: str) -> None:
         if hosts and self._sides:
             self._sides.update({host.host: side for host in hosts})
             self._state.note("FAULT", f"regroup: {[host.host for host in hosts]} to the side {side}")
@@ -87,14 +87,14 @@ class Regrouping:
         state, rng = self._state, self._random
         hosts = self._undecided(state.cluster.hosts)
         rng.shuffle(hosts)
-        primaries = [host for host in hosts if core_of(host).me.owned]
+        primaries = [host for host in hosts if host.core.me.owned]
         gone = sum(self._sides.get(host.host) == _AHEAD for host in self._old_primaries)
         # A primary that may have been replaced does not count itself, so its side needs one more.
         needed = len(self._old_primaries) // 2 + 1 + self._has_cut_off
         spare = max(0, len(self._old_primaries) - gone - needed)
         ahead = primaries[: spare if rng.random() < 0.75 else rng.randint(0, len(primaries))]
         others = [host for host in hosts if host not in primaries]
-        ahead += sorted(others, key=lambda host: core_of(host).me.primary_id or "")[rng.randrange(2) :: 2]
+        ahead += sorted(others, key=lambda host: host.core.me.primary_id or "")[rng.randrange(2) :: 2]
         self._move(ahead, _AHEAD)
         self._move(self._undecided(hosts), _BEHIND)
         if self._sides.pop(CLIENT_HOST, "") and rng.random() < 0.7:

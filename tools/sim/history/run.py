@@ -1,98 +1,37 @@
-"""Runs one seed of `starling sim history`: clients, admin operations and faults, all concurrently.
-
-After the faults end, a primary that is still down must be replaced (liveness.py). Once it is back, every key
-must be readable and writable without any repair, and every atomic migration must have ended.
-Then `starling fix` must resolve all interrupted key-by-key migrations. The operations on
-every key, including the reads before and after that repair, must be linearizable.
-"""
+"""Runs one seed of `starling sim history`, whose cluster is formed and changed by hand."""
 
 from __future__ import annotations
 
-import gc
 import random
-import traceback
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from functools import partial
 
+from starling.cluster.core.failover.step_down import PROBATION_MAX_MS
+from starling.cluster.core.membership.members import FORGET_BAN_MS
+from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.keyslot import key_slot
+from starling.tools.sim.history import migrations
 from starling.tools.sim.history.admin import Admin
-from starling.tools.sim.history.aiming import Aiming
-from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient
-from starling.tools.sim.history.events import LOG_LEVEL
-from starling.tools.sim.history.faults import Faults
-from starling.tools.sim.history.kinds import DEFAULT, OUTAGES, draw_outage, is_drawn
-from starling.tools.sim.history.overlaps import SHORT_VALIDITY
-from starling.tools.sim.history.recovery import NotRecovered, Recovery
-from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of, id_of
-from starling.tools.sim.history.timeline import timeline
-from starling.tools.sim.linearizability import (
-    NEVER_US,
-    READ_LIST,
-    Appends,
-    Operation,
-    check_appends,
-    first_violation,
-    wrong_keys,
-)
-from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
-from starling.tools.sim.nodes.process import SimProcess
+from starling.tools.sim.history.kinds import DEFAULT, KEY_BY_KEY, NOT_BY_HAND, draw_outage, is_aimed
+from starling.tools.sim.history.machines import Machine
+from starling.tools.sim.history.migrations import open_slots
+from starling.tools.sim.history.operator import HOSTS_MAX
+from starling.tools.sim.history.outcome import Outcome
+from starling.tools.sim.history.phases import RECOVERY_MS, Run, new_state, without_gc
+from starling.tools.sim.history.sickness import unwell
+from starling.tools.sim.history.state import NotRecovered, RunState, Setup
+from starling.tools.sim.nodes.cluster import PORT, NoReplyError
 
 DURATION_MS = 5000
 SLOTS = tuple(key_slot(tag) for tag in (b"3", b"1", b"0"))
 """The three slots that hold all test keys: one in each third of the slot range."""
 _SETUP_MS = 60_000
-_FAST_FAILOVER_SHARE = 0.75
+_TOOLS_MS = 150_000
+"""The time limit for an admin tool, long enough for a MIGRATE with the default timeout."""
+_FIX_ATTEMPTS = 3
 _SHAPES = ((3, 1), (3, 1), (3, 1), (3, 2), (4, 1), (4, 1))
 """The numbers of shards and of replicas of each of the first three. The others have as few as they need."""
 _AIMED_SHAPES = ((3, 1), (3, 2), (3, 2), (4, 2), (5, 2), (5, 2))
 """Only with a second replica can a successor acknowledge writes while its predecessor is away."""
-
-
-@dataclass
-class Outcome:
-    """The result of one seed. The field names are keys in the JSON output.
-
-    `wrong` has the operations on each key that is not linearizable, `stuck` describes all other failures, and
-    `trouble` logs the faults and admin operations. `struck_steps` lists the steps of atomic migrations that
-    a fault or failover was aimed at. `checked_liveness` says that a primary had to be replaced while it was
-    still down after the faults. `hits` counts the other aimed faults.
-    """
-
-    seed: int
-    operations: int = 0
-    unknown: int = 0
-    appends: Appends = field(default_factory=lambda: Appends(0, (), (), ()))
-    wrong: dict[str, list[str]] = field(default_factory=dict)
-    stuck: str = ""
-    trouble: list[str] = field(default_factory=list)
-    struck_steps: list[str] = field(default_factory=list)
-    checked_liveness: bool = False
-    trace_hash: str = ""
-    timeline: list[str] = field(default_factory=list)
-    hits: dict[str, int] = field(default_factory=dict)
-
-    @property
-    def is_broken(self) -> bool:
-        """Whether an acknowledged write was lost, a history is not linearizable, or recovery failed."""
-        appends = self.appends
-        return bool(appends.lost or appends.doubled or appends.invented or self.wrong or self.stuck)
-
-    @property
-    def reason(self) -> str:
-        """A one-line summary of the failures."""
-        appends = self.appends
-        parts = [
-            f"{name}: {', '.join(found[:3])}" + (f" and {len(found) - 3} more" if len(found) > 3 else "")
-            for name, found in (
-                ("lost", appends.lost),
-                ("duplicated", appends.doubled),
-                ("never written", appends.invented),
-                ("not linearizable", tuple(self.wrong)),
-            )
-            if found
-        ]
-        return "; ".join([*parts, self.stuck] if self.stuck else parts)
 
 
 def try_history(
@@ -111,106 +50,127 @@ def try_history(
     (see kinds.py), which go on for `duration_ms`. By default, the seed picks the number of `shards`.
     """
     with without_gc():
-        return _run(seed, acks, kinds, shards, duration_ms, with_timeline)
+        return _RunByHand(_new_state(seed, acks, kinds - NOT_BY_HAND, shards), duration_ms).run(with_timeline)
 
 
-@contextmanager
-def without_gc() -> Iterator[None]:
-    """Turns the garbage collector off. Each node has 16384 slot objects, and scanning them would take a
-    quarter of the run time.
-    """
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.collect(0)
-        if was_enabled:
-            gc.enable()
-
-
-def _new_state(seed: int, acks: int, kinds: frozenset[str], rng: random.Random) -> RunState:
-    settings = {"cluster_node_timeout": str(NODE_TIMEOUT_MS), "cluster_write_acks": str(acks)}
-    settings["loglevel"] = LOG_LEVEL
-    outage = draw_outage(seed, kinds, OUTAGES)
-    fsync = rng.choice(("", "", "", "everysec", "always", "always"))
-    any_crash = fsync == "always" and rng.random() < 0.6
-    if is_drawn(seed, kinds, "blackout", 0.1) or outage == "majority-returns":
-        fsync, any_crash = "always", True
-    if fsync:
-        settings |= {"appendonly": "yes", "appendfsync": fsync}
-    if random.Random(f"fast failover {seed}").random() < _FAST_FAILOVER_SHARE:
-        settings["cluster_fast_failover"] = "yes"
-    if outage or random.Random(f"sick failover {seed}").random() < 0.5:
-        settings["cluster_sick_failover"] = "yes"
-    if acks and "overlap" in kinds:
-        settings |= SHORT_VALIDITY
-    state = RunState(SimCluster(seed, 0, **settings), kinds, list(SLOTS), any_crash)
-    state.outage = outage
-    state.log.append(f"{settings}, any_crash={any_crash}")
-    return state
-
-
-def _add_hosts(state: RunState, shards: int | None, rng: random.Random) -> int:
-    """Starts the nodes, and returns the number of shards."""
-    drawn, replicas = rng.choice(_AIMED_SHAPES if state.is_aimed or state.outage else _SHAPES)
-    shards, least = shards or drawn, min(max(state.cluster.write_acks, 1), 2)
-    count = shards * (1 + least) + 3 * (replicas > least)
-    state.note("SETUP", f"{shards} shards on {count} nodes")
-    for _ in range(count):
-        state.cluster.add_host()
-    return shards
-
-
-def _run(
-    seed: int, acks: int, kinds: frozenset[str], shards: int | None, duration_ms: int, with_timeline: bool
-) -> Outcome:
+def _new_state(seed: int, acks: int, kinds: frozenset[str], shards: int | None) -> RunState:
     rng = random.Random(f"history {seed}")
-    state = _new_state(seed, acks, kinds, rng)
-    cluster = state.cluster
-    if with_timeline:
-        state.timeline, cluster.simulation.trace = [], []
-    state.detail("SETUP", state.log[0])
-    shards = _add_hosts(state, shards, rng)
-    faults = Faults(state)
-    admin = Admin(state, faults)
-    aiming = Aiming(state, faults, admin.migrations.change_voters)
-    recovery = Recovery(state, admin)
-    try:
-        _form(state, shards, rng)
-        recovery.use_every_key("unreachable at the start", writes=True)
-        for host in cluster.hosts:
+    shapes = _AIMED_SHAPES if is_aimed(seed, kinds) or draw_outage(seed, kinds) else _SHAPES
+    drawn, replicas = rng.choice(shapes)
+    least = min(max(acks, 1), 2)
+    setup = Setup(Shape(shards or drawn, least), spares=3 * (replicas > least))
+    return new_state(RunState, seed, kinds, acks, SLOTS, setup)
+
+
+class _RunByHand(Run[RunState]):
+    def __init__(self, state: RunState, duration_ms: int) -> None:
+        super().__init__(state, duration_ms)
+        self._admin = Admin(state, self._faults)
+        self._aiming.change_voters = self._admin.migrations.change_voters
+        self._is_replacing = False
+
+    def _form(self) -> None:
+        state = self._state
+        for _ in range(state.setup.shape.size + state.setup.spares):
+            state.add_machine()
+        _join(state, state.setup.shape.shards, self._random)
+        self._use_every_key("unreachable at the start")
+        for host in state.machines():
             # Model a cluster that was formed long ago, so that a power cut cannot undo its setup.
             for name in list(host.disk.unsynced):
                 host.disk.synced(name)
-        for number in range(rng.choice((3, 4))):
-            SimProcess(cluster, CLIENT_HOST, HistoryClient(number, state).work)
-        faults.start()
-        admin.start()
-        aiming.start()
-        cluster.simulation.run_for(duration_ms)
-        state.is_over = True
-        state.note("CHECK", "faults end")
-        admin.stop()
-        aiming.stop()
-        if (dead := faults.stop()) is not None:
-            recovery.await_replacement(dead)
-        faults.restart_all()
-        recovery.run()
-        if state.outage and not state.failures:
-            recovery.run_outage()
-    except NotRecovered as error:
-        state.failures.append(str(error))
-    except Exception as error:
-        # A real node would have crashed, or logged the exception and left its work unfinished.
-        state.failures.append(f"exception: {error!r}")
-        state.note("CHECK", traceback.format_exc())
-    names = {id_of(host): host.host for host in cluster.hosts}
-    names |= {node_id: f"former {host}" for node_id, host in state.former_ids.items()}
-    return evaluate(state, recovery.keys, names)
+        self._start_clients(self._random.choice((3, 4)), pause_s_max=0.08)
+
+    def _disturb(self) -> None:
+        self._admin.start()
+        super()._disturb()
+        self._admin.stop()
+
+    def _recover(self) -> None:
+        """Checks that all test keys are readable and writable without any repair, that atomic migrations
+        end by themselves, and that `starling fix` leaves no slot open. Raises NotRecovered otherwise.
+        """
+        state = self._state
+        self._await_tools()
+        if not self._is_replacing:
+            self._is_replacing = True
+            state.later(1500, self._replace_lost_replicas)
+        # A removed node that was added again during a partition is ignored until its ban ends.
+        self._use_every_key("unreachable without fix", 0 if self._all_know_each_other() else FORGET_BAN_MS)
+        state.wait("did not recover", self._unhealthy, RECOVERY_MS + FORGET_BAN_MS)
+        # A source waits for `repl-timeout` if the target has lost the replica that must acknowledge the keys.
+        patience_ms = RECOVERY_MS + state.cluster.options().repl_timeout * 1000
+        state.wait("migration does not end", partial(migrations.unfinished, state), patience_ms)
+        if state.kinds & KEY_BY_KEY:
+            self._repair()
+        else:
+            state.wait("needs fix", lambda: open_slots(state) or migrations.stray_keys(state), RECOVERY_MS)
+
+    def _settle(self) -> None:
+        state, timeout_ms = self._state, RECOVERY_MS + PROBATION_MAX_MS
+        state.wait("did not recover", lambda: unwell(state) or self._unhealthy(), timeout_ms)
+
+    def _repair(self) -> None:
+        state, problem = self._state, ""
+        for _ in range(_FIX_ATTEMPTS):
+            state.note("CHECK", "running fix")
+            self._admin.spawn("fix", self._fix)
+            self._await_tools()
+            if not (problem := open_slots(state)):
+                break
+            state.cluster.simulation.run_for(1000)
+        if problem:
+            raise NotRecovered(f"open after fix: {problem}")
+
+    def _all_know_each_other(self) -> bool:
+        members = self._state.members()
+        return all(other.node_id in host.core.peers for host in members for other in members)
+
+    def _fix(self) -> None:
+        self._admin.operator.forget_absent()
+        self._admin.operator.fix()
+
+    def _await_tools(self) -> None:
+        self._state.wait("tool hangs", lambda: "" if self._admin.is_idle else "it did not finish", _TOOLS_MS)
+
+    def _replace_lost_replicas(self) -> None:
+        """Once per second, adds a replica to a primary that has too few, as an administrator would.
+
+        Each write needs acks from `cluster-write-acks` replicas, so a primary with fewer replicas rejects all
+        writes.
+        """
+        state = self._state
+        if self._admin.is_idle and not state.victims and len(state.cluster.hosts) < 2 * HOSTS_MAX:
+            for host in state.members():
+                if self._serves(host) and len(state.replicas_of(host)) < state.cluster.write_acks:
+                    self._admin.spawn("add-replica", partial(self._add_replica, host.node_id))
+                    break
+        state.later(1000, self._replace_lost_replicas)
+
+    def _add_replica(self, primary_id: str) -> None:
+        self._admin.operator.forget_absent()
+        self._admin.operator.add_replica(primary_id)
+
+    @staticmethod
+    def _serves(host: Machine) -> bool:
+        core = host.core
+        return not core.me.is_replica and bool(core.me.owned or core.importing)
+
+    def _unhealthy(self) -> str:
+        members = self._state.members()
+        ids = {host.node_id for host in members}
+        for host in members:
+            core = host.core
+            if not core.is_ok:
+                return f"cluster_state:fail at {host.host}"
+            if core.me.primary_id in ids and not host.node.replication.link_up:
+                return f"master_link_status:down at {host.host}"
+            if core.me.owned and host.node.server.lacks_in_sync_replicas:
+                return f"too few replicas in sync at {host.host}"
+        return "" if self._admin.is_idle else "add-node did not finish"
 
 
-def _form(state: RunState, shards: int, rng: random.Random) -> None:
+def _join(state: RunState, shards: int, rng: random.Random) -> None:
     """Joins the simulated nodes into a cluster and assigns the slots.
 
     Three primaries share the slots and never lose all of them. Only slot owners can vote, so this leaves two
@@ -232,49 +192,12 @@ def _form(state: RunState, shards: int, rng: random.Random) -> None:
     ]
     commands += [(hosts[0], f"CLUSTER MEET {host.host} {PORT}") for host in hosts[1:]]
     joins = [
-        (host, f"CLUSTER REPLICATE {id_of(hosts[index % shards])}")
+        (host, f"CLUSTER REPLICATE {hosts[index % shards].node_id}")
         for index, host in enumerate(hosts[shards:])
     ]
-    ids = {id_of(host) for host in hosts}
+    ids = {host.node_id for host in hosts}
     for step in (commands, joins):
         for host, command in step:
             if (reply := host.call(*command.split())) != b"OK":
                 raise NoReplyError(f"{command}: {reply!r}")
-        cluster.until(
-            lambda: cluster.agree() and all(ids <= core_of(it).peers.keys() for it in hosts), _SETUP_MS
-        )
-
-
-def evaluate(state: RunState, unreachable: list[str], names: Mapping[str, str]) -> Outcome:
-    """Checks the clients' operations. A timeline shows those on the `unreachable` keys too, and has `names`
-    in place of node ids.
-    """
-    simulation, operations = state.cluster.simulation, state.operations
-    outcome = Outcome(simulation.seed, len(operations), trouble=state.log, trace_hash=simulation.trace_hash())
-    outcome.struck_steps, outcome.checked_liveness = state.struck_steps, state.checked_liveness
-    outcome.hits = dict(+state.hits)
-    outcome.unknown = sum(each.returned_us == NEVER_US for each in operations)
-    outcome.stuck = "; ".join(dict.fromkeys(state.failures))
-    outcome.appends = _appends(operations)
-    wrong = wrong_keys(operations)
-    outcome.wrong = {key: [str(each) for each in found] for key, found in wrong.items()}
-    if state.timeline is not None:
-        violations = [each for found in wrong.values() if (each := first_violation(found)) is not None]
-        first = sorted(violations, key=lambda each: each.returned_us)[:1]
-        outcome.timeline = timeline(state, [*(each.key for each in first), *unreachable], first, names)
-    return outcome
-
-
-def _appends(operations: list[Operation]) -> Appends:
-    """Finds lost, duplicated and never-written list elements by comparing all RPUSHes with the last LRANGE of
-    each list.
-
-    An RPUSH that completed after that LRANGE began does not count as lost.
-    """
-    reads = {each.key: each for each in operations if each.kind == READ_LIST}
-    due = [
-        each if each.returned_us <= reads[each.key].called_us else replace(each, returned_us=NEVER_US)
-        for each in operations
-        if each.key in reads
-    ]
-    return check_appends(due, {key: (each.value or "").split() for key, each in reads.items()})
+        cluster.until(lambda: cluster.agree() and all(ids <= it.core.peers.keys() for it in hosts), _SETUP_MS)

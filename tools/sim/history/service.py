@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection
 from functools import partial
 
-from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
-from starling.tools.sim.history.state import RunState, core_of
+from starling.tools.sim.history.clients import HistoryClient, keys_of
+from starling.tools.sim.history.machines import CLIENT_HOST
+from starling.tools.sim.history.state import RunState
 from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.process import SimProcess
 
-_POLL_MS = 100
 _ONSET_MS = 3500
 """A failing disk may take this long to affect its node, so earlier writes with its help prove nothing."""
 
@@ -24,7 +24,6 @@ class Service:
         }
         """The nodes of each shard that has test keys, by one of its slots."""
         self._state = state
-        self._simulation = state.cluster.simulation
         self._clients = {slot: HistoryClient(next(state.client_numbers), state) for slot in self.shards}
         self._written_ms = dict.fromkeys(self.shards, 0)
         """When the last acknowledged write was sent."""
@@ -35,7 +34,7 @@ class Service:
     def _write(self, slot: int, process: SimProcess) -> None:
         rng = self._state.random(f"service {slot}")
         while not self._is_over:
-            sent_ms = self._simulation.now_ms
+            sent_ms = self._state.now_ms
             if self._clients[slot].write(process, keys_of(slot)[2]):
                 self._written_ms[slot] = sent_ms
             process.sleep(rng.uniform(0, 0.2))
@@ -45,14 +44,14 @@ class Service:
 
     def require(self, victims: Collection[SimHost], bound_ms: int) -> None:
         """Fails the run unless every shard serves within `bound_ms`, with no help from an operator."""
-        state, simulation = self._state, self._simulation
-        began_ms = simulation.now_ms
-        while problem := next(filter(None, (self._problem(it, victims, began_ms) for it in self.shards)), ""):
-            if simulation.now_ms > began_ms + bound_ms:
-                state.failures.append(f"no service after {bound_ms} ms: {problem}")
-                return
-            simulation.run_for(_POLL_MS)
-        state.note("CHECK", f"served after {simulation.now_ms - began_ms} ms")
+        state, began_ms = self._state, self._state.now_ms
+
+        def problem() -> str:
+            return next(filter(None, (self._problem(slot, victims, began_ms) for slot in self.shards)), "")
+
+        with state.recording_failure():
+            state.wait(f"no service after {bound_ms} ms", problem, bound_ms)
+            state.note("CHECK", f"served after {state.now_ms - began_ms} ms")
 
     def _problem(self, slot: int, victims: Collection[SimHost], began_ms: int) -> str:
         shard = self.shards[slot]
@@ -64,6 +63,6 @@ class Service:
             return f"slot {slot}: {self._clients[slot].error}"
         # Too few nodes are left to acknowledge a write.
         has_primary = any(
-            core.serving[slot] and not core.replication.is_comparing_data for core in map(core_of, healthy)
+            each.core.serving[slot] and not each.core.replication.is_comparing_data for each in healthy
         )
         return "" if has_primary else f"slot {slot} has no healthy primary"

@@ -1,9 +1,11 @@
-"""The kind `mixed-settings`: nodes have differing timeouts and failover settings, which change midway."""
+"""The kinds `mixed-settings` and `config-set`: nodes have differing settings, which change midway."""
 
 from __future__ import annotations
 
-from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of
-from starling.tools.sim.nodes.cluster import SimHost
+import random
+
+from starling.tools.sim.history.machines import Machine
+from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState
 
 _TIMEOUT = "cluster-node-timeout"
 _VALUES = {
@@ -15,6 +17,32 @@ _VALUES = {
     "repl-diskless-sync": ("yes", "no"),
     "repl-diskless-load": ("disabled", "swapdb"),
 }
+_REPLICATION_COMMANDS = (
+    "CONFIG SET repl-backlog-size 16384",
+    "CONFIG SET repl-diskless-sync no",
+    "CONFIG SET repl-diskless-load swapdb",
+    "CONFIG SET repl-diskless-load on-empty-db",
+    "CONFIG SET cluster-write-acks-timeout-ms 300",
+    "CONFIG SET cluster-allow-replica-migration no",
+    "CONFIG SET cluster-fast-failover no",
+    "CONFIG SET cluster-fast-failover yes",
+    "BGREWRITEAOF",
+)
+_PERSISTENCE_COMMANDS = (
+    "CONFIG SET appendonly yes",
+    "CONFIG SET appendonly no",
+    "CONFIG SET appendfsync always",
+    "CONFIG SET appendfsync everysec",
+    "CONFIG SET appendonly yes appendfsync always",
+)
+
+
+def config_set(state: RunState, rng: random.Random) -> None:
+    """Changes a random replication or persistence setting on a random node."""
+    command = rng.choice(_REPLICATION_COMMANDS + (() if state.any_crash else _PERSISTENCE_COMMANDS))
+    machine = rng.choice(state.machines())
+    state.note("ADMIN", f"{command} at", [machine])
+    state.cluster.send(machine.host, *command.split())
 
 
 class MixedSettings:
@@ -28,16 +56,12 @@ class MixedSettings:
         for name in _VALUES:
             if name == _TIMEOUT or self._random.random() < 0.5:
                 self._change(name)
-        self._state.later(self._random.uniform(200, 2500), self._change_repeatedly)
-
-    def _change_repeatedly(self) -> None:
-        if not self._state.is_over:
-            self._change(self._random.choice((_TIMEOUT, _TIMEOUT, *_VALUES)))
-            self._state.later(self._random.uniform(200, 2500), self._change_repeatedly)
+        rng, names = self._random, (_TIMEOUT, _TIMEOUT, *_VALUES)
+        self._state.repeat(lambda: rng.uniform(200, 2500), lambda: self._change(rng.choice(names)))
 
     def _change(self, name: str) -> None:
         rng, hosts = self._random, self._state.cluster.hosts
-        primaries = [host for host in hosts if core_of(host).me.owned] or hosts
+        primaries = [host for host in hosts if host.core.me.owned] or hosts
         group = rng.choice((primaries, [rng.choice(primaries)], rng.sample(hosts, len(hosts) // 2)))
         groups = [group, [host for host in hosts if host not in group]]
         values = rng.sample(_VALUES[name], 2)
@@ -48,10 +72,8 @@ class MixedSettings:
             if rng.random() < 0.8:
                 self._set(each, name, str(value))
 
-    def _set(self, hosts: list[SimHost], name: str, value: str) -> None:
+    def _set(self, hosts: list[Machine], name: str, value: str) -> None:
         self._state.note("ADMIN", f"CONFIG SET {name} {value} at {[host.host for host in hosts]}")
         survives_restart = self._random.random() < 0.7
         for host in hosts:
-            self._state.cluster.send(host.host, "CONFIG", "SET", name, value)
-            if survives_restart:
-                host.settings[name.replace("-", "_")] = value
+            host.configure(name, value, survives_restart=survives_restart)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import random
 from typing import get_args
 
-from starling.tools.sim.history.clients import READER_HOST, HistoryClient
-from starling.tools.sim.history.state import RunState, core_of
+from starling.tools.sim.history.clients import HistoryClient
+from starling.tools.sim.history.machines import READER_HOST
+from starling.tools.sim.history.state import RunState
 from starling.tools.sim.nodes.cluster import SimHost
 from starling.tools.sim.nodes.disk import DiskFault
 from starling.tools.sim.nodes.process import SimProcess
 
-LOOKUP_MS = 20_000
 DURATIONS_MS = (300, 1500, 3000)
 """How long a node is sick among other faults."""
 
@@ -47,6 +47,18 @@ def _save(state: RunState, host: SimHost) -> None:
     state.cluster.send(host.host, "BGSAVE")
 
 
+def fail_system_calls(state: RunState, host: SimHost, rng: random.Random) -> None:
+    """Makes a node's system calls fail, until repair_disk()."""
+    error, probability = rng.choice(("EMFILE", "ENOSPC", "EIO", "ENOMEM")), rng.choice((0.1, 0.5, 1.0))
+    state.note("FAULT", f"{error} at {host.host}, with probability {probability}")
+    host.disk.errors.fail(error, probability=probability, seed=rng.getrandbits(32))
+
+
+def hang_resolver(state: RunState, lookup_ms: int = 20_000) -> None:
+    state.note("FAULT", f"lookups take {lookup_ms} ms")
+    state.cluster.network.lookup_ms = lookup_ms
+
+
 def repair_disk(host: SimHost) -> None:
     host.disk.fault = None
     host.disk.errors.clear()
@@ -56,8 +68,8 @@ def unwell(state: RunState) -> str:
     """Describes a node that is still sick, or on probation, or returns ""."""
     for host in state.members():
         server = host.node.server
-        if server.save_failed or server.scripting.is_suspended or core_of(host).me.health:
-            return f"{host.host} has not recovered: {core_of(host).me.health.label}"
+        if server.save_failed or server.scripting.is_suspended or host.core.me.health:
+            return f"{host.host} has not recovered: {host.core.me.health.label}"
     return ""
 
 

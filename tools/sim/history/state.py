@@ -1,72 +1,80 @@
-"""The state shared by the clients, faults and admin operations in one run of `starling sim history`."""
+"""The state shared by the clients, faults and admin operations in one history."""
 
 from __future__ import annotations
 
 import itertools
-import random
+import traceback
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from functools import cached_property
+from random import Random
 
-from starling.cluster.core.core import Core
+from starling.protocol.gossip.autopilot_state import Shape
 from starling.tools.sim.clock import START_US
-from starling.tools.sim.history.kinds import is_drawn
+from starling.tools.sim.history.kinds import is_aimed, is_drawn
+from starling.tools.sim.history.machines import MAIN, OTHER, Fleet, Machine, Partitions
 from starling.tools.sim.linearizability import Operation
-from starling.tools.sim.nodes.cluster import SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import PORT, SimHost
 
 NODE_TIMEOUT_MS = 1000
-ADMIN_HOST = "10.9.9.8"
+REPLACE_AFTER_MS = 1500
+SETTLE_MS = 300
+POLL_MS = 100
 
 
-def core_of(host: SimHost) -> Core:
-    """Returns the cluster state machine (membership, slots, epochs) of the node that runs, or last ran, on a
-    simulated machine.
+class NotRecovered(Exception):
+    """The run cannot go on. The message starts with a category, such as "tool hangs"."""
+
+
+@dataclass
+class Setup:
+    """How the machines of the cluster under test are configured.
+
+    `seeds` has the ordinals of those through which others join. Machines are placed in `zones` zones in turn.
+    With `has_service`, the seed list also has a name that resolves to all machines.
     """
-    assert host.node.core is not None
-    return host.node.core
 
-
-def id_of(host: SimHost) -> str:
-    """Returns the cluster node id of the node that runs, or last ran, on a simulated machine."""
-    return core_of(host).me.node_id
+    shape: Shape
+    zones: int = 0
+    has_hostnames: bool = False
+    seeds: tuple[int, ...] = ()
+    spares: int = 0
+    has_service: bool = False
+    maxmemory: int = 0
 
 
 @dataclass
 class RunState:
-    """The simulated cluster of one `starling sim history` run, and the status of its faults and admin
-    operations.
-    """
+    """The machines of one history, and the status of its faults and admin operations."""
 
-    cluster: SimCluster
+    cluster: Fleet
     kinds: frozenset[str]
     slots: list[int]
     """The hash slots that hold the clients' test keys."""
+    setup: Setup
     any_crash: bool = False
     """Whether any number of nodes may crash at once. That is safe only in runs where all nodes have
     `appendfsync always` and never lose their files.
     """
     is_over: bool = False
     """Whether the fault phase has ended. From then on, no new fault or random admin operation starts."""
-    leaving: set[str] = field(default_factory=set)
-    """The IP addresses of the nodes that del-node has started to remove. Their data can disappear at any
-    moment.
+    is_protected: bool = False
+    """Whether faults are suspended, as during a rolling restart."""
+    leaving: set[Machine] = field(default_factory=set)
+    """The nodes that del-node has started to remove. Their data can disappear at any moment."""
+    failing: set[Machine] = field(default_factory=set)
+    """The nodes that may exit at any moment, because their system calls fail or they got SIGTERM."""
+    rejected: set[Machine] = field(default_factory=set)
+    """The nodes that a firewall has made to look crashed, at any time in this run."""
+    lost: dict[str, tuple[Machine, str]] = field(default_factory=dict)
+    """The machine and the address of each node whose disk is gone, by its id."""
+    held_up: dict[Machine, list[Machine]] = field(default_factory=dict)
+    """For a killed primary, the suspended or cut-off nodes that have all its acknowledged writes, whatever
+    its in-sync record says.
     """
-    failing: set[str] = field(default_factory=set)
-    """The IP addresses of the nodes whose system calls are being made to fail. They may exit at any
-    moment.
-    """
-    rejected: set[str] = field(default_factory=set)
-    """The IP addresses of the nodes that a firewall has made to look crashed, at any time in this run."""
-    former_ids: dict[str, str] = field(default_factory=dict)
-    """Maps the old id of each node that restarted with an empty disk to the node's IP address."""
-    is_disturbed: bool = False
-    """Whether a fault or a manual failover has happened in this run."""
-    wiped_primary: str = ""
-    held_up: dict[str, list[SimHost]] = field(default_factory=dict)
-    """By the IP address of a killed primary, the suspended or cut-off nodes that have all its acknowledged
-    writes, whatever its in-sync record says.
-    """
+    names: dict[str, str] = field(default_factory=dict)
+    """What the timeline shows for a node id, if not the node's address."""
     outage: str = ""
     """The kind of this run's outage, if it has one."""
     victims: list[SimHost] = field(default_factory=list)
@@ -86,24 +94,29 @@ class RunState:
     timeline: list[tuple[int, str, str]] | None = None
     """Debugging entries as (time, source, text), or None unless --timeline was given."""
 
-    def random(self, purpose: str) -> random.Random:
+    def __post_init__(self) -> None:
+        self.partitions = Partitions(self.cluster)
+        self.is_aimed = is_aimed(self.cluster.simulation.seed, self.kinds)
+
+    @property
+    def now_ms(self) -> int:
+        return self.cluster.simulation.now_ms
+
+    def random(self, purpose: str) -> Random:
         """Returns a random generator seeded with the run's seed and `purpose`, such as "faults" or "admin".
 
         With separate generators, disabling one kind of fault barely changes the other random choices.
         """
-        return random.Random(f"{purpose} {self.cluster.simulation.seed}")
+        return Random(f"{purpose} {self.cluster.simulation.seed}")
 
     def has(self, kind: str, share: float) -> bool:
         """Returns whether this run is among the share of the runs that has a kind."""
         return is_drawn(self.cluster.simulation.seed, self.kinds, kind, share)
 
-    @cached_property
-    def is_aimed(self) -> bool:
-        """Whether this run's faults follow from protocol events. Faults at random times would interrupt most
-        such chains, so it has none.
-        """
-        provoking = ("events", "regroup", "blocked-replication", "restart-replicas")
-        return self.has(next((kind for kind in provoking if kind in self.kinds), ""), 0.5)
+    def draw(self, rng: Random, weights: dict[str, int]) -> str:
+        """Picks one of the kinds in `weights` that are enabled, or returns "" if none is."""
+        kinds = [kind for kind, weight in weights.items() if kind in self.kinds for _ in range(weight)]
+        return rng.choice(kinds) if kinds else ""
 
     def head_start_ms(self) -> int:
         """Returns for how long the aimed faults go on before the admin operations begin."""
@@ -114,66 +127,125 @@ class RunState:
         simulation = self.cluster.simulation
         simulation.at(simulation.now_us + int(delay_ms * 1000), "history", "action", action)
 
-    def note(self, source: str, text: str) -> None:
-        """Records a fault or an admin operation in `log`, which is printed if the run fails, and in the
-        --timeline output.
-        """
+    def repeat(self, delay_ms: Callable[[], float], action: Callable[[], object]) -> None:
+        """Runs `action` after each delay, until the faults end."""
+
+        def run() -> None:
+            if not self.is_over:
+                action()
+                self.repeat(delay_ms, action)
+
+        self.later(delay_ms(), run)
+
+    def wait(self, failure: str, problem: Callable[[], str], timeout_ms: int) -> None:
+        """Runs the simulation until `problem` returns "". Raises NotRecovered if that takes too long."""
+        end_ms = self.now_ms + timeout_ms
+        while text := problem():
+            if self.now_ms > end_ms:
+                raise NotRecovered(f"{failure}: {text}")
+            self.cluster.simulation.run_for(POLL_MS)
+
+    @contextmanager
+    def recording_failure(self, category: str = "exception") -> Iterator[None]:
+        """Fails the run on an exception. A real process would have crashed, or left its work unfinished."""
+        try:
+            yield
+        except NotRecovered as error:
+            self.failures.append(str(error))
+        except Exception as error:
+            self.failures.append(f"{category}: {error!r}")
+            self.note("CHECK", traceback.format_exc())
+
+    def note(self, source: str, text: str, machines: Iterable[Machine] = ()) -> None:
+        """Records a fault or an admin operation in the timeline, and in `log` for a failed run."""
+        text = " ".join([text, *map(str, machines)])
         self.log.append(f"{self.cluster.simulation.now_us} {text}")
         self.detail(source, text)
 
     def detail(self, source: str, text: str) -> None:
-        """Records a debugging message that appears only in the output of `starling sim history
-        --timeline`.
-        """
+        """Records a debugging message that appears only in the timeline."""
         if self.timeline is not None:
             self.timeline.append((self.cluster.simulation.now_us - START_US, source, text))
 
-    def members(self) -> list[SimHost]:
-        """Returns the simulated machines whose node is running, has joined the cluster, and is not being
-        removed.
-        """
-        return [
-            host
-            for host in self.cluster.alive()
-            if host.host not in self.leaving and len(core_of(host).peers) > 1
-        ]
+    def add_machine(self, ordinal: int | None = None) -> Machine:
+        """Starts a blank machine for the cluster under test."""
+        ordinal = self.free_ordinal() if ordinal is None else ordinal
+        self.cluster.hosts.append(self._add(MAIN, ordinal, self._directives(ordinal)))
+        return self.cluster.hosts[-1]
 
-    def may_disturb(self) -> bool:
-        """Returns whether a fault or a manual failover may start now.
+    def free_ordinal(self) -> int:
+        """Returns the lowest ordinal that is not in use. A new machine may so get a lost one's name."""
+        taken = {each.ordinal for each in self.machines()}
+        return min(set(range(len(taken) + 1)) - taken)
 
-        The result is False after a primary has lost its disk, until its slots have a new owner. A second
-        failure in that time could leave too few primaries to elect a replacement. The result is always True
-        if the fault kind "wipe-overlap" is enabled.
-        """
-        if not self.wiped_primary or "wipe-overlap" in self.kinds:
-            return True
-        peers = (core_of(host).peers.get(self.wiped_primary) for host in self.members())
-        return not any(peer is not None and peer.owned for peer in peers)
+    def _directives(self, ordinal: int) -> dict[str, str]:
+        settings = {"availability_zone": f"zone-{ordinal % self.setup.zones}"} if self.setup.zones else {}
+        if self.setup.has_hostnames:
+            settings["cluster_announce_hostname"] = f"n{ordinal}.{MAIN}"
+        return settings
 
-    def primaries(self) -> list[SimHost]:
+    def add_other_cluster(self, name: str) -> None:
+        """Starts three machines that found a cluster of their own, with the cluster-name `name`."""
+        settings = self_managing([f"n{each}.{OTHER}" for each in range(3)], Shape(3, 0))
+        for ordinal in range(3):
+            self._add(OTHER, ordinal, settings | {"cluster_name": name, "cluster_write_acks": "0"})
+
+    def _add(self, group: str, ordinal: int, settings: dict[str, str]) -> Machine:
+        machine = Machine(self.cluster, group, ordinal, settings)
+        self.cluster.machines.append(machine)
+        self.partitions.apply()
+        self.detail("SETUP", f"{machine.name} starts at {machine.host} {machine.zone}")
+        return machine
+
+    def retire(self, machine: Machine) -> None:
+        """Switches a machine off for good, and deletes its DNS name."""
+        if not machine.is_retired:
+            machine.crash()
+            machine.is_retired = True
+            self.cluster.hosts.remove(machine)
+            del self.cluster.records[machine.name]
+
+    def machines(self, group: str = MAIN) -> list[Machine]:
+        """Returns the machines of a group that are not retired."""
+        return [each for each in self.cluster.machines if each.group == group and not each.is_retired]
+
+    def running(self) -> list[Machine]:
+        return [each for each in self.cluster.hosts if each.is_up]
+
+    def seeds(self) -> list[Machine]:
+        return [each for each in self.cluster.hosts if each.ordinal in self.setup.seeds]
+
+    def by_id(self, node_id: str | None) -> Machine | None:
+        return next((each for each in self.cluster.machines if each.node_id == node_id), None)
+
+    def members(self) -> list[Machine]:
+        """Returns the machines whose node is alive, knows other nodes, and is not being removed."""
+        alive = (each for each in self.cluster.hosts if each.world.alive)
+        return [each for each in alive if each not in self.leaving and len(each.core.peers) > 1]
+
+    def primaries(self) -> list[Machine]:
         """Returns the running nodes that own slots in their own view."""
-        return [host for host in self.members() if core_of(host).me.owned]
+        return [host for host in self.members() if host.core.me.owned]
 
     def slots_of(self, host: SimHost) -> list[int]:
         """Returns the test slots that a node serves."""
-        return [slot for slot in self.slots if core_of(host).serving[slot]]
+        return [slot for slot in self.slots if host.core.serving[slot]]
 
-    def shard_of(self, host: SimHost) -> list[SimHost]:
+    def shard_of(self, host: SimHost) -> list[Machine]:
         """Returns the running nodes of a node's shard, whatever their roles."""
-        ids = {each: core_of(each).members.shard_id(core_of(each).me) for each in self.members()}
-        return [each for each, shard_id in ids.items() if shard_id == ids.get(host)]
+        ids: dict[SimHost, str] = {each: each.core.members.shard_id(each.core.me) for each in self.members()}
+        return [each for each in self.members() if ids[each] == ids.get(host)]
 
-    def replicas_of(self, primary: SimHost) -> list[SimHost]:
+    def replicas_of(self, primary: SimHost) -> list[Machine]:
         """Returns the running replicas of a primary."""
-        return [host for host in self.members() if core_of(host).me.primary_id == id_of(primary)]
+        return [host for host in self.members() if host.core.me.primary_id == primary.node_id]
 
 
-def open_slots(state: RunState) -> str:
-    """Returns a message such as "slots [5] at 10.0.0.1" for the first primary that is migrating or importing
-    slots, or "" if none is.
-    """
-    for host in state.members():
-        core = core_of(host)
-        if not core.me.is_replica and (core.migrating or core.importing):
-            return f"slots {sorted({*core.migrating, *core.importing})} at {host.host}"
-    return ""
+def self_managing(seeds: list[str], shape: Shape) -> dict[str, str]:
+    """Returns the directives with which nodes found a cluster and keep its shape."""
+    return {
+        "cluster_seeds": " ".join(f"{name}:{PORT}" for name in seeds),
+        "cluster_replicas": str(shape.replicas),
+        "cluster_settle_ms": str(SETTLE_MS),
+        "cluster_replace_after_ms": str(REPLACE_AFTER_MS),
+    } | ({"cluster_unsharded": "yes"} if shape.is_unsharded else {"cluster_shards": str(shape.shards)})

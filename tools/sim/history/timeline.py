@@ -5,7 +5,7 @@ operations on the failing keys, in time order.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 
 from starling.tools.sim.clock import START_US
 from starling.tools.sim.history.state import RunState
@@ -15,13 +15,11 @@ _LOG_LINE = re.compile(r"(\d+) (\S+) \d+:(\w) \d+ \w+ \d+ [\d:.]+ (.*)")
 _NODE_ID = re.compile(r"\b[0-9a-f]{40}\b")
 
 
-def timeline(
-    state: RunState, keys: Collection[str], violations: Collection[Operation], names: Mapping[str, str]
-) -> list[str]:
+def timeline(state: RunState, keys: Collection[str], violations: Collection[Operation]) -> list[str]:
     """Returns a run's faults, admin commands, node logs and client operations on `keys` as lines in time
     order.
 
-    Each line starts with the elapsed seconds. Node ids are replaced by their `names`, as in `<10.0.0.1>`.
+    Each line starts with the elapsed seconds. Node ids become names or addresses, as in `<10.0.0.1>`.
     """
     entries = [
         entry
@@ -38,6 +36,8 @@ def timeline(
             entries.append(
                 (each.called_us - START_US, f"client {each.client}", f"{each.summary} ({took}){mark}")
             )
+    names = {each.node_id: each.host for each in state.machines()} | state.names
+    names |= {node_id: f"former {host}" for node_id, (_, host) in state.lost.items()}
     shown = {node_id: f"<{name}>" for node_id, name in names.items()}
     entries.sort(key=lambda entry: entry[0])
     lines = (f"{at_us / 1e6:8.4f} {source:<12} {text}" for at_us, source, text in entries)

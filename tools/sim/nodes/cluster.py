@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
+from starling.cluster.core.core import Core
 from starling.cluster.node.server import ServerNode
 from starling.cluster.node.world import Endpoint, Link
 from starling.cluster.spec.options import ServerOptions
@@ -51,6 +52,16 @@ class SimHost:
     def _new_world(self) -> SimWorld:
         self._runs += 1
         return SimWorld(self._cluster.simulation, self._cluster.network, self.host, self.disk, self._runs)
+
+    @property
+    def core(self) -> Core:
+        """The cluster state machine of the node that runs, or last ran, on this machine."""
+        assert self.node.core is not None
+        return self.node.core
+
+    @property
+    def node_id(self) -> str:
+        return self.core.me.node_id
 
     def crash(self) -> None:
         """Kills the node, like kill -9."""
@@ -212,9 +223,7 @@ class SimCluster:
             last = 16383 if index == primaries - 1 else (index + 1) * share - 1
             self._expect_ok(host.call("CLUSTER", "ADDSLOTSRANGE", str(index * share), str(last)))
         for index, host in enumerate(self.hosts[primaries:]):
-            primary = self.hosts[index % primaries].node
-            assert primary.core is not None
-            self._expect_ok(host.call("CLUSTER", "REPLICATE", primary.core.me.node_id))
+            self._expect_ok(host.call("CLUSTER", "REPLICATE", self.hosts[index % primaries].node_id))
         self.until(lambda: all(self.is_ok(host) for host in self.hosts) and self.agree(), 60_000)
 
     def agree(self) -> bool:

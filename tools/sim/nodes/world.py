@@ -241,7 +241,7 @@ class SimWorld:
         """The callback in progress, if it began while the disk had a fault."""
         self.is_blocked = False
         self._script_readings = 0
-        self._paused = False
+        self.is_paused = False
         self._held: deque[Callable[[], None]] = deque()
 
     @property
@@ -263,15 +263,15 @@ class SimWorld:
         """Pauses the simulated process like SIGSTOP. Its timer and socket callbacks are queued until
         resume().
         """
-        self._paused = True
+        self.is_paused = True
 
     def resume(self) -> None:
         """Resumes the process like SIGCONT, and runs the queued callbacks in order."""
-        self._paused = False
+        self.is_paused = False
         self._run_held()
 
     def _run_held(self) -> None:
-        while self._held and not (self._paused or self.is_blocked):
+        while self._held and not (self.is_paused or self.is_blocked):
             self.run(self._held.popleft())
 
     def run(self, action: Callable[[], None]) -> None:
@@ -280,7 +280,7 @@ class SimWorld:
         """
         if not self.alive:
             return
-        if self._paused or self.is_blocked:
+        if self.is_paused or self.is_blocked:
             self._held.append(action)
             return
         if self.disk.fault is not None and not self._blockable:
@@ -337,7 +337,7 @@ class SimWorld:
             self._run_held()
 
         self.is_blocked = True
-        while self.alive and (self._paused or is_waiting()):
+        while self.alive and (self.is_paused or is_waiting()):
             simulation.at(simulation.now_us + _DISK_US, self.host, "disk", wake)
             callback.parent.switch()
         self.is_blocked = False
@@ -354,7 +354,7 @@ class SimWorld:
 
     def _step_later(self, thread: _Thread, delay_us: int) -> None:
         def step() -> None:
-            if self.alive and (self._paused or self._is_delayed(thread)):
+            if self.alive and (self.is_paused or self._is_delayed(thread)):
                 self._step_later(thread, _DISK_US)
             else:
                 self._step(thread)

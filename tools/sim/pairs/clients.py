@@ -12,8 +12,9 @@ from contextlib import suppress
 from functools import partial
 
 from starling.tools.admin.client import AdminError, Client, ServerError
-from starling.tools.sim.history.clients import CLIENT_HOST, REPLY_S, HistoryClient, keys_of
-from starling.tools.sim.history.state import RunState, core_of
+from starling.tools.sim.history.clients import REPLY_S, HistoryClient, keys_of
+from starling.tools.sim.history.machines import CLIENT_HOST
+from starling.tools.sim.history.state import RunState
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 from starling.tools.sim.nodes.process import SimProcess
 from starling.tools.sim.pairs.plan import Plan
@@ -57,7 +58,7 @@ class ShardClients:
 
     def primaries(self) -> list[SimHost]:
         """Returns the running nodes that are the shard's primary in their own view."""
-        return [host for host in self.hosts if host.world.alive and not core_of(host).me.is_replica]
+        return [host for host in self.hosts if host.world.alive and not host.core.me.is_replica]
 
     def create_keys(self) -> bool:
         return self.hosts[0].call("MSET", *(arg for key in self._keys for arg in (key, "0"))) == b"OK"

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import cast
 
+from starling.protocol.gossip.autopilot_state import Shape
 from starling.tools.sim.history import sickness
-from starling.tools.sim.history.copies import differing_copy
-from starling.tools.sim.history.recovery import NotRecovered
-from starling.tools.sim.history.run import SLOTS, Outcome, evaluate
-from starling.tools.sim.history.state import RunState, core_of, id_of
-from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
+from starling.tools.sim.history.machines import Fleet
+from starling.tools.sim.history.outcome import Outcome, evaluate
+from starling.tools.sim.history.redundancy import differing_copy
+from starling.tools.sim.history.run import SLOTS
+from starling.tools.sim.history.state import POLL_MS, NotRecovered, RunState, Setup
+from starling.tools.sim.nodes.cluster import PORT, SimHost
 from starling.tools.sim.nodes.disk import DiskFault
 from starling.tools.sim.pairs.clients import ShardClients
 from starling.tools.sim.pairs.plan import SCRIPTS, Plan
 
-_POLL_MS = 100
 _LIMIT_MS = 60_000
 _AT_START = {"repl_diskless_sync_delay": "0", "save": ""}
 """These get the plan's values later, so that forming the cluster is quick."""
@@ -36,9 +36,11 @@ class History:
         self._plan = plan
         self._is_on = is_on
         settings = plan.settings | {"cluster_sick_failover": "yes" if is_on else "no"}
-        self._cluster = SimCluster(plan.seed, 0, **settings | _AT_START)
+        self._cluster = Fleet(plan.seed, **settings | _AT_START)
         self._simulation = self._cluster.simulation
-        self._state = RunState(self._cluster, frozenset(), list(SLOTS))
+        self._state = RunState(
+            self._cluster, frozenset(), list(SLOTS), Setup(Shape(plan.shards, plan.replicas))
+        )
         self._shards: list[ShardClients] = []
         self._restarted: set[SimHost] = set()
         self._stopped: set[SimHost] = set()
@@ -50,23 +52,18 @@ class History:
 
     def run(self) -> TimedOutcome:
         state = self._state
-        try:
+        with state.recording_failure():
             self._form()
             if self._with_timeline:
                 state.timeline, self._simulation.trace = [], []
             self._disturb()
             self._recover()
-        except NotRecovered as error:
-            state.failures.append(str(error))
-        except Exception as error:
-            state.failures.append(f"exception: {error!r}")
-            state.note("CHECK", traceback.format_exc())
         return self._evaluate()
 
     def _form(self) -> None:
         state, cluster, plan = self._state, self._cluster, self._plan
         for _ in range(plan.shards * (plan.replicas + 1)):
-            cluster.add_host()
+            state.add_machine()
         if "cluster_seeds" not in plan.settings:
             cluster.form(plan.shards)
         self._wait(self._unsettled)
@@ -112,7 +109,7 @@ class History:
         """Picks its victim by role, since the same node could be the primary in one run only."""
         state, plan, blocked = self._state, self._plan, self._cluster.network.blocked
         shard = self._shards[plan.spells[0].shard - (plan.incident == "crash-elsewhere")]
-        primary = max(shard.primaries() or shard.hosts, key=lambda host: core_of(host).me.config_epoch)
+        primary = max(shard.primaries() or shard.hosts, key=lambda host: host.core.me.config_epoch)
         replicas = [host for host in shard.hosts if host is not primary]
         if plan.incident == "reconnect":
             state.note("FAULT", f"the replicas lose {primary.host} for {plan.incident_lasts_ms} ms")
@@ -167,7 +164,7 @@ class History:
 
     def _unsettled(self) -> str:
         for host in self._cluster.hosts:
-            core, server = core_of(host), host.node.server
+            core, server = host.core, host.node.server
             if not (host.world.alive and core.is_ok):
                 return f"{host.host} is down, or has cluster_state:fail"
             if server.health or server.scripting.is_suspended:
@@ -186,13 +183,13 @@ class History:
         while text := problem():
             if self._simulation.now_ms > ends_ms:
                 raise NotRecovered(f"not recovered: {text}")
-            self._run_for(_POLL_MS)
+            self._run_for(POLL_MS)
 
     def _run_for(self, duration_ms: int) -> None:
         """Watches the nodes meanwhile, and restarts those that have exited once their disk works."""
         state = self._state
-        for _ in range(0, duration_ms, _POLL_MS):
-            self._simulation.run_for(_POLL_MS)
+        for _ in range(0, duration_ms, POLL_MS):
+            self._simulation.run_for(POLL_MS)
             for host in self._cluster.hosts:
                 if health := host.node.server.health:
                     state.hits[health.label] = 1
@@ -216,5 +213,4 @@ class History:
             )
         if not has_copies or (self._has_failure and not acks):
             state.operations.clear()
-        names = {id_of(host): host.host for host in self._cluster.hosts}
-        return TimedOutcome(**vars(evaluate(state, ["failed"], names)), unserved_ms=unserved_ms)
+        return TimedOutcome(**vars(evaluate(state, ["failed"])), unserved_ms=unserved_ms)

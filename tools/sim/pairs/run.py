@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from starling.tools.sim.history.run import without_gc
+from starling.tools.sim.history.phases import without_gc
 from starling.tools.sim.pairs.history import History, TimedOutcome
 from starling.tools.sim.pairs.plan import KINDS, Plan, draw_kind, draw_plan
 

@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
-
 import pytest
 
 from starling.cluster.core.autopilot.steps import OpenStep
@@ -17,9 +13,8 @@ from starling.cluster.core.shared.catch_up import CatchUp
 from starling.cluster.core.shared.editor import Editor
 from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.protocol.gossip.autopilot_state import StepKind
-from starling.tools.sim.autopilot.kinds import DEFAULT, select
 from starling.tools.sim.autopilot.run import try_autopilot
-from starling.tools.sim.history.kinds import VARIATIONS
+from starling.tools.sim.history.kinds import VARIATIONS, select
 
 
 def is_violated(invariant, *kinds, duration_ms=2000, unsharded=False):
@@ -121,16 +116,3 @@ def test_a_deleted_user_is_found_when_a_restarted_node_trusts_its_file(monkeypat
 def test_a_record_whose_shared_state_only_the_coordinator_has_is_found(monkeypatch):
     monkeypatch.setattr(Editor, "_check_staged", lambda _self, _statuses: True)
     assert is_violated(17, "shared", unsharded=True)
-
-
-@pytest.mark.slow
-def test_trace_is_the_same_in_another_process_and_with_a_timeline():
-    code = "from starling.tools.sim.autopilot.run import try_autopilot; print(try_autopilot(2).trace_hash)"
-    environment = os.environ | {"PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(sys.path)}
-    printed = subprocess.check_output([sys.executable, "-c", code], env=environment, text=True)
-    assert try_autopilot(2, with_timeline=True).trace_hash == printed.strip()
-
-
-def test_kinds_are_selected_by_name_and_by_group():
-    assert select() == DEFAULT
-    assert select(["faults"], ["wipe"]) == select(without=["operations", "wipe"])

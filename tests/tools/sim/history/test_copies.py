@@ -17,6 +17,5 @@ def test_a_write_that_is_not_replicated_is_found(monkeypatch, run):
         aiming._state.cluster.ask("EVAL", script, "1", keys_of(aiming._state.slots[0])[0] + ":local")
 
     monkeypatch.setattr(Aiming, "stop", write)
-    monkeypatch.setattr("starling.tools.sim.history.recovery.RECOVERY_MS", 3000)
-    monkeypatch.setattr("starling.tools.sim.autopilot.convergence.LIMIT_MS", 5000)
+    monkeypatch.setattr("starling.tools.sim.history.phases.RECOVERY_MS", 3000)
     assert "differs from that of its primary" in run(1, kinds=frozenset(["fix"]), duration_ms=500).reason

@@ -8,8 +8,8 @@ import pytest
 
 from starling.cluster.core.failover.step_down import StepDown
 from starling.protocol.gossip.health import NodeHealth
-from starling.tools.sim.autopilot.kinds import OUTAGES
 from starling.tools.sim.autopilot.run import try_autopilot
+from starling.tools.sim.history.kinds import OUTAGES
 from starling.tools.sim.history.run import try_history
 
 pytestmark = pytest.mark.slow

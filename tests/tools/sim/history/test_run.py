@@ -17,9 +17,11 @@ from starling.cluster.core.migration.atomic.source import Source
 from starling.cluster.core.migration.keys.failover import SlotFailover
 from starling.cluster.core.state.promises import Promises
 from starling.cluster.node.server import ServerNode
+from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history import operator
 from starling.tools.sim.history.kinds import DEFAULT, select
-from starling.tools.sim.history.run import Outcome, try_history
+from starling.tools.sim.history.outcome import Outcome
+from starling.tools.sim.history.run import try_history
 
 pytestmark = pytest.mark.slow
 
@@ -56,7 +58,7 @@ def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, s
     """
     monkeypatch.setattr(component, safeguard, lambda *_: 0)
     # A fast failover would replace the primary before it restarts.
-    monkeypatch.setattr("starling.tools.sim.history.run._FAST_FAILOVER_SHARE", 0)
+    monkeypatch.setattr("starling.tools.sim.history.phases._FAST_FAILOVER_SHARE", 0)
     outcomes = (try_history(seed, kinds=select(kinds), duration_ms=3000) for seed in range(1, 41))
     assert any(outcome.appends.lost or outcome.wrong for outcome in outcomes)
 
@@ -123,15 +125,16 @@ def test_keys_that_only_fix_makes_reachable_are_found(monkeypatch):
         cluster.client(source).call("CLUSTER", "DELSLOTS", slot)
 
     monkeypatch.setattr(operator.redis_cli, "move_slot", unassign)
-    monkeypatch.setattr("starling.tools.sim.history.recovery.RECOVERY_MS", 1000)
+    monkeypatch.setattr("starling.tools.sim.history.phases.RECOVERY_MS", 1000)
     assert "unreachable without fix" in try_history(1, kinds=select(["cli-reshard"])).reason
 
 
-def test_trace_is_the_same_in_another_process_and_with_a_timeline():
-    code = "from starling.tools.sim.history.run import try_history; print(try_history(3).trace_hash)"
+@pytest.mark.parametrize("run", [try_history, try_autopilot])
+def test_trace_is_the_same_in_another_process_and_with_a_timeline(run):
+    code = f"from {run.__module__} import {run.__name__} as run; print(run(3).trace_hash)"
     environment = os.environ | {"PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(sys.path)}
     printed = subprocess.check_output([sys.executable, "-c", code], env=environment, text=True)
-    assert try_history(3, with_timeline=True).trace_hash == printed.strip()
+    assert run(3, with_timeline=True).trace_hash == printed.strip()
 
 
 def test_kinds_are_selected_by_name_and_by_group():
@@ -139,6 +142,7 @@ def test_kinds_are_selected_by_name_and_by_group():
     assert select(["fix", "pause"]) == {"fix", "pause"}
     assert select(["all", "wipe-overlap"], ["wipe"]) == DEFAULT - {"wipe"} | {"wipe-overlap"}
     assert select(without=["faults"]) == select(["operations"])
+    assert select(["faults"], ["wipe"]) == select(without=["operations", "wipe"])
 
 
 def test_the_reason_names_each_failure():
@@ -170,7 +174,7 @@ def let_in_sync_replicas_age_out(monkeypatch):
 @pytest.mark.parametrize("break_rule", [drop_stalled_replicas, let_in_sync_replicas_age_out])
 def test_a_shard_that_needs_an_operator_is_found_when_a_rule_is_broken(monkeypatch, break_rule):
     kinds = select(["overlap"])
-    monkeypatch.setattr("starling.tools.sim.history.recovery.RECOVERY_MS", 10_000)
+    monkeypatch.setattr("starling.tools.sim.history.phases.RECOVERY_MS", 10_000)
     with monkeypatch.context() as broken:
         break_rule(broken)
         outcomes = (try_history(seed, kinds=kinds) for seed in range(1, 41))

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import itertools
+from collections import Counter
 from collections.abc import Callable, Collection
+from dataclasses import dataclass
 from functools import partial
 
-from starling.cluster.core.core import Core
 from starling.cluster.node.persistence.loading import SLICE_NS, Loading
 from starling.cluster.server.memory_accounting import Allocated
 from starling.tools.sim.clock import ScheduledEvent
-from starling.tools.sim.history.state import core_of
 from starling.tools.sim.nodes.cluster import SimCluster, SimHost
-from starling.tools.sim.nodes.world import SimDisk, SimWorld
+from starling.tools.sim.nodes.world import SimWorld
 
+MAIN, OTHER = "main", "other"
+"""The groups of machines: the cluster under test, and a second one that shares its network."""
+CLIENT_HOST, ADMIN_HOST = "10.9.9.9", "10.9.9.8"
+READER_HOST = "10.9.9.7"
+"""A client machine that reaches both sides of every partition."""
 KEY_BYTES = 100
 """The memory of a simulated key beyond that of a string value."""
 
@@ -29,6 +34,7 @@ class Machine(SimHost):
         self.group = group
         self.ordinal = ordinal
         self.name = f"n{ordinal}.{group}"
+        self.is_self_managing = "cluster_seeds" in settings
         self.is_retired = False
         self.load_ms = 0
         self._fleet = fleet
@@ -37,19 +43,13 @@ class Machine(SimHost):
         super().__init__(fleet, address, settings)
 
     def _new_world(self) -> SimWorld:
+        # Machines exchange addresses, so only a count by address gives each process its own node id.
+        self._fleet.starts[self.host] += 1
         return _World(self._fleet, self)
 
     def start(self) -> None:
         super().start()
         self._fleet.on_start(self)
-
-    @property
-    def core(self) -> Core:
-        return core_of(self)
-
-    @property
-    def node_id(self) -> str:
-        return self.core.me.node_id
 
     @property
     def zone(self) -> str:
@@ -64,9 +64,26 @@ class Machine(SimHost):
         )
 
     @property
+    def has_joined(self) -> bool:
+        """Whether the node belongs, or belonged when it last ran, to a cluster or to its founding."""
+        return bool(self.core.management.cluster_id) if self.is_self_managing else len(self.core.peers) > 1
+
+    @property
     def is_member(self) -> bool:
-        """Whether the node belongs, or belonged when it last ran, to a cluster whose founding is final."""
-        return bool(self.core.management.cluster_id) and not self.core.management.is_founding
+        return self.has_joined and not self.core.management.is_founding
+
+    def __str__(self) -> str:
+        core = self.core
+        role = "replica" if core.me.is_replica else "primary" if core.me.owned else "no slots"
+        if not self.is_member:
+            role = "founding" if self.has_joined else "blank"
+        return f"{self.host} ({self.name}, {'coordinator' if core.autopilot.is_coordinator else role})"
+
+    def configure(self, name: str, value: object, *, survives_restart: bool = True) -> None:
+        """Sends CONFIG SET, without waiting for the reply."""
+        self._fleet.send(self.host, "CONFIG", "SET", name, str(value))
+        if survives_restart:
+            self.settings[name.replace("-", "_")] = str(value)
 
     def data_bytes(self) -> int:
         """Returns the simulated memory of the node's keys, including those that a migration hides."""
@@ -84,10 +101,6 @@ class Machine(SimHost):
         shutdown = partial(self.node.shutdown, save=True, now=False, force=False, failover=failover)
         self.world.run(partial(self.node.engine.when_idle, shutdown))
 
-    def wipe(self) -> None:
-        """Gives the stopped machine an empty disk."""
-        self.disk = SimDisk()
-
 
 class _World(SimWorld):
     """Adds the fleet's DNS, slow loads and a model of memory, and reports each event that the node has
@@ -95,8 +108,9 @@ class _World(SimWorld):
     """
 
     def __init__(self, fleet: Fleet, machine: Machine) -> None:
-        # Machines exchange addresses, so only a count over all of them gives each process its own node id.
-        super().__init__(fleet.simulation, fleet.network, machine.host, machine.disk, next(fleet.starts))
+        super().__init__(
+            fleet.simulation, fleet.network, machine.host, machine.disk, fleet.starts[machine.host]
+        )
         self._fleet = fleet
         self._machine = machine
         self._is_built = False
@@ -122,11 +136,12 @@ class _World(SimWorld):
 
     def resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
         delay_us = self.network.delay_us() + self.network.lookup_ms * 1000
-        self.later(delay_us, "resolved", partial(done, self._fleet.lookup(name)))
+        addresses = () if self.errors.reason("resolve") else self._fleet.lookup(name)
+        self.later(delay_us, "resolved", partial(done, addresses))
 
     def allocated(self, *, force: bool = False) -> Allocated:
         now_ns = self.stopwatch_ns()
-        if self._is_built and (force or now_ns >= self._memory.cached_until_ns):
+        if self._is_built and self._fleet.data_slots and (force or now_ns >= self._memory.cached_until_ns):
             tables = self._machine.node.server.databases[0].fixed_bytes()
             self._memory = Allocated(0, tables + self._machine.data_bytes(), 0, now_ns + 100_000_000)
         return self._memory
@@ -141,16 +156,19 @@ class Fleet(SimCluster):
     started, and `on_event` after each event that it has handled.
     """
 
+    hosts: list[Machine]  # type: ignore[assignment]
+    on_log: Callable[[Machine, str], None]  # type: ignore[assignment]
+
     def __init__(self, seed: int, **settings: str) -> None:
         super().__init__(seed, 0, **settings)
         self.machines: list[Machine] = []
         self.data_slots: set[int] = set()
-        """The slots that can have keys. Searching all slots would take most of the run time."""
+        """The slots whose keys count as memory. Searching all slots would take most of the run time."""
         self.records: dict[str, str] = {}
         self.stale: dict[str, tuple[str, ...]] = {}
         self.on_start: Callable[[Machine], None] = lambda _: None
         self.on_event: Callable[[Machine], None] = lambda _: None
-        self.starts = itertools.count(1)
+        self.starts = Counter[str]()
         self._addresses = itertools.count(1)
 
     def new_address(self) -> str:
@@ -164,55 +182,49 @@ class Fleet(SimCluster):
         return tuple(each.host for each in self.machines if each.group == name and each.world.alive)
 
 
+@dataclass(eq=False)
+class Cut:
+    """Separates `side` from `other` machines or addresses, by default from all others, future ones too.
+
+    With `rejects`, a firewall refuses the traffic that goes "in" to `side`, "out" of it, or "in and out".
+    """
+
+    side: Collection[Machine]
+    other: Collection[Machine | str] = ()
+    rejects: str = ""
+
+
 class Partitions:
     """The partitions in force. They follow a machine to a new address, and each heals on its own.
 
-    Clients and tools never reach a group other than `group`, because they could not tell its data from
-    theirs.
+    Clients and tools never reach the other cluster, because they could not tell its data from theirs.
     """
 
-    def __init__(self, fleet: Fleet, group: str, client_hosts: list[str]) -> None:
+    def __init__(self, fleet: Fleet) -> None:
+        self.cuts: list[Cut] = []
         self._fleet = fleet
-        self._group = group
-        self._client_hosts = client_hosts
-        self._cuts: list[tuple[Collection[Machine], Collection[Machine] | None, str]] = []
 
-    def __bool__(self) -> bool:
-        return bool(self._cuts)
-
-    def cut(
-        self, side: Collection[Machine], other: Collection[Machine] | None = None, rejects: str = ""
-    ) -> Callable[[], None]:
-        """Separates `side` from `other`, by default from all other machines, including future ones. Returns a
-        function that heals this partition.
-
-        With `rejects`, a firewall refuses the traffic that goes "in" to `side`, "out" of it, or "in and out".
-        """
-        entry = side, other, rejects
-        self._cuts.append(entry)
+    def add(self, cut: Cut) -> None:
+        self.cuts.append(cut)
         self.apply()
 
-        def heal() -> None:
-            self._cuts = [each for each in self._cuts if each is not entry]
-            self.apply()
-
-        return heal
-
-    def heal(self) -> None:
-        self._cuts.clear()
+    def heal(self, *cuts: Cut) -> None:
+        self.cuts = [each for each in self.cuts if each not in cuts]
         self.apply()
 
     def apply(self) -> None:
         """Updates the network. Call it after a machine was added or has changed its address."""
         network, machines = self._fleet.network, self._fleet.machines
         network.heal()
-        network.cut([each.host for each in machines if each.group != self._group], self._client_hosts)
-        for side, other, rejects in self._cuts:
-            rest = [each for each in machines if each not in side] if other is None else other
-            inside, outside = [each.host for each in side], [each.host for each in rest]
-            if not rejects:
+        foreign = [each.host for each in machines if each.group != MAIN]
+        network.cut(foreign, [CLIENT_HOST, READER_HOST, ADMIN_HOST])
+        for cut in self.cuts:
+            rest = cut.other or [each for each in machines if each not in cut.side]
+            inside = [each.host for each in cut.side]
+            outside = [each if isinstance(each, str) else each.host for each in rest]
+            if not cut.rejects:
                 network.cut(inside, outside)
-            if "in" in rejects:
+            if "in" in cut.rejects:
                 network.reject(outside, inside)
-            if "out" in rejects:
+            if "out" in cut.rejects:
                 network.reject(inside, outside)

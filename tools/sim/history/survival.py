@@ -1,4 +1,4 @@
-"""Decides which faults a self-managing cluster can be expected to survive.
+"""Decides which faults a cluster can be expected to survive.
 
 No system survives the loss of every copy of a write, or the loss of a majority of its voters for good.
 """
@@ -7,28 +7,32 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from starling.tools.sim.autopilot.machines import Machine
-from starling.tools.sim.autopilot.state import ManagedState
-from starling.tools.sim.history.redundancy import is_redundant, is_replaceable
+from starling.tools.sim.history.machines import Machine
+from starling.tools.sim.history.redundancy import is_in_sync, is_redundant, is_reliable, is_replaceable
+from starling.tools.sim.history.state import RunState
 
 
-def may_disturb(state: ManagedState) -> bool:
+def may_disturb(state: RunState) -> bool:
     """Returns whether a fault may start now. After a voter has lost its disk, none may until it has been
     replaced, because a second loss could leave no majority.
     """
     if state.is_over or state.is_protected:
         return False
-    return not any(state.lost.keys() & each.core.voters.ids for each in _clustered(state))
+    lost_voters = (state.lost.keys() & each.core.voters.ids for each in _clustered(state))
+    return "wipe-overlap" in state.kinds or not any(lost_voters)
 
 
-def may_crash(state: ManagedState, machine: Machine) -> bool:
+def may_crash(state: RunState, machine: Machine) -> bool:
     """Returns whether the node may lose the data that it has only in memory."""
+    driver = machine.node.driver
+    if not (machine.has_joined or machine.is_self_managing) and driver and not driver.is_config_saved:
+        return False  # The crash would undo a CLUSTER RESET, and bring back a forgotten node.
     if not machine.is_up or state.any_crash:
         return machine.is_up
     return _may_restart(state, machine) and (_holds_nothing(state, machine) or is_redundant(state, machine))
 
 
-def _may_restart(state: ManagedState, machine: Machine) -> bool:
+def _may_restart(state: RunState, machine: Machine) -> bool:
     """Returns False for a primary that would wait for a lost in-sync replica after a crash.
 
     Without `appendfsync always`, it cannot know that its own files are complete. So it waits until that
@@ -42,7 +46,7 @@ def _may_restart(state: ManagedState, machine: Machine) -> bool:
     )
 
 
-def may_lose(state: ManagedState, machines: Collection[Machine]) -> bool:
+def may_lose(state: RunState, machines: Collection[Machine]) -> bool:
     """Returns whether these nodes may all lose their disks now."""
     if not all(each.is_up for each in machines) or not _keeps_a_seed(state, machines):
         return False
@@ -63,62 +67,49 @@ def may_lose(state: ManagedState, machines: Collection[Machine]) -> bool:
     return not voters or (_is_calm(state) and all(2 * voters < len(view) for view in views))
 
 
-def is_in_sync(replica: Machine, primary: Machine) -> bool:
-    """Returns whether `replica` has finished its sync with `primary` and is connected to it."""
-    ours, core = replica.node.replication, replica.core
-    return (
-        replica.world.alive
-        and core.me.primary_id == primary.node_id
-        and ours.link_up
-        and not ours.is_behind
-        and ours.id == primary.node.replication.id
-    )
+def _clustered(state: RunState) -> list[Machine]:
+    staying = (each for each in state.machines() if each not in state.leaving)
+    return [each for each in staying if each.has_joined and each.node_id not in state.lost]
 
 
-def _clustered(state: ManagedState) -> list[Machine]:
-    return [
-        each
-        for each in state.machines()
-        if each.core.management.cluster_id and each.node_id not in state.lost
-    ]
-
-
-def _holds_nothing(state: ManagedState, machine: Machine) -> bool:
+def _holds_nothing(state: RunState, machine: Machine) -> bool:
     core = machine.core
     if not any(each.is_member for each in state.machines()):
         return True
-    has_shard = core.me.is_replica or core.me.owned or core.slot_map.own_migrations
+    has_shard = core.me.is_replica or core.me.owned or core.slot_map.own_migrations or core.importing
     return not has_shard and not state.replicas_of(machine)
 
 
-def _has_successor(state: ManagedState, machine: Machine, lost: Collection[Machine]) -> bool:
+def _has_successor(state: RunState, machine: Machine, lost: Collection[Machine]) -> bool:
     primary = state.by_id(machine.core.me.primary_id) or machine
     if primary not in lost:
         return True
-    in_sync = primary.core.agreed_in_sync if state.fleet.write_acks and primary.core.me.owned else None
+    in_sync = primary.core.agreed_in_sync if state.cluster.write_acks and primary.core.me.owned else None
     return any(
         each not in lost and is_in_sync(each, primary) and (in_sync is None or each.node_id in in_sync)
         for each in state.running()
     )
 
 
-def _keeps_a_seed(state: ManagedState, lost: Collection[Machine]) -> bool:
+def _keeps_a_seed(state: RunState, lost: Collection[Machine]) -> bool:
     """Returns whether a seed keeps its disk. Otherwise the seeds would be free to found another cluster."""
-    seeds = [each for each in state.machines() if each.ordinal in state.setup.seeds and each not in lost]
-    return not _clustered(state) or any(each in seeds for each in _clustered(state))
+    founders = [each for each in _clustered(state) if each.is_self_managing]
+    return not founders or any(each in founders and each not in lost for each in state.seeds())
 
 
-def _is_calm(state: ManagedState) -> bool:
+def _is_calm(state: RunState) -> bool:
     """Returns whether all voters run and reach each other, and no failover is under way."""
-    network = state.fleet.network
-    if state.partitions or state.paused or network.sides or network.blocked or network.conditions.loss:
+    network = state.cluster.network
+    if "wipe-overlap" in state.kinds:
+        return True
+    is_paused = any(each.world.is_paused for each in state.running())
+    if state.partitions.cuts or is_paused or network.sides or network.blocked or network.conditions.loss:
         return False
     views = {each.core.voters.ids for each in _clustered(state) if each.is_up}
     voters = [state.by_id(node_id) for view in views for node_id in view]
     return len(views) <= 1 and all(
         each is not None
-        and each.is_up
-        and each.host not in state.failing
+        and is_reliable(state, each)
         and (state.setup.shape.is_unsharded or not each.core.me.is_replica)
         and not (
             each.core.voters.failing_ids
