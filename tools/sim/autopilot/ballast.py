@@ -35,9 +35,9 @@ class Ballast:
         for key in self._keys:
             try:
                 if self._state.cluster.ask("GETRANGE", key, str(-len(key)), "-1") != key.encode():
-                    self._state.violated(7, f"{key} is lost")
+                    self._state.violated("linearizability", f"{key} is lost")
             except NoReplyError as error:
-                self._state.violated(11, f"{key} cannot be read: {error}")
+                self._state.violated("convergence", f"{key} cannot be read: {error}")
 
 
 def _slot(key: str) -> int:

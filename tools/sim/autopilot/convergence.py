@@ -43,7 +43,7 @@ class Convergence:
             if state.now_ms < probation_ends_ms and self._has_probation():
                 end_ms += POLL_MS
             if state.now_ms > end_ms:
-                state.violated(11, f"{text}; the autopilot says {self._status()}")
+                state.violated("convergence", f"{text}; the autopilot says {self._status()}")
             if state.failures:
                 raise NotRecovered(state.failures[0])
             self._add_missing_machines()
@@ -152,15 +152,15 @@ class Convergence:
             wanted.shards,
             wanted.replicas,
         ):
-            state.violated(11, f"the cluster accepted {wanted}, but has {config.shape}")
+            state.violated("convergence", f"the cluster accepted {wanted}, but has {config.shape}")
         if (count := len(invariants.steps) - steps_before) > _STEPS_PER_NODE_MAX * len(state.machines()):
-            state.violated(11, f"the cluster took {count} steps after the faults")
+            state.violated("convergence", f"the cluster took {count} steps after the faults")
         for machine in state.running():
             if set(invariants.latest.config.removed).intersection(machine.core.members.ids):
-                state.violated(8, f"{machine.name} lists a removed node")
+                state.violated("clean-removal", f"{machine.name} lists a removed node")
         # The rumors of the last step may still be spreading in the first period.
         if self._idle_traffic() and (problem := self._idle_traffic()):
-            state.violated(12, problem)
+            state.violated("idle-traffic", problem)
 
     def _idle_traffic(self) -> str:
         """Checks that no step follows, and describes a node that sends too many messages meanwhile."""
@@ -169,7 +169,7 @@ class Convergence:
         before = {each: Counter(each.core.outbox.messages_sent) for each in state.running()}
         state.cluster.simulation.run_for(_QUIET_MS)
         if len(steps) > count:
-            state.violated(11, f"the settled cluster takes another step: {steps[count].reason}")
+            state.violated("convergence", f"the settled cluster takes another step: {steps[count].reason}")
             return ""
         for machine, earlier in before.items():
             sent = Counter(machine.core.outbox.messages_sent) - earlier

@@ -1,7 +1,6 @@
 """Checks the safety invariants of a self-managing cluster after every event that a node handles.
 
-The checks compare what nodes do (their roles, slots, keys and files) with a ledger of the agreed records. The
-numbers are those in docs/internals/simulator.md.
+The checks compare what nodes do (their roles, slots, keys and files) with a ledger of the agreed records.
 """
 
 from __future__ import annotations
@@ -142,12 +141,14 @@ class Invariants:
         if machine.is_member:
             self._cluster_of[now.node_id] = now.cluster_id
             if self._founded.setdefault(machine.group, now.cluster_id) != now.cluster_id:
-                is_foreign = now.cluster_id in self._founded.values()
-                violated(*((2, "a node has joined the other cluster") if is_foreign else (1, "two clusters")))
+                if now.cluster_id in self._founded.values():
+                    violated("isolation", "a node has joined the other cluster")
+                else:
+                    violated("one-cluster", "two clusters")
             if any(self._cluster_of.get(each, now.cluster_id) != now.cluster_id for each in now.member_ids):
-                violated(2, f"{machine.name} lists a member of another cluster")
+                violated("isolation", f"{machine.name} lists a member of another cluster")
         if now.node_id == before.node_id and before.removed.intersection(now.member_ids) - {now.node_id}:
-            violated(8, f"{machine.name} lists a member that it knew to be removed")
+            violated("clean-removal", f"{machine.name} lists a member that it knew to be removed")
         has_changed = (before.cluster_id, before.is_founding) != (now.cluster_id, now.is_founding)
         if has_changed and now.cluster_id and machine.group == MAIN:
             self._on_moment("seated" if now.is_founding else "founded", machine, None)
@@ -156,7 +157,7 @@ class Invariants:
 
     def _check_coordinator(self, machine: Machine, before: _Seen, now: _Seen) -> None:
         if self._coordinators.setdefault(now.coordinator_term, now.node_id) != now.node_id:
-            self._state.violated(3, f"term {now.coordinator_term} has two coordinators")
+            self._state.violated("one-step", f"term {now.coordinator_term} has two coordinators")
         if now.agreed is not before.agreed and now.agreed.term:
             self._check_agreed(machine, now.agreed)
         proposal, open_step = now.record, now.agreed.step
@@ -172,17 +173,21 @@ class Invariants:
     def _check_agreed(self, machine: Machine, record: Record) -> None:
         violated, voters = self._state.violated, machine.core.voters.ids
         if 2 * len(self._holders[record].intersection(voters)) <= len(voters):
-            violated(4, f"record {record.number} counts as agreed, but no majority has it on disk")
+            violated(
+                "agreed-first", f"record {record.number} counts as agreed, but no majority has it on disk"
+            )
         content = replace(record, term=0)
         if record.number in self._agreed:
             if self._agreed[record.number] != content:
-                violated(3, f"two different records are agreed under the number {record.number}")
+                violated("one-step", f"two different records are agreed under the number {record.number}")
             return
         self._agreed[record.number] = content
         before, self.latest = self.latest, record
         if before.step is not None and record.step != before.step:
             if record.step is not None:
-                violated(3, f"step {record.step.number} is agreed while step {before.step.number} is open")
+                violated(
+                    "one-step", f"step {record.step.number} is agreed while step {before.step.number} is open"
+                )
             self._check_closed(before, before.step, record)
             self._on_moment("closed", machine, before.step)
         if record.step is not None and record.step != before.step:
@@ -195,11 +200,11 @@ class Invariants:
         source = state.by_id(step.node_id)
         is_moving = step.kind is StepKind.MOVE and source is not None and source.is_up and _exports(source)
         if is_moving and not before.is_cancelled:
-            state.violated(3, f"step {step.number} is closed, but its migration is still running")
+            state.violated("one-step", f"step {step.number} is closed, but its migration is still running")
         if len(self._voters_before ^ {each.shard_id for each in owners}) > 1:
-            state.violated(5, f"step {step.number} has changed the voters by more than one")
+            state.violated("one-voter-change", f"step {step.number} has changed the voters by more than one")
         if any(each.node_id in record.config.removed for each in owners):
-            state.violated(6, f"step {step.number} has removed a node that owns slots")
+            state.violated("enough-copies", f"step {step.number} has removed a node that owns slots")
 
     def _owners(self) -> list[_Claim]:
         """Returns the claims that own slots, from each claimant's own state instead of a view."""
@@ -219,7 +224,9 @@ class Invariants:
             watched.accepted = open_step if is_open else None
             step = next((each for each in self.steps if each.number == now.last_step), None)
             if step is None:
-                self._state.violated(4, f"{machine.name} takes on step {now.last_step}, which is not agreed")
+                self._state.violated(
+                    "agreed-first", f"{machine.name} takes on step {now.last_step}, which is not agreed"
+                )
             elif step.kind is StepKind.FAILOVER and machine.core.is_failing_over:
                 self._require(machine, open_step, StepKind.FAILOVER)
             if is_open:
@@ -239,7 +246,9 @@ class Invariants:
 
     def _require(self, machine: Machine, step: Step | None, kind: StepKind) -> None:
         if step is None or (step.kind, step.node_id) != (kind, machine.node_id):
-            self._state.violated(4, f"{machine.name} acts on a {kind.name} step that is not open")
+            self._state.violated(
+                "agreed-first", f"{machine.name} acts on a {kind.name} step that is not open"
+            )
 
     def _check_copies(self, released: Machine, primary_id: str) -> None:
         state = self._state
@@ -248,7 +257,7 @@ class Invariants:
             return
         primary = state.by_id(primary_id)
         if primary is not None and primary.is_up and released.node_id in primary.core.voters:
-            state.violated(13, f"{released.name} is released while it is a voter")
+            state.violated("quorum-overlap", f"{released.name} is released while it is a voter")
         copies = sum(
             state.now_ms - watched.synced_ms.get(primary_id, 0) <= _UNNOTICED_MS
             for machine, watched in self._watched.items()
@@ -257,7 +266,9 @@ class Invariants:
         # A change of the shape cancels the step, but the command may be on its way by then.
         step = self.latest.step
         if step is not None and copies < self._agreed[step.number].config.shape.replicas:
-            state.violated(6, f"the release of {released.name} leaves only {copies} replicas in sync")
+            state.violated(
+                "enough-copies", f"the release of {released.name} leaves only {copies} replicas in sync"
+            )
 
     # Data
 
@@ -273,9 +284,9 @@ class Invariants:
         self._note_synced()
         for machine in state.running():
             if self._watched[machine].is_released and (machine.core.me.owned or machine.data_bytes()):
-                state.violated(8, f"{machine.name} was released, and still has slots or keys")
+                state.violated("clean-removal", f"{machine.name} was released, and still has slots or keys")
             if 0 < machine.node.options.maxmemory < machine.data_bytes():
-                state.violated(9, f"{machine.name} has more data than its maxmemory")
+                state.violated("memory-limit", f"{machine.name} has more data than its maxmemory")
         state.later(_SAMPLE_MS, self._sample)
 
 

@@ -17,7 +17,7 @@ from starling.tools.sim.autopilot.invariants import Invariants
 from starling.tools.sim.autopilot.operations import Administrator
 from starling.tools.sim.autopilot.shared_changes import SharedChanges
 from starling.tools.sim.autopilot.shared_checks import SharedChecks
-from starling.tools.sim.autopilot.state import ManagedState
+from starling.tools.sim.autopilot.state import ManagedState, label
 from starling.tools.sim.clock import START_US
 from starling.tools.sim.history.kinds import DEFAULT, NOT_SELF_MANAGING, draw_outage
 from starling.tools.sim.history.outcome import Outcome
@@ -96,7 +96,7 @@ class _Run(Run[ManagedState]):
     def run(self, with_timeline: bool) -> ManagedOutcome:
         history, simulated_ms = super().run(with_timeline), self._state.now_ms - START_US // 1000
         if history.wrong or history.appends.lost:
-            history.stuck = "; ".join(filter(None, ("invariant 7", history.stuck)))
+            history.stuck = "; ".join(filter(None, (label("linearizability"), history.stuck)))
         steps = Counter(each.kind.name for each in self._invariants.steps)
         return ManagedOutcome(**vars(history), steps=dict(steps), simulated_ms=simulated_ms)
 
@@ -135,7 +135,7 @@ class _Run(Run[ManagedState]):
         super()._disturb()
 
     def _restart_in_turn(self) -> None:
-        """Restarts nodes one at a time, each within the replacement delay, and checks invariant 10."""
+        """Restarts nodes one at a time, each within the replacement delay. No shard may change."""
         state, convergence, rng = self._state, self._convergence, self._random
         self._settle()
         steps = self._invariants.steps
@@ -150,9 +150,9 @@ class _Run(Run[ManagedState]):
         self._settle()
         for step in steps[count:]:
             if step.kind in (StepKind.MOVE, StepKind.REMOVE):
-                state.violated(10, f"a rolling restart has caused a {step.kind.name} step")
+                state.violated("stable-restart", f"a rolling restart has caused a {step.kind.name} step")
         if self._layout() != before:
-            state.violated(10, "the shards have other members or slots after a rolling restart")
+            state.violated("stable-restart", "the shards have other members or slots after a rolling restart")
 
     def _layout(self) -> dict[int, set[str]]:
         shards = self._convergence.shards()

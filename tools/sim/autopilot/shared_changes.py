@@ -116,7 +116,7 @@ class SharedChanges:
         if code in ("", "TRYAGAIN"):
             expected.unanswered.add(result)
         elif code not in ("CLUSTERDOWN", "LOADING", "BUSY"):
-            state.violated(15, f"a valid change of {name} was refused: {outcome}")
+            state.violated("shared-changes", f"a valid change of {name} was refused: {outcome}")
         return False
 
     def start_check(self) -> None:
@@ -132,6 +132,8 @@ class SharedChanges:
                 for name, expected in self._expected.items():
                     found = expected.read(call)
                     if found != expected.answered and found not in expected.unanswered:
-                        state.violated(15, f"{name} is {found} on {machine.name}, not {expected.answered}")
+                        state.violated(
+                            "shared-changes", f"{name} is {found} on {machine.name}, not {expected.answered}"
+                        )
                     elif found != first.setdefault(name, found):
-                        state.violated(15, f"the members differ in {name}")
+                        state.violated("shared-changes", f"the members differ in {name}")

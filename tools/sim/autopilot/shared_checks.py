@@ -76,7 +76,9 @@ class SharedChecks:
             for user in self._still_known(machine)[:1] or self._changes.deleted[-1:]:
                 SimProcess(self._state.cluster, CLIENT_HOST, partial(self._log_in, machine, user))
         if now.is_current and machine.is_member and (users := self._still_known(machine)):
-            self._state.violated(16, f"{machine.name} is ready for clients with the deleted user {users[0]}")
+            self._state.violated(
+                "deleted-users", f"{machine.name} is ready for clients with the deleted user {users[0]}"
+            )
         self._check_versions(machine, now)
         if before is not None and core.autopilot.is_coordinator and now.agreed.version > 2:
             self._aim(machine, before, now)
@@ -89,7 +91,7 @@ class SharedChecks:
         self._state.hits["login of a deleted user"] += 1
         with suppress(AdminError), closing(Client((machine.host, PORT))) as client:
             client.call_all([("AUTH", user, PASSWORD), ("DBSIZE",)])
-            self._state.violated(16, f"{machine.name} has served the deleted user {user}")
+            self._state.violated("deleted-users", f"{machine.name} has served the deleted user {user}")
 
     def _check_versions(self, machine: Machine, now: _Seen) -> None:
         self._holders[now.staged].add(now.node_id)
@@ -98,10 +100,12 @@ class SharedChecks:
             voters = machine.core.voters
             if len(self._holders[now.recorded].intersection(voters.ids)) < voters.quorum:
                 self._state.violated(
-                    17, f"a record names version {now.recorded.version}, which no majority has"
+                    "shared-versions", f"a record names version {now.recorded.version}, which no majority has"
                 )
         if self._agreed.setdefault(now.agreed.version, now.agreed) != now.agreed:
-            self._state.violated(17, f"{machine.name} has applied another version {now.agreed.version}")
+            self._state.violated(
+                "shared-versions", f"{machine.name} has applied another version {now.agreed.version}"
+            )
 
     def _aim(self, coordinator: Machine, before: _Seen, now: _Seen) -> None:
         rng = self._random

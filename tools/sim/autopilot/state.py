@@ -2,17 +2,30 @@
 
 from __future__ import annotations
 
+from typing import Literal, get_args
+
 from starling.protocol.gossip.autopilot_state import ClusterConfig
 from starling.tools.sim.history.machines import MAIN, Machine
 from starling.tools.sim.history.state import RunState, self_managing
+
+Invariant = Literal[
+    "one-cluster", "isolation", "one-step", "agreed-first", "one-voter-change", "enough-copies",
+    "linearizability", "clean-removal", "memory-limit", "stable-restart", "convergence", "idle-traffic",
+    "quorum-overlap", "one-writer", "shared-changes", "deleted-users", "shared-versions",
+]  # fmt: skip
+"""docs/internals/simulator.md defines these. Add new ones at the end: the JSON output has their numbers."""
+
+
+def label(invariant: Invariant) -> str:
+    return f"invariant {get_args(Invariant).index(invariant) + 1}: {invariant}"
 
 
 class ManagedState(RunState):
     """Adds what only a self-managing cluster has."""
 
-    def violated(self, invariant: int, text: str) -> None:
-        """Fails the run. The invariants are numbered in docs/internals/simulator.md."""
-        message = f"invariant {invariant}: {text}"
+    def violated(self, invariant: Invariant, text: str) -> None:
+        """Fails the run."""
+        message = f"{label(invariant)}: {text}"
         if message not in self.failures:
             self.failures.append(message)
             self.note("CHECK", message)

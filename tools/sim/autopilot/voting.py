@@ -1,4 +1,4 @@
-"""Checks the voters and the primaries of an unsharded cluster: invariants 13 and 14."""
+"""Checks the voters and the primaries of an unsharded cluster."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Voting:
             if _quorum(one) + _quorum(other) <= len({*one.ids, *other.ids}):
                 versions = sorted((one.version, other.version))
                 self._state.violated(
-                    13, f"the lists of voters {versions} have majorities that do not overlap"
+                    "quorum-overlap", f"the lists of voters {versions} have majorities that do not overlap"
                 )
 
     def _can_elect(self, voters: VoterList) -> bool:
@@ -55,7 +55,9 @@ class Voting:
         elif epoch < self._acknowledging_epoch and acknowledged > self._last_offsets.get(
             (primary.world, epoch), -1
         ):
-            state.violated(14, f"{primary.name} acknowledges writes after its successor has begun to")
+            state.violated(
+                "one-writer", f"{primary.name} acknowledges writes after its successor has begun to"
+            )
 
 
 def _quorum(voters: VoterList) -> int:

@@ -23,7 +23,7 @@ def is_violated(invariant, *kinds, duration_ms=2000, unsharded=False):
         try_autopilot(seed, select(kinds), duration_ms=duration_ms, unsharded=unsharded)
         for seed in range(1, 31)
     )
-    return any(f"invariant {invariant}:" in each.reason for each in outcomes)
+    return any(f": {invariant}:" in each.reason for each in outcomes)
 
 
 @pytest.mark.parametrize("seed", range(1, 5))
@@ -56,7 +56,7 @@ def test_a_change_of_two_voters_at_once_is_found(monkeypatch):
         return twice if len(twice ^ ids) == 2 or not is_growing else ids
 
     monkeypatch.setattr(VoterChanges, "_wanted", in_pairs)
-    assert is_violated(13, "replicas", unsharded=True)
+    assert is_violated("quorum-overlap", "replicas", unsharded=True)
 
 
 @pytest.mark.slow
@@ -65,7 +65,7 @@ def test_a_second_cluster_is_found_when_a_majority_of_the_seeds_may_found(monkey
     monkeypatch.setattr(
         Seeds, "problem", lambda self: "" if len(self.founding_seeds()) >= 2 else problem(self)
     )
-    assert is_violated(1, "wiped-seeds", duration_ms=6000)
+    assert is_violated("one-cluster", "wiped-seeds", duration_ms=6000)
 
 
 @pytest.mark.slow
@@ -78,18 +78,18 @@ def test_overlapping_steps_are_found_when_the_coordinator_does_not_wait_for_a_mo
         return advance(self, is_cancelled=is_cancelled)
 
     monkeypatch.setattr(OpenStep, "advance", close_once_started)
-    assert is_violated(3, "scale")
+    assert is_violated("one-step", "scale")
 
 
 def test_a_record_that_only_the_coordinator_has_stored_is_found(monkeypatch):
     monkeypatch.setattr(Witnesses, "is_majority", lambda _self, _answers, **_: True)
-    assert is_violated(4, "scale")
+    assert is_violated("agreed-first", "scale")
 
 
 @pytest.mark.slow
 def test_a_released_node_that_keeps_its_keys_is_found(monkeypatch):
     monkeypatch.setattr(AutopilotHost, "delete_obsolete_data", lambda _self: None)
-    assert is_violated(8, "drain")
+    assert is_violated("clean-removal", "drain")
 
 
 @pytest.mark.slow
@@ -103,16 +103,16 @@ def test_shared_changes_survive_faults(unsharded):
 @pytest.mark.slow
 def test_a_lost_change_is_found_when_conflicts_are_ignored(monkeypatch):
     monkeypatch.setattr(Content, "admits", lambda _self, _edits: True)
-    assert is_violated(15, "shared", unsharded=True)
+    assert is_violated("shared-changes", "shared", unsharded=True)
 
 
 @pytest.mark.slow
 def test_a_deleted_user_is_found_when_a_restarted_node_trusts_its_file(monkeypatch):
     monkeypatch.setattr(CatchUp, "_ask", CatchUp._finish)
-    assert is_violated(16, "shared", "crash", duration_ms=4000, unsharded=True)
+    assert is_violated("deleted-users", "shared", "crash", duration_ms=4000, unsharded=True)
 
 
 @pytest.mark.slow
 def test_a_record_whose_shared_state_only_the_coordinator_has_is_found(monkeypatch):
     monkeypatch.setattr(Editor, "_check_staged", lambda _self, _statuses: True)
-    assert is_violated(17, "shared", unsharded=True)
+    assert is_violated("shared-versions", "shared", unsharded=True)

@@ -23,7 +23,7 @@ def test_an_old_primary_may_acknowledge_only_what_it_executed_before_its_success
     for machine in machines:
         voting.check(machine)
     old, offset = machines[0], cluster.primary.node.replication.offset
-    for acknowledged, expected in ((offset, []), (offset + 1, [14])):
+    for acknowledged, expected in ((offset, []), (offset + 1, ["one-writer"])):
         old.node = SimpleNamespace(write_acks=SimpleNamespace(acknowledged=acknowledged))
         voting.check(old)
         assert found == expected
