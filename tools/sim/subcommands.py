@@ -37,7 +37,7 @@ from starling.tools.sim.cores.script_args import (
     SEED_MAX,
     ScriptError,
 )
-from starling.tools.sim.history.kinds import NAMES, NOT_BY_HAND, NOT_SELF_MANAGING, select
+from starling.tools.sim.history.kinds import BY_HAND, NAMES, SELF_MANAGING, select
 from starling.tools.sim.history.migrations import STEPS as MIGRATION_STEPS
 from starling.tools.sim.history.outcome import Outcome as HistoryOutcome
 from starling.tools.sim.history.run import DURATION_MS, try_history
@@ -51,8 +51,8 @@ app = typer.Typer()
 _Item = TypeVar("_Item")
 _Outcome = TypeVar("_Outcome", bound=HistoryOutcome | Pair)
 
-_HISTORY_KINDS = [name for name in NAMES if name not in NOT_BY_HAND]
-_AUTOPILOT_KINDS = [name for name in NAMES if name not in NOT_SELF_MANAGING]
+_HISTORY_KINDS = [name for name in NAMES if name not in SELF_MANAGING]
+_AUTOPILOT_KINDS = [name for name in NAMES if name not in BY_HAND]
 _ONLY = "Use only these operations and faults (comma-separated): {}."
 _SEEDS_MAX = 1_000_000
 _DURATION_MS_MAX = 86_400_000

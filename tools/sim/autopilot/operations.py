@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 
 from starling.protocol.gossip.autopilot_state import SHARDS_MIN, Shape
 from starling.tools.admin.autopilot.control import Control
@@ -13,11 +14,13 @@ from starling.tools.admin.common.waiting import WaitTimeoutError
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.machines import ADMIN_HOST
+from starling.tools.sim.history.settings import config_set
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.process import SimProcess
 
 _TIMEOUT_S = 30
 """A tool that asks a node outside the cluster must give up before the run does."""
+_TOOLS = ("scale", "scale-nodes", "replicas", "drain", "pause-autopilot")
 _NODES_MAX = 10
 """No shape needs more nodes than this, because the run time grows with their number."""
 
@@ -41,6 +44,7 @@ class Administrator:
             "scale-nodes": (3, self._scale_nodes),
             "failover": (2, lambda *_: faults.fail_over()),
             "replicas": (5 if state.setup.shape.is_unsharded else 2, self._change_replicas),
+            "config-set": (2, lambda *_: config_set(state, self._random)),
             "drain": (4, self._drain),
             "pause-autopilot": (1, self._pause),
             "add-machine": (1, self._add_machine),
@@ -61,6 +65,8 @@ class Administrator:
         while not state.is_over:
             kind = state.draw(rng, {kind: weight for kind, (weight, _) in self._operations.items()})
             entry = rng.choice([each for each in state.running() if each.is_member] or state.machines())
+            if kind in _TOOLS and "kill-tool" in state.kinds and rng.random() < 0.1:
+                state.later(rng.uniform(0, 9), partial(self._kill, process))
             # The tool knows no other address until the first reply, and this one may be given up for good.
             with closing(Control((entry.host, PORT), timeout_s=_TIMEOUT_S, expects_node=True)) as control:
                 try:
@@ -73,6 +79,12 @@ class Administrator:
             for _ in range(rng.choice((0, 1, 10, 20, 30))):
                 process.sleep(0 if state.is_over else 0.1)
             process.sleep(0.01)
+
+    def _kill(self, process: SimProcess) -> None:
+        self._state.note("FAULT", "kill -9 of a tool")
+        process.kill()
+        self.wanted = None
+        self.start()
 
     def _set_shape(self, control: Control, shape: Shape) -> None:
         state = self._state

@@ -19,7 +19,7 @@ from starling.tools.sim.autopilot.shared_changes import SharedChanges
 from starling.tools.sim.autopilot.shared_checks import SharedChecks
 from starling.tools.sim.autopilot.state import ManagedState, label
 from starling.tools.sim.clock import START_US
-from starling.tools.sim.history.kinds import DEFAULT, NOT_SELF_MANAGING, draw_outage
+from starling.tools.sim.history.kinds import DEFAULT, draw_outage
 from starling.tools.sim.history.outcome import Outcome
 from starling.tools.sim.history.phases import Run, new_state, without_gc
 from starling.tools.sim.history.state import REPLACE_AFTER_MS, Setup
@@ -53,7 +53,7 @@ def try_autopilot(
     """
     with without_gc():
         # No variable may refer to the run, or the collection at the end of this block could not free it.
-        return _Run(_new_state(seed, kinds - NOT_SELF_MANAGING, unsharded), duration_ms).run(with_timeline)
+        return _Run(_new_state(seed, kinds, unsharded), duration_ms).run(with_timeline)
 
 
 def _new_state(seed: int, kinds: frozenset[str], unsharded: bool) -> ManagedState:

@@ -49,6 +49,8 @@ class Faults:
         self._of_one: _Table = {
             "crash": (4, _LONG_MS, self.restart),
             "quick-restart": (5, _SHORT_MS, self.restart),
+            "changed-settings": (1, _ANY_MS, partial(self.restart, damage="changed-settings")),
+            "lost-files": (1, _ANY_MS, partial(self.restart, damage="lost-files")),
             "wipe": (2, _ANY_MS, self._wipe),
             "machine-loss": (1, _ANY_MS, lambda machine, _: self._lose_for_good([machine])),
             "new-address": (1, _ANY_MS, self._change_address),
@@ -164,13 +166,14 @@ class Faults:
 
     # Crashes and damaged files
 
-    def restart(self, machine: Machine, downtime_ms: float) -> bool:
+    def restart(self, machine: Machine, downtime_ms: float, damage: str = "") -> bool:
         """Kills a node, perhaps changes its settings or files, and returns whether it did."""
         state, rng = self._state, self._random
         if not may_crash(state, machine):
             return False
         self.supervisor.kill(machine, downtime_ms)
-        damage = state.draw(rng, {"changed-settings": 1, "lost-files": 1}) if rng.random() < 0.5 else ""
+        if not damage and rng.random() < 0.4:
+            damage = state.draw(rng, {"changed-settings": 1, "lost-files": 1})
         if damage == "changed-settings" and not state.any_crash:
             is_on, fsync = rng.choice(("yes", "no")), rng.choice(("always", "always", "everysec", "no"))
             machine.settings |= {"appendonly": is_on, "appendfsync": fsync}
@@ -276,7 +279,7 @@ class Faults:
         state.hits["wiped seeds"] += 1
         self._network.cut(side, _LONELY_MS)
         self.supervisor.restart(side)
-        while len(side) < state.setup.shape.size:
+        while side[0].is_self_managing and len(side) < state.setup.shape.size:
             side.append(state.add_machine(100 + len(side)))
             self._borrowed.append(side[-1])
             state.partitions.apply()

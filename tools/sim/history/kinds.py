@@ -114,12 +114,6 @@ GROUPS = {
     "key-by-key": tuple(sorted(KEY_BY_KEY)),
 }
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)
-NOT_BY_HAND = frozenset((
-    *SELF_MANAGING, "slow-load", "sigterm", "machine-loss", "zone-loss", "wiped-seeds", "new-address",
-    "other-cluster", "firewall", "stalled-move", "founding", "transitions", "hanging-resolver",
-    "stale-dns", "founder-loss",
-))  # fmt: skip
-NOT_SELF_MANAGING = frozenset((*BY_HAND, "changed-settings", "lost-files", "overlap", "syscall-errors"))
 DEFAULT = frozenset(GROUPS["all"])
 
 

@@ -36,7 +36,7 @@ class Overlap:
         safe = [host for host in primaries if liveness.holders(state, host) and is_redundant(state, host)]
         if not may_disturb(state):
             return
-        if not safe or len(primaries) < 2:
+        if not safe:
             state.later(200, self._begin)
             return
         primary = rng.choice(safe)
@@ -51,7 +51,7 @@ class Overlap:
                     self._lose_later(holders[0], [primary], delay_ms + NODE_TIMEOUT_MS)
                 self._hold_up([primary], duration_ms + NODE_TIMEOUT_MS)
             case _:
-                other = rng.choice([host for host in primaries if host is not primary])
+                other = rng.choice([host for host in primaries if host is not primary] or holders)
                 self._supervisor.kill(primary)
                 self._hold_up([other, *state.replicas_of(other)], duration_ms + 2 * NODE_TIMEOUT_MS)
 

@@ -11,8 +11,8 @@ from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.history import migrations
 from starling.tools.sim.history.admin import Admin
-from starling.tools.sim.history.kinds import DEFAULT, KEY_BY_KEY, NOT_BY_HAND, draw_outage, is_aimed
-from starling.tools.sim.history.machines import Machine
+from starling.tools.sim.history.kinds import DEFAULT, KEY_BY_KEY, draw_outage, is_aimed
+from starling.tools.sim.history.machines import OTHER, Machine
 from starling.tools.sim.history.migrations import open_slots
 from starling.tools.sim.history.operator import HOSTS_MAX
 from starling.tools.sim.history.outcome import Outcome
@@ -50,7 +50,7 @@ def try_history(
     (see kinds.py), which go on for `duration_ms`. By default, the seed picks the number of `shards`.
     """
     with without_gc():
-        return _RunByHand(_new_state(seed, acks, kinds - NOT_BY_HAND, shards), duration_ms).run(with_timeline)
+        return _RunByHand(_new_state(seed, acks, kinds, shards), duration_ms).run(with_timeline)
 
 
 def _new_state(seed: int, acks: int, kinds: frozenset[str], shards: int | None) -> RunState:
@@ -58,7 +58,8 @@ def _new_state(seed: int, acks: int, kinds: frozenset[str], shards: int | None) 
     shapes = _AIMED_SHAPES if is_aimed(seed, kinds) or draw_outage(seed, kinds) else _SHAPES
     drawn, replicas = rng.choice(shapes)
     least = min(max(acks, 1), 2)
-    setup = Setup(Shape(shards or drawn, least), spares=3 * (replicas > least))
+    setup = Setup(Shape(shards or drawn, least), seeds=(0, 1, 2), spares=3 * (replicas > least))
+    setup.zones, setup.has_hostnames = rng.choice((0, 2, 4, 4)), rng.random() < 0.5
     return new_state(RunState, seed, kinds, acks, SLOTS, setup)
 
 
@@ -74,11 +75,13 @@ class _RunByHand(Run[RunState]):
         for _ in range(state.setup.shape.size + state.setup.spares):
             state.add_machine()
         _join(state, state.setup.shape.shards, self._random)
-        self._use_every_key("unreachable at the start")
         for host in state.machines():
-            # Model a cluster that was formed long ago, so that a power cut cannot undo its setup.
+            # Nobody would repeat the commands if a power cut undid them.
             for name in list(host.disk.unsynced):
                 host.disk.synced(name)
+        self._disturb_founding()
+        if not self._strikes_founding:
+            self._use_every_key("unreachable at the start")
         self._start_clients(self._random.choice((3, 4)), pause_s_max=0.08)
 
     def _disturb(self) -> None:
@@ -161,6 +164,8 @@ class _RunByHand(Run[RunState]):
         ids = {host.node_id for host in members}
         for host in members:
             core = host.core
+            if any(each.node_id in core.peers for each in self._state.machines(OTHER)):
+                return f"{host.host} lists a member of another cluster"
             if not core.is_ok:
                 return f"cluster_state:fail at {host.host}"
             if core.me.primary_id in ids and not host.node.replication.link_up:

@@ -105,6 +105,9 @@ class Supervisor:
         is_slow = "slow-load" in state.kinds and not state.is_protected and rng.random() < 0.15
         machine.load_ms = load_ms = is_slow * rng.choice((100, 1000, 3000))
         state.note("FAULT", f"{machine.name} starts at {machine.host}, and loads for {load_ms} ms")
+        if machine.world.exit_code == 0:
+            # As in Redis, a restart that undid CONFIG SET appendonly would ignore the files just saved.
+            machine.settings["appendonly"] = "yes" if machine.node.options.appendonly else "no"
         del self.down[machine]
         state.failing.discard(machine)
         sickness.repair_disk(machine)
