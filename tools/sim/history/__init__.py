@@ -1,4 +1,5 @@
-"""`starling sim history`: checks that client operations on a simulated cluster are linearizable.
+"""Histories: clients record their operations on a simulated cluster while faults strike and admin tools run.
 
-Clients record their operations while faults are injected and admin tools reshard the cluster.
+phases.py and the fault engine (faults.py) serve every kind of cluster. run.py applies them to one that is
+formed by hand, for `starling sim history`.
 """
