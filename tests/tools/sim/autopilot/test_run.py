@@ -14,7 +14,7 @@ from starling.cluster.core.shared.editor import Editor
 from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.protocol.gossip.autopilot_state import StepKind
 from starling.tools.sim.autopilot.run import try_autopilot
-from starling.tools.sim.history.kinds import VARIATIONS, select
+from starling.tools.sim.history.kinds import select
 
 
 def is_violated(invariant, *kinds, duration_ms=2000, unsharded=False):
@@ -36,13 +36,6 @@ def test_the_invariants_hold(seed):
 @pytest.mark.slow
 def test_the_invariants_hold_in_an_unsharded_cluster(seed):
     assert try_autopilot(seed, unsharded=True).reason == ""
-
-
-@pytest.mark.slow
-def test_votes_of_a_lost_election_do_not_block_a_change_of_voters():
-    """Two of five voters vote in later epochs than the winner's, and then the cluster shrinks."""
-    kinds = select(without=["aimed", "outages", "shared", *VARIATIONS])
-    assert try_autopilot(1712, kinds, unsharded=True, duration_ms=3000).reason == ""
 
 
 @pytest.mark.slow

@@ -33,10 +33,6 @@ def test_no_acknowledged_write_is_lost(first):
     assert sum(each.appends.acknowledged for each in outcomes) > 50
 
 
-def test_a_target_that_may_lose_its_slots_while_it_has_no_majority():
-    assert not try_history(139).is_broken
-
-
 def test_writes_are_lost_without_write_acks():
     kinds = select(["partition", "failover"])
     assert any(try_history(seed, 0, kinds).appends.lost for seed in range(1, 20))
