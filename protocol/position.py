@@ -75,7 +75,8 @@ class DataReport:
     `position` has its replication ids and offsets. `is_live` is True for a replica that has been in sync and
     has lost nothing since, and False for one that may have lost writes in a restart. `is_diverged` is
     True if the node failed to apply some of the writes before that offset. `is_durable` is True with
-    `appendfsync always`, and is not sent to other nodes.
+    `appendfsync always`, and is not sent to other nodes. If a replica's data comes from another node than
+    its primary, `rival_epoch` is the config epoch of that node. Release 1.0 does not send it.
     """
 
     position: Position
@@ -83,9 +84,11 @@ class DataReport:
     is_live: bool = False
     is_diverged: bool = False
     is_durable: bool = False
+    rival_epoch: int = 0
 
     def encode(self) -> bytes:
-        return b"%s %d %d %d" % (self.position.encode(), self.content, self.is_live, self.is_diverged)
+        text = b"%s %d %d %d" % (self.position.encode(), self.content, self.is_live, self.is_diverged)
+        return b"%s %d" % (text, self.rival_epoch) if self.rival_epoch else text
 
 
 def parse_report(text: bytes) -> DataReport | None:
@@ -96,9 +99,9 @@ def parse_report(text: bytes) -> DataReport | None:
     fields = text.split(b" ")
     if len(fields) < 4 or fields[1] not in (b"0", b"1", b"2"):
         return None
-    return DataReport(
-        parse_position(fields[0]), Content(int(fields[1])), fields[2] == b"1", fields[3] == b"1"
-    )
+    position, content = parse_position(fields[0]), Content(int(fields[1]))
+    epoch = int(fields[4]) if fields[4:] and fields[4].isdigit() and len(fields[4]) <= 20 else 0
+    return DataReport(position, content, fields[2] == b"1", fields[3] == b"1", rival_epoch=epoch)
 
 
 class Relation(Enum):

@@ -219,6 +219,8 @@ class Restart:
         and any copy that got further under our id is better.
         """
         data = NO_DATA if node_id in self._declined else self._reports[node_id][1].data
+        if not 0 < data.rival_epoch < self._me.config_epoch:
+            return data
         served_id = self._replication.served_id
         branched_at = dict(data.position.ancestors).get(served_id, UNCOUNTED)
         # A replica that restarts takes a new id too, but its offset does not advance under that id.

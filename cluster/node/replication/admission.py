@@ -95,4 +95,9 @@ def describe_data(server: Server) -> DataReport:
         position = Position(position.id, replication.written_offset, position.ancestors)
     is_diverged = is_diverged or replication.has_partial_writes
     is_durable = server.options.appendonly and server.options.appendfsync == "always"
-    return DataReport(position, Content.KEYS if slots else content, is_live, is_diverged, is_durable)
+    # A former primary is the source of its own data. A replica that has restarted without a known source has
+    # its primary's config epoch from nodes.conf, and so passes as no rival.
+    source_id, epoch = core.replication.data_source or (core.me.node_id, core.me.config_epoch)
+    rival_epoch = 0 if source_id == core.me.primary_id else epoch
+    content = Content.KEYS if slots else content
+    return DataReport(position, content, is_live, is_diverged, is_durable, rival_epoch)

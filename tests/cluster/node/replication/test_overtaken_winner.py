@@ -57,3 +57,19 @@ def test_a_primary_without_files_waits_for_the_other_in_sync_replica():
     shard.run(3 * TIMEOUT_MS)
     shard.network.heal()
     shard.assert_nothing_lost()
+
+
+def test_a_branch_that_the_primary_has_made_itself_still_counts():
+    shard = Shard(cluster_write_acks="1", repl_ping_replica_period="1")
+    shard.run(2500)
+    shard.primary.call("SAVE")
+    shard.primary.crash()
+    backup = dict(shard.primary.disk.contents)
+    shard.primary.start()
+    shard.settle()
+    shard.write()
+    shard.primary.crash()
+    shard.primary.disk.contents = backup
+    shard.primary.start()
+    shard.run(TIMEOUT_MS)
+    shard.assert_nothing_lost()
