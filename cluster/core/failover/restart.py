@@ -223,8 +223,7 @@ class Restart:
             return data
         served_id = self._replication.served_id
         branched_at = dict(data.position.ancestors).get(served_id, UNCOUNTED)
-        # A replica that restarts takes a new id too, but its offset does not advance under that id.
-        if branched_at in (UNCOUNTED, data.position.offset) or not self._is_strict():
+        if branched_at == UNCOUNTED or not self._is_strict():
             return data
         copies = (self.loaded or NO_DATA, *(report.data for _, report in self._reports.values()))
         reached = max(dict(each.position.lineage).get(served_id, 0) for each in copies)

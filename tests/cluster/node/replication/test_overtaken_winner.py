@@ -9,10 +9,10 @@ from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard
 pytestmark = pytest.mark.slow
 
 
-def overtake(**settings):
+def overtake(ping_s="1", **settings):
     """Returns a shard whose second replica is cut off, and has lost an acknowledged write to the first."""
     settings |= {"cluster_allow_replica_migration": "no", "cluster_write_acks_timeout_ms": "5000"}
-    shard = Shard(replicas=2, cluster_write_acks="1", repl_ping_replica_period="1", **settings)
+    shard = Shard(replicas=2, cluster_write_acks="1", repl_ping_replica_period=ping_s, **settings)
     winner, misled = shard.replicas
     shard.until(lambda: len(shard.primary.node.core.agreed_in_sync) == 2, 10_000)
     shard.run(2000)
@@ -45,8 +45,9 @@ def test_the_primary_keeps_its_own_data(appendfsync):
     shard.assert_nothing_lost()
 
 
-def test_a_primary_without_files_waits_for_the_other_in_sync_replica():
-    shard = overtake()
+@pytest.mark.parametrize("ping_s", ["1", "10"])
+def test_a_primary_without_files_waits_for_the_other_in_sync_replica(ping_s):
+    shard = overtake(ping_s)
     winner, misled = shard.replicas
     shard.network.heal()
     shard.isolate(misled)
