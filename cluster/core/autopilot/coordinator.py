@@ -126,6 +126,10 @@ class Coordinator:
             self._log.config_changed(before.config, record.config)
             self._requests.config_changed(before.config, record.config)
         self._reporter.apply(record.config)
+        progress, config = self.polling.progress, record.config
+        is_planned = replace(config, revision=progress.revision) == before.config != config
+        if is_planned and self._open is not None:  # The next plan would wait for the end of the step.
+            self.polling.publish(replace(progress, revision=config.revision))
         is_inherited = record.step is not None and not before.term
         if record.step is not None and self._open is None:
             self._open = OpenStep(
@@ -215,7 +219,8 @@ class Coordinator:
             self._open.interrupt("the cluster's settings have changed")
         # A hand-made cluster that already has the wanted shards is not evened out unless it is far from even.
         is_reshaped = config.shape.shards not in (before.shape.shards or len(self._members.primary_ids), 0)
-        self.observer.forget_failures()
+        if replace(config, revision=before.revision) != before:
+            self.observer.forget_failures()
         self.polling.propose(
             replace(
                 record,

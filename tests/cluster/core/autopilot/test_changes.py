@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from starling.cluster.core.autopilot.participant import Participant
 from starling.cluster.core.data.autopilot_io import ChangeAnswered, ChangeConfig
 from starling.cluster.core.settings import Settings
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest, Poll
@@ -169,3 +170,18 @@ def test_release_1_0_cannot_repeat_a_request_under_a_newer_revision(cluster):
     assert cluster.ask(PAUSE) == "OK"
     cluster.repeat(revision=cluster.coordinator().core.autopilot.record.config.revision)
     assert cluster.wanted().is_paused
+
+
+def test_a_repeated_change_counts_as_planned_while_its_step_runs(monkeypatch):
+    monkeypatch.setattr(Participant, "receive", lambda *_: None)
+    cluster = Cluster()
+    cluster.add("n7")
+    cluster.meet("n7", OTHER)
+    cluster.until(cluster.agree)
+    cluster.ask(scale(replicas=2))
+    autopilot = cluster.coordinator().core.autopilot
+    cluster.until(lambda: autopilot.record.step)
+    step = autopilot.record.step
+    cluster.ask(scale(replicas=2))
+    cluster.run(1500)
+    assert (autopilot.progress.revision, autopilot.record.step) == (autopilot.record.config.revision, step)
