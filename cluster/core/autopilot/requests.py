@@ -1,8 +1,8 @@
 """The coordinator's side of an administrator's changes: decides each request once, however often it arrives.
 
 A request names the revision that its member had when the client asked. It changes a setting only if no later
-revision has set that setting, so neither a duplicate nor a delayed request can undo a later one. Every
-accepted request gets a revision, even if it changes nothing: `resume` must also beat a delayed `pause`.
+revision has set that setting, so neither a duplicate nor a delayed request can undo a later one. An
+accepted request sets its setting even if it changes nothing: `resume` must also beat a delayed `pause`.
 """
 
 from __future__ import annotations
@@ -22,6 +22,10 @@ from starling.protocol.values import value
 REMEMBERED_MAX = 4 * PENDING_MAX
 SPREAD_MS = 500
 """How long an answer waits for the members to have its revision. The client may ask any of them next."""
+SHARED_REVISION_MS = 2000
+"""For this long, requests that change nothing share a revision, or they could keep the coordinator from
+planning. A request that its member has given up is older than that revision.
+"""
 
 
 @value
@@ -44,6 +48,7 @@ class ChangeRequests:
         """
         self._set_at: dict[str, int] = {}
         """By setting, the revision that has last set it."""
+        self._shared_until_ms = 0
         self._unknown_up_to = polling.record.config.revision
         """The revisions up to this one may have set anything."""
 
@@ -100,6 +105,11 @@ class ChangeRequests:
             if request.revision < set_at:
                 return None, config
         revision = self._polling.next_revision
+        if wanted == config:
+            if now_ms < self._shared_until_ms:
+                revision = config.revision
+            else:
+                self._shared_until_ms = now_ms + SHARED_REVISION_MS
         self._set_at.update(dict.fromkeys(settings, revision))
         return _Decision(revision, answer_by_ms=now_ms + SPREAD_MS), replace(wanted, revision=revision)
 

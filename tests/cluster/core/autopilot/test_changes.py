@@ -185,3 +185,12 @@ def test_a_repeated_change_counts_as_planned_while_its_step_runs(monkeypatch):
     cluster.ask(scale(replicas=2))
     cluster.run(1500)
     assert (autopilot.progress.revision, autopilot.record.step) == (autopilot.record.config.revision, step)
+
+
+def test_many_requests_that_change_nothing_share_a_revision():
+    cluster = Cluster()
+    management = cluster.coordinator().core.management
+    before = management.config.revision
+    for _ in range(5):
+        cluster.ask(scale(replicas=1))
+    assert management.config.revision == before + 1
