@@ -174,6 +174,10 @@ class Administrator:
         # A later `starling scale` would race with the directives.
         while replace(state.config().shape, nodes=0) != shape:
             process.sleep(0.1)
+            # A fault may have kept the command from a node.
+            for machine in state.running():
+                if getattr(machine.node.options, name.replace("-", "_")) != value:
+                    machine.configure(name, value)
         self._add_machines_for(shape)
 
 
