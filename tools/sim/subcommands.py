@@ -37,7 +37,7 @@ from starling.tools.sim.cores.script_args import (
     SEED_MAX,
     ScriptError,
 )
-from starling.tools.sim.history.kinds import BY_HAND, NAMES, SELF_MANAGING, select
+from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, BY_HAND, NAMES, SELF_MANAGING, select
 from starling.tools.sim.history.migrations import STEPS as MIGRATION_STEPS
 from starling.tools.sim.history.outcome import Outcome as HistoryOutcome
 from starling.tools.sim.history.run import DURATION_MS, try_history
@@ -294,7 +294,11 @@ def autopilot(
     Each seed simulates whole nodes that found a cluster, and keep its shape through operations and faults
     while clients use it. Exits with 1 if any seed fails.
     """
-    kinds = select(_kinds(only, _AUTOPILOT_KINDS, "--only"), _kinds(without, _AUTOPILOT_KINDS, "--without"))
+    kinds = select(
+        _kinds(only, _AUTOPILOT_KINDS, "--only"),
+        _kinds(without, _AUTOPILOT_KINDS, "--without"),
+        AUTOPILOT_GROUPS,
+    )
     work = partial(
         try_autopilot, unsharded=unsharded, kinds=kinds, duration_ms=duration_ms, with_timeline=timeline
     )

@@ -4,6 +4,7 @@ progress.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from functools import partial
 
@@ -18,6 +19,7 @@ from starling.tools.sim.history.state import RunState
 from starling.tools.sim.nodes.process import SimProcess
 
 _SHOWN_CHARACTERS = 200
+_TRANSITION = re.compile(rb"\r\n(MEET|REPLICATE|FORGET)\r\n")
 _NOT_SHOWN = ("CLUSTER NODES", "CLUSTER INFO", "CLIENT ", "CONFIG GET", "INFO", "FUNCTION")
 
 
@@ -140,6 +142,10 @@ class Admin:
                 self._faults.fail_over()
             elif chance < 0.13 and self._draw("kill-tool"):
                 state.later(delay_ms, partial(self._kill, process))
+        elif "transitions" in state.kinds and (found := _TRANSITION.search(data)) and rng.random() < 0.15:
+            machine = next((each for each in state.machines() if each.host == host), None)
+            strike = partial(self._faults.strike_at, found[1].decode(), "transitions", machine)
+            state.later(rng.uniform(0, 4), strike)
         if state.timeline is not None:
             commands = "; ".join(_commands(data))
             self._is_shown[process] = not commands.startswith(_NOT_SHOWN)

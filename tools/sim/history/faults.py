@@ -43,7 +43,7 @@ class Faults:
         self._overlap = Overlap(state, supervisor, network)
         self._state = state
         self._random = state.random("faults")
-        self._backups: dict[Machine, dict[str, bytes]] = {}
+        self._backups: dict[str, dict[str, bytes]] = {}
         self._borrowed: list[Machine] = []
         self._strikes = Counter[str]()
         self._of_one: _Table = {
@@ -56,8 +56,7 @@ class Faults:
             "new-address": (1, _ANY_MS, self._change_address),
             "partition": (4, _CUT_MS, partial(network.partition, [""])),
             "reject": (2, _CUT_MS, partial(network.partition, ["in and out"])),
-            "one-way-reject": (1, _CUT_MS, partial(network.partition, ["in", "in", "out"])),
-            "firewall": (1, _CUT_MS, partial(network.partition, ["in", "out", "in and out"])),
+            "one-way-reject": (2, _CUT_MS, partial(network.partition, ["in", "in", "out"])),
             "pause": (3, _CUT_MS, lambda machine, duration_ms: supervisor.pause([machine], duration_ms)),
             "syscall-errors": (2, sickness.DURATIONS_MS, partial(self._sicken, sickness.fail_system_calls)),
             "sick-disk": (3, sickness.DURATIONS_MS, partial(self._sicken, sickness.break_disk)),
@@ -184,7 +183,7 @@ class Faults:
 
     def _lose_files(self, machine: Machine) -> None:
         rng, disk, both = self._random, machine.disk, ("appendonly", "dump")
-        older = self._backups.get(machine, {}) if rng.random() < 0.5 else {}
+        older = self._backups.get(machine.node_id, {}) if rng.random() < 0.5 else {}
         prefixes = both if older else rng.choice((both[:1], both[1:], both))
         self._state.note("FAULT", f"{machine.host} {'gets older' if older else 'loses'} files: {prefixes}")
         for name in [name for name in (*disk.contents, *disk.unsynced) if name.startswith(prefixes)]:
@@ -195,7 +194,7 @@ class Faults:
     def _save(self) -> None:
         """Sends BGSAVE, so that a restart loads stale data, and keeps an early backup of each node."""
         machine = self._random.choice(self._state.machines())
-        self._backups.setdefault(machine, dict(machine.disk.contents))
+        self._backups.setdefault(machine.node_id, dict(machine.disk.contents))
         if self._random.random() < 0.5:
             self._state.cluster.send(machine.host, "BGSAVE")
 

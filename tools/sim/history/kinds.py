@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 VARIATIONS = {
     "scripts": "clients also send commands in scripts, some read-only and some that return data in an error",
@@ -80,7 +80,6 @@ FAULTS = {
     "partition": "some nodes are cut off from the others",
     "reject": "a firewall resets the connections to and from some nodes, so that they look crashed",
     "one-way-reject": "a firewall resets the connections to some nodes, or those from them",
-    "firewall": "either of these two",
     "partition-admin": "admin tools reach both sides of a partition",
     "pause": "SIGSTOP and SIGCONT",
     "overlap": "a primary dies for good while its replicas, its predecessor or a voter are paused or cut off",
@@ -90,7 +89,7 @@ FAULTS = {
     "migrate-timeout": "redis-cli gives MIGRATE a timeout of a few milliseconds",
     "stalled-move": "the source of a slot migration cannot reach the target, so that the step is cancelled",
     "founding": "faults also strike while the cluster is founded",
-    "transitions": "faults are aimed at the coordinator and the participants at each transition of a step",
+    "transitions": "faults are aimed at each transition of an autopilot's step, of add-node or of del-node",
     **AIMED,
     **OUTAGES,
 }
@@ -111,24 +110,33 @@ GROUPS = {
     "faults": tuple(FAULTS),
     "aimed": tuple(AIMED),
     "outages": tuple(OUTAGES),
+    "firewall": ("reject", "one-way-reject"),
     "key-by-key": tuple(sorted(KEY_BY_KEY)),
 }
+AUTOPILOT_GROUPS = GROUPS | {
+    "crash": ("crash", "quick-restart"),
+    "partition": ("partition", "partition-admin"),
+}
+"""In `starling sim autopilot`, these two names include their variants."""
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)
 DEFAULT = frozenset(GROUPS["all"])
 
 
-def select(only: Iterable[str] = (), without: Iterable[str] = ()) -> frozenset[str]:
+def select(
+    only: Iterable[str] = (), without: Iterable[str] = (), groups: Mapping[str, Iterable[str]] = GROUPS
+) -> frozenset[str]:
     """Returns the names of the faults and admin operations to enable: those in `only` (default: all) minus
-    those in `without`. Both also accept the groups in GROUPS.
+    those in `without`. Both also accept the names of `groups`.
     """
-    return (_expand(only) or DEFAULT) - _expand(without)
+    return (_expand(only, groups) or DEFAULT) - _expand(without, groups)
 
 
 def is_drawn(seed: int, kinds: frozenset[str], kind: str, share: float) -> bool:
     """Returns whether a run has a kind that only a share of all runs has. If few kinds are selected, every
     run has them.
     """
-    return kind in kinds and (len(kinds) <= _FEW_KINDS or random.Random(f"{kind} {seed}").random() < share)
+    count = len(kinds - {"quick-restart", "partition-admin", "one-way-reject"})  # A name may imply these.
+    return kind in kinds and (count <= _FEW_KINDS or random.Random(f"{kind} {seed}").random() < share)
 
 
 def is_aimed(seed: int, kinds: frozenset[str]) -> bool:
@@ -147,6 +155,6 @@ def draw_outage(seed: int, kinds: frozenset[str]) -> str:
     return rng.choice(choices) if choices and is_drawn(seed, kinds, choices[0], _OUTAGE_SHARE) else ""
 
 
-def _expand(names: Iterable[str]) -> frozenset[str]:
+def _expand(names: Iterable[str], groups: Mapping[str, Iterable[str]]) -> frozenset[str]:
     """Replaces the name of each group with its members."""
-    return frozenset(kind for name in names for kind in GROUPS.get(name, (name,)))
+    return frozenset(kind for name in names for kind in groups.get(name, (name,)))

@@ -56,8 +56,10 @@ def new_state(
         "loglevel": LOG_LEVEL,
     }
     fsync = rng.choice(("", "", "", "everysec", "always", "always"))
-    any_crash = fsync == "always" and rng.random() < 0.6
-    if is_drawn(seed, kinds, "blackout", 0.15) or (outage == "majority-returns" and acks):
+    # A run can either crash every copy, or take the durability of some away.
+    may_damage = rng.random() >= 0.75 and kinds & {"changed-settings", "lost-files", "config-set"}
+    any_crash = fsync == "always" and not may_damage
+    if is_drawn(seed, kinds, "blackout", 0.2) or (outage == "majority-returns" and acks):
         fsync, any_crash = "always", True
     if fsync or outage == "majority-returns":
         settings |= {"appendonly": "yes", "appendfsync": fsync or "everysec"}
@@ -95,11 +97,13 @@ class Run(ABC, Generic[_State]):
             state.note("CHECK", "faults end")
             self._aiming.stop()
             self._faults.stop(RECOVERY_MS)
-            self._check()
+            self._recover()
+            self._check_data()
             if state.outage not in ("", "founder-loss") and not state.failures:
                 self._settle()
                 Outage(state).run()
-                self._check()
+                self._recover_from_outage()
+                self._check_data()
         return self._evaluate()
 
     @abstractmethod
@@ -113,6 +117,9 @@ class Run(ABC, Generic[_State]):
     @abstractmethod
     def _settle(self) -> None:
         """Waits until all nodes are well, and none is on probation. Raises NotRecovered."""
+
+    def _recover_from_outage(self) -> None:
+        self._recover()
 
     def _start_clients(self, count: int, pause_s_max: float) -> None:
         for number in range(count):
@@ -150,8 +157,7 @@ class Run(ABC, Generic[_State]):
         self._aiming.start()
         self._state.cluster.simulation.run_for(self._duration_ms)
 
-    def _check(self) -> None:
-        self._recover()
+    def _check_data(self) -> None:
         self._use_every_key("unreachable at the end")
         self._state.wait("copies differ", partial(differing_copy, self._state), RECOVERY_MS)
 

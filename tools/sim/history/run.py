@@ -68,7 +68,6 @@ class _RunByHand(Run[RunState]):
         super().__init__(state, duration_ms)
         self._admin = Admin(state, self._faults)
         self._aiming.change_voters = self._admin.migrations.change_voters
-        self._is_replacing = False
 
     def _form(self) -> None:
         state = self._state
@@ -95,9 +94,7 @@ class _RunByHand(Run[RunState]):
         """
         state = self._state
         self._await_tools()
-        if not self._is_replacing:
-            self._is_replacing = True
-            state.later(1500, self._replace_lost_replicas)
+        state.later(1500, self._replace_lost_replicas)
         # A removed node that was added again during a partition is ignored until its ban ends.
         self._use_every_key("unreachable without fix", 0 if self._all_know_each_other() else FORGET_BAN_MS)
         state.wait("did not recover", self._unhealthy, RECOVERY_MS + FORGET_BAN_MS)
@@ -108,6 +105,10 @@ class _RunByHand(Run[RunState]):
             self._repair()
         else:
             state.wait("needs fix", lambda: open_slots(state) or migrations.stray_keys(state), RECOVERY_MS)
+
+    def _recover_from_outage(self) -> None:
+        self._use_every_key("unreachable after the outage")
+        self._state.wait("did not recover", self._unhealthy, RECOVERY_MS)
 
     def _settle(self) -> None:
         state, timeout_ms = self._state, RECOVERY_MS + PROBATION_MAX_MS

@@ -19,7 +19,7 @@ from starling.cluster.core.state.promises import Promises
 from starling.cluster.node.server import ServerNode
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history import operator
-from starling.tools.sim.history.kinds import DEFAULT, select
+from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, DEFAULT, select
 from starling.tools.sim.history.outcome import Outcome
 from starling.tools.sim.history.run import try_history
 
@@ -135,6 +135,8 @@ def test_trace_is_the_same_in_another_process_and_with_a_timeline(run):
 
 def test_kinds_are_selected_by_name_and_by_group():
     assert select() == DEFAULT
+    assert select(without=["firewall"]) == select(without=["reject", "one-way-reject"])
+    assert select(["crash"], groups=AUTOPILOT_GROUPS) == {"crash", "quick-restart"}
     assert select(["fix", "pause"]) == {"fix", "pause"}
     assert select(["all", "wipe-overlap"], ["wipe"]) == DEFAULT - {"wipe"} | {"wipe-overlap"}
     assert select(without=["faults"]) == select(["operations"])
