@@ -81,10 +81,10 @@ class Administrator:
             process.sleep(0.01)
 
     def _kill(self, process: SimProcess) -> None:
+        """Ends the operations: the tool's request may still take effect, and contradict the next one."""
         self._state.note("FAULT", "kill -9 of a tool")
         process.kill()
         self.wanted = None
-        self.start()
 
     def _set_shape(self, control: Control, shape: Shape) -> None:
         state = self._state
