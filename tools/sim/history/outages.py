@@ -13,6 +13,7 @@ from starling.tools.sim.history.events import VOTE, event_in
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.service import Service
 from starling.tools.sim.history.state import NODE_TIMEOUT_MS, POLL_MS, RunState
+from starling.tools.sim.nodes.cluster import SimHost
 
 BOUND_MS = 10_000
 _LONG_TIMEOUT_MS = 6000
@@ -71,7 +72,7 @@ class Outage:
         for host in self._state.running():
             host.configure(name, value)
 
-    def _can_spare(self, hosts: Collection[Machine]) -> bool:
+    def _can_spare(self, hosts: Collection[SimHost]) -> bool:
         """Returns whether the others are a majority of the voters, with a complete copy of every shard."""
         state = self._state
         others = {host.node_id for host in state.members() if host not in hosts}
