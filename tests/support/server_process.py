@@ -39,6 +39,8 @@ class ServerProcess:
         self.command = command or command_of(kind)
         self._args, self._dir, self._connections = args, NodeDir(folder, self.port), ExitStack()
         self.config = self._dir.config
+        stated = {line.partition(" ")[0] for line in (config or "").splitlines()}
+        self._defaults = {name: value for name, value in _DEFAULTS.items() if name not in stated}
         if files:
             shutil.copytree(files, folder, ignore=shutil.ignore_patterns("node.*", "*.conf*"))
         folder.mkdir(exist_ok=True)
@@ -61,9 +63,8 @@ class ServerProcess:
                 values = given[arg[2:]] = []
             else:
                 values.append(arg)
-        self.process = start(
-            self._dir, _DEFAULTS | {name: " ".join(given[name]) for name in given}, self.command
-        )
+        options = self._defaults | {name: " ".join(given[name]) for name in given}
+        self.process = start(self._dir, options, self.command)
         if wait:
             self.client = self.connect()
             until("the load", lambda: not self.do("PING").startswith(b"-LOADING"))
