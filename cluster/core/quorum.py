@@ -50,12 +50,12 @@ class QuorumRequest(Generic[_Answer]):
 
     def restart(self) -> None:
         """Forgets the answers, which were to an earlier request or from earlier voters."""
-        self.answers.clear()
-        self.due_ms = self._env.now_ms
+        self.forget_answers()
+        self.postpone(0)
 
     def next_round(self, *, skip: Container[str] = (), repeat_ms: int = REPEAT_MS) -> list[Peer]:
         """Returns the voters to ask now, and schedules the repetition."""
-        self.due_ms = self._env.now_ms + repeat_ms
+        self.postpone(repeat_ms)
         return [voter for voter in self._voters.peers if voter.node_id not in skip]
 
     def send(self, request: Message, *, skip: Container[str], needs: Capability | None = None) -> None:

@@ -346,7 +346,7 @@ class Autopilot:
             return False
         former = [each for each in members.others if each.machine == me.machine and not each.failed]
         for primary in members.primaries:
-            replicas = [members.peers[each] for each in members.replica_index.of(primary.node_id)]
+            replicas = members.replicas_of(primary.node_id)
             if config.shape.replicas and all(each.failed for each in replicas):
                 return True
             # More than one match means that the nodes merely announce a common hostname.

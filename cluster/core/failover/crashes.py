@@ -172,9 +172,7 @@ class Crashes:
                     text = f"Lost the replication link to {primary.node_id}"
                     self._outbox.emit(ClusterEvent("debug", text, "link-lost", primary.node_id))
                 # The probes and their acks carry the offsets by which the replicas rank themselves.
-                self._prober.probe_all(
-                    self._members.peers[each] for each in self._members.replica_index.of(primary.node_id)
-                )
+                self._prober.probe_all(self._members.replicas_of(primary.node_id))
         if self._members.me.primary_id != self._reported_id:
             self._may_report_ms = 0
         if primary is not None and self._env.now_ms >= self._next_ms:

@@ -148,7 +148,7 @@ class ManualFailover:
             raise CommandRefused("INPROG Failover already in progress")
         replicas = [
             each
-            for each in map(members.peers.__getitem__, sorted(members.replica_index.of(primary.node_id)))
+            for each in members.replicas_of(primary.node_id)
             if not (each.failing or each.no_failover or each.is_loading or each.health.is_sick)
             and not each.link_down
             and (primary is not self._me or self.is_eligible(each))

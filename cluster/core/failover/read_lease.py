@@ -122,7 +122,7 @@ class ReadLease:
                     self._prober.probe(voter, keeps_retry=True)
         if settings.fast_failover and now_ms >= self._next_replicas_ms:
             self._next_replicas_ms = now_ms + max(1, replica_lease_ms(settings.node_timeout_ms) // 4)
-            for replica in (self._members.peers[each] for each in self._members.replica_index.of(me.node_id)):
+            for replica in self._members.replicas_of(me.node_id):
                 # The prober repeats an unanswered probe within a few round trips.
                 if not (replica.ping_sent_ms or replica.failed):
                     self._prober.probe(replica, indirect=True)

@@ -195,7 +195,7 @@ class CapabilityExchange:
         query = self._queries.get(peer.node_id)
         if query is not None and query.due_ms is not None and not is_urgent:
             return
-        if is_urgent or self._members.shard_id(peer) == self._members.shard_id(self._members.me):
+        if is_urgent or self._members.same_shard(peer, self._members.me):
             due_ms = self._env.now_ms
         else:
             due_ms = max(earliest_ms, self._next_batch_ms())

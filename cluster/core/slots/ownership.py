@@ -169,7 +169,7 @@ class Slots:
         Before raising the epoch, this node lets `peer` win the other slots that it announces. Otherwise two
         nodes that imported slots from each other would keep raising their epochs in turn.
         """
-        if self._members.shard_id(peer) != self._members.shard_id(self._me):
+        if not self._members.same_shard(peer, self._me):
             self.resolve(without(changed, self._states.slots_in(DEFENDED) & peer.claims))
             self._outbids_left -= self._config_epoch.outbid(peer)
 

@@ -111,7 +111,7 @@ class Members:
         return primary.shard_id or primary.node_id
 
     def replicas_of(self, node_id: str) -> list[Peer]:
-        return [self.peers[replica_id] for replica_id in sorted(self.replica_index.of(node_id))]
+        return [self.peers[replica_id] for replica_id in self.replica_index.of(node_id)]
 
     def same_shard(self, one: Peer, other: Peer) -> bool:
         return self.shard_id(one) == self.shard_id(other)

@@ -45,7 +45,7 @@ def check_migration(
     if not 0 < slots <= slotset.ALL_SLOTS:
         raise CommandRefused("ERR No slots to migrate")
     source, target = _primary(members, source_id), _primary(members, target_id)
-    if members.shard_id(source) == members.shard_id(target):
+    if members.same_shard(source, target):
         raise CommandRefused("ERR The source and the target belong to the same shard")
     _check_capabilities(members, source, target)
     is_involved = members.me in (source, target)

@@ -68,7 +68,7 @@ class SetslotCommands:
     def _can_continue(self, target: Peer) -> bool:
         """Returns whether a migration's target is up, or has a replica to take over the moved keys."""
         members = self._members
-        shard = (target, *(members.peers[node_id] for node_id in members.replica_index.of(target.node_id)))
+        shard = (target, *members.replicas_of(target.node_id))
         return not target.is_replica and not all(peer.failed for peer in shard)
 
     def importing(self, command: SetSlotImporting) -> None:
