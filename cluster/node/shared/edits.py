@@ -69,8 +69,8 @@ class EditTracker:
         self.has_history = file.exists
         self.configuration: Configuration | None = None
         self._stated: dict[Key, Fingerprints] = {}
-        self._is_reading = False
         self._wait: Wait | None = None
+        """Waits for the read that is in progress."""
         self._check_at_ms = 0
 
     def _date(self, key: Key, part: Part, items: list[str], last: Dated | None, *, is_seen: bool) -> Dated:
@@ -186,8 +186,7 @@ class EditTracker:
         """Dates what is new in the files. Returns whether they were readable."""
         sources, last = self._sources, self.configuration
         found: list[Configuration] = []
-        if sources is not None and not self._is_reading:
-            self._is_reading = True
+        if sources is not None and self._wait is None:
             self._wait = self._world.in_background(lambda: found.append(sources.read()), self._has_read)
             self._wait(wait_ms)
         is_readable = bool(found)
@@ -215,7 +214,7 @@ class EditTracker:
         return any(each.version == version and each.fingerprints != shared.get(part) for part, each in dates)
 
     def _has_read(self, _error: Exception | None) -> None:
-        self._is_reading = False
+        self._wait = None
 
     def _see(self, stated: Mapping[Key, Fingerprints]) -> None:
         written, self._file.has_new_dates = self._file.written, True
@@ -252,7 +251,7 @@ class EditTracker:
 
     def saved(self, kinds: Container[Kind], changed: Mapping[Key, bytes | None]) -> list[Key]:
         """Called when the node has written its files. Returns the `changed` values that are now edits."""
-        if self._is_reading and self._wait is not None:
+        if self._wait is not None:
             self._wait(_READ_BACK_WAIT_MS)
         written = self._file.written
         before = {key: dict(dates) for key, dates in written.items()}
