@@ -28,10 +28,15 @@ def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draf
         # Another member has seen that this value is an edit.
         if any(edit_token(key, own, version_of(content, key)) in each for each in lists):
             edits[key] = own
+    is_member_down = len(peers) < len(core.members.others)
+    if edits and is_member_down:
+        precedence.tracker.read_files()
     for key in sorted(edits, reverse=True):  # Users come first, because requirepass changes one.
         token = edit_token(key, edits[key], version_of(content, key))
         name, value = as_text(key[1]), edits[key]
-        if not all(token in each for each in lists):
+        # A member that returns with the next edit would take this one for the later change.
+        must_wait = is_member_down and precedence.tracker.unloaded(key)
+        if must_wait or not all(token in each for each in lists):
             remaining.append(token)
         elif key[0] == Kind.USER or value is None:
             draft.written[key] = value

@@ -134,7 +134,7 @@ class EditTracker:
 
     def _date_at_start(self, key: Key, part: Part, items: list[str]) -> Dated:
         if not self.has_history:
-            return Dated(items)
+            return Dated(items, is_certain=False)
         written, loaded = (dates.get(key, {}).get(part) for dates in (self._file.written, self._file.loaded))
         # A start script may write the files from a template, which says nothing about the template's age.
         for known in (written, loaded):
@@ -168,13 +168,12 @@ class EditTracker:
     def caught_up(self, own: Mapping[Key, bytes]) -> None:
         """Dates the values of a node with an empty disk, which has only the cluster's history to go by."""
         self.has_history, content = True, self._content
-        for key, dates in self._file.loaded.items():
+        for key, dates in self._file.loaded.items() if content.version else ():
             is_replaced = content.get(*replaced_key(key)).value == whole_fingerprint(key, own).encode()
-            if not version_of(content, key):
-                continue
+            knows_passwords = former(content, rival(key)) or not version_of(content, key)
             for part, each in dates.items():
                 dated = each
-                if not is_replaced and (part != Part.PASSWORDS or former(content, rival(key))):
+                if not is_replaced and (part != Part.PASSWORDS or knows_passwords):
                     dated = self._date(key, part, each.fingerprints, None, is_seen=False)
                 dates[part] = dated._replace(is_certain=each.fingerprints == _shared(content, key).get(part))
                 if self._file.written.get(key, {}).get(part) == each:
@@ -212,6 +211,12 @@ class EditTracker:
         version, shared = version_of(self._content, key), _shared(self._content, key)
         dates = self._file.written.get(key, {}).items()
         return any(each.version == version and each.fingerprints != shared.get(part) for part, each in dates)
+
+    def unloaded(self, key: Key) -> list[Dated]:
+        """Returns the edits that the node has seen in its files, but not loaded."""
+        version, loaded = version_of(self._content, key), self._file.loaded.get(key, {})
+        written = self._file.written.get(key, {}).items()
+        return [each for part, each in written if each.version == version and each != loaded.get(part)]
 
     def _has_read(self, _error: Exception | None) -> None:
         self._wait = None
@@ -319,7 +324,11 @@ class EditTracker:
 
     def _outdate(self, key: Key, old_version: int, untouched: set[Part], exempt: list[Dated]) -> None:
         version, new = version_of(self._content, key), _shared(self._content, key)
-        for dates in (self._file.loaded.get(key, {}), self._file.written.get(key, {})):
+        written = self._file.written.get(key, {})
+        if not old_version:
+            # A first change also shares the edits that its author has loaded. They replace earlier ones.
+            untouched -= {part for part, each in written.items() if each.fingerprints == new.get(part)}
+        for dates in (self._file.loaded.get(key, {}), written):
             for part, each in dates.items():
                 if each.version != old_version:
                     continue

@@ -12,7 +12,7 @@ from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.edits import EditTracker, version_of
-from starling.cluster.node.shared.history import record_former, replaced_key
+from starling.cluster.node.shared.history import ADOPTED, record_former, replaced_key
 from starling.cluster.node.shared.own_file import Dated, OwnFile
 from starling.cluster.node.shared.own_values import (
     Part,
@@ -195,12 +195,15 @@ class Precedence:
                 yield key, user_of(merged | dict(zip(unsure, chosen, strict=True)))
 
     def loaded_users(self, content: Content, before: dict[Key, bytes]) -> dict[Key, bytes | None]:
-        """Returns what ACL LOAD changes for the whole cluster, if this node had the users `before`."""
+        """Returns what ACL LOAD changes for the whole cluster, if this node had the users `before`.
+
+        The other members do not load their files, so a node that began blank cannot wait for them to agree.
+        """
         found = {}
         for key in {**before, **self.own, **self.file.loaded}:
             if key[0] == Kind.USER:
-                entry, value = shared_entry(content, key), self._merged(content, key, only_certain=True)
-                is_first_edit = entry is None and self._later(content, key, only_certain=True)
+                entry, value = shared_entry(content, key), self._merged(content, key, only_certain=False)
+                is_first_edit = entry is None and self._later(content, key, only_certain=False)
                 if is_first_edit or value != (before.get(key) if entry is None else entry.value):
                     found[key] = value
         return found
@@ -229,6 +232,8 @@ class Precedence:
             whole = whole_fingerprint(each, self.own).encode() if is_stated else None
             if content.get(*replaced_key(each)).value != whole:
                 draft.written[replaced_key(each)] = whole
-            own += [*self.file.written.get(each, {}).items(), *self.file.loaded.get(each, {}).items()]
+            later = self.tracker.unloaded(each) if ADOPTED in draft.written else []
+            own += [pair for pair in self.file.written.get(each, {}).items() if pair[1] not in later]
+            own += self.file.loaded.get(each, {}).items()
         is_configured = key == DEFAULT_USER or (key in self.file.written and key in self.own)
         record_former(draft, key, in_force, own, is_stated=is_configured)

@@ -182,3 +182,41 @@ TestHabits.settings = settings(
     report_multiple_bugs=False,
     phases=[Phase.generate],  # Shrinking would take many minutes.
 )
+
+
+def play(steps):
+    """Runs steps such as "edit_files keys, restart 1 blank". Node 0 is the first primary."""
+    habits = Habits()
+    habits.start(has_acl_file=True, has_password_file=False)
+    cluster = habits.cluster
+    for step in steps.split(", "):
+        name, *args = (int(each) if each.isdigit() else each for each in step.split())
+        if name == "promote":
+            cluster.do("CLUSTER FAILOVER", host := cluster.hosts[args[0]])
+            cluster.until(lambda host=host: host.node.core.me.owned, 10_000)
+            cluster.settle()
+        elif name == "outage":
+            cluster.hosts[args[0]].crash()
+            cluster.run(5000)
+            habits.restart(args[0], "crash")
+        else:
+            getattr(habits, name)(*(None if each == "all" else each for each in args))
+        assert not habits.wrong(), step
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        "edit_files keys, restart 2 crash, edit_files keys, acl_load 0, acl_load all",
+        "edit_files app, acl_load 2, edit_files app, acl_load 1, change keys 1, acl_load all",
+        "edit_files app, restart 1 blank, change keys 0, restart_node_by_node",
+        "edit_files keys, restart 1 blank, promote 1, acl_load all",
+        "change app 0, edit_files app, restart 1 blank, promote 1, acl_load all",
+        "edit_files default, restart 1 clean, restart 0 clean, edit_files default, outage 2",
+        "change app 0, edit_files app, acl_load 0, acl_load 1, edit_files keys, outage 2",
+        "change app 0, edit_files app, acl_load 0, acl_load 1, acl_load 2, edit_files app, outage 2, "
+        "restart 1 blank, promote 1, acl_load all",
+    ],
+)
+def test_sequences_that_the_search_rarely_finds(steps):
+    play(steps)
