@@ -22,6 +22,7 @@ from starling.cluster.node.shared.own_file import OUTDATED, Dated, OwnFile
 from starling.cluster.node.shared.own_values import (
     Fingerprints,
     Part,
+    directive_values,
     fingerprint,
     fingerprints,
     rival,
@@ -32,6 +33,7 @@ from starling.cluster.node.shared.own_values import (
 from starling.cluster.node.world import Wait, World
 from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, shared_entry
 from starling.cluster.session.acl.users import UserError
+from starling.cluster.spec.options import ServerOptions
 
 _CHECK_INTERVAL_MS: Final = 20
 _OVERWRITTEN_MAX: Final = 16
@@ -40,7 +42,7 @@ _OFF: Final = [fingerprint(Part.ENABLED, b"off")]
 _READ_WAIT_MS: Final = 250
 """A disk that hangs must not stop the event loop."""
 _READ_BACK_WAIT_MS: Final = 1000
-"""A save has just blocked on the same disk, and counts as an edit only once it has been read back."""
+"""A save has just blocked on the same disk, and reading it back shows which lines it has overwritten."""
 
 
 def version_of(content: Content, key: Key) -> int:
@@ -71,7 +73,7 @@ class EditTracker:
         self._stated: dict[Key, Fingerprints] = {}
         self._wait: Wait | None = None
         """Waits for the read that is in progress."""
-        self._check_at_ms = 0
+        self._checked_ms: int | None = None
 
     def _date(self, key: Key, part: Part, items: list[str], last: Dated | None, *, is_seen: bool) -> Dated:
         """Dates a part that follows `last`. It `is_seen` if it is known to be later than the shared value."""
@@ -128,7 +130,7 @@ class EditTracker:
         versions = (each.version for key, each in self._content.entries.items() if key[0] == Kind.DIRECTIVE)
         self._file.version = max(versions, default=0)
 
-    def _is_in_files(self, key: Key) -> bool:
+    def is_in_files(self, key: Key) -> bool:
         name = "user" if key[0] == Kind.USER else key[1].decode()
         return self._sources is not None and self._sources.is_in_files(name)
 
@@ -140,7 +142,7 @@ class EditTracker:
         for known in (written, loaded):
             if known is not None and known.fingerprints == items:
                 return known
-        is_seen = self._file.was_readable and self._is_in_files(key) and rival(key)[0] != Kind.USER
+        is_seen = self._file.was_readable and self.is_in_files(key) and rival(key)[0] != Kind.USER
         is_seen &= version_of(self._content, key) <= self._file.version
         return self._date(key, part, items, written, is_seen=is_seen)
 
@@ -161,7 +163,7 @@ class EditTracker:
         # The first upgraded node lists its edit, which makes the others' shared file the newer one.
         are_files_old &= not is_listed(self._content, version_of(self._content, key))
         # Release 1.0 kept no list of retired passwords, and does not say which part of a user has changed.
-        if rival(key)[0] == Kind.USER or (are_files_old and self._is_in_files(key)):
+        if rival(key)[0] == Kind.USER or (are_files_old and self.is_in_files(key)):
             return {part: Dated(each.fingerprints) for part, each in dates.items()}
         return dates
 
@@ -203,11 +205,15 @@ class EditTracker:
         self._file.was_readable = is_readable
         return is_readable
 
-    def is_edited(self, key: Key) -> bool:
-        """Whether the files have a later value than the shared one. Many clients may ask at once."""
-        if self._world.now_ms() >= self._check_at_ms:
+    def check_files(self, interval_ms: int) -> None:
+        """Reads the files for a request that may come very often."""
+        if self._checked_ms is None or self._world.now_ms() >= self._checked_ms + interval_ms:
             self.read_files()
-            self._check_at_ms = self._world.now_ms() + _CHECK_INTERVAL_MS
+            self._checked_ms = self._world.now_ms()
+
+    def is_edited(self, key: Key) -> bool:
+        """Whether the files have a later value than the shared one."""
+        self.check_files(_CHECK_INTERVAL_MS)
         version, shared = version_of(self._content, key), _shared(self._content, key)
         dates = self._file.written.get(key, {}).items()
         return any(each.version == version and each.fingerprints != shared.get(part) for part, each in dates)
@@ -263,7 +269,9 @@ class EditTracker:
         overwritten, self._file.overwritten = self._file.overwritten, {}
         is_readable, self._file.overwritten = self.read_files(_READ_BACK_WAIT_MS), overwritten
         if not is_readable:
-            return []
+            # The line of the default user has the password too, and requirepass is not always written.
+            values = [each for each in changed.items() if each[0] != REQUIREPASS]
+            return [key for key, value in values if self._load_saved(key, value, self._as_saved(key, value))]
         for key in list(written):
             dates = written[key] = written[key] if key in self._stated or key[0] not in kinds else {}
             old = before.get(key, {})
@@ -278,17 +286,25 @@ class EditTracker:
                     overwritten[_name(key, part)] = dict(found[:1] + found[-_OVERWRITTEN_MAX:])
             if not dates:
                 del written[key]
-        return [key for key, value in changed.items() if self._load_saved(key, value)]
+        return [key for key, value in changed.items() if self._load_saved(key, value, self._stated.get(key))]
 
-    def _load_saved(self, key: Key, value: bytes | None) -> bool:
-        stated, shared = self._stated.get(key), _shared(self._content, key)
+    def _as_saved(self, key: Key, value: bytes | None) -> Fingerprints | None:
+        """Returns what a save writes. It adds no line for a deleted user, or for a directive's default."""
+        needs_line = key[0] == Kind.USER or self._file.written.get(key, {}).get(Part.VALUE)
+        if value is None or not (needs_line or value != directive_values(ServerOptions()).get(key)):
+            return None
+        return fingerprints(key, value) if key[0] == Kind.USER or self.is_in_files(key) else {}
+
+    def _load_saved(self, key: Key, value: bytes | None, stated: Fingerprints | None) -> bool:
+        shared = _shared(self._content, key)
         if stated is None:
             edited: Fingerprints = {} if key == REQUIREPASS else {Part.ABSENT: []}
         else:
             found = fingerprints(key, value).items()
             edited = {part: items for part, items in found if stated.get(part) == items != shared.get(part)}
         if edited:
-            dates = self._file.written.setdefault(key, {})
+            old = self._file.written.get(key, {}).items()
+            dates = self._file.written[key] = {part: each for part, each in old if part in (stated or ())}
             dates |= {part: Dated(items, version_of(self._content, key)) for part, items in edited.items()}
             self._file.loaded[key] = dict(dates)
         return bool(edited)

@@ -380,7 +380,12 @@ class SharedManager:
         implied = Users()
         implied.require_password(options.requirepass)
         is_implied = self._current(DEFAULT_USER) == user_value(implied.default)
-        if is_implied and self._core.management.is_managed and DEFAULT_USER not in self._entries:
+        # A flag overrides the saved requirepass, so only the user's line can keep a new password.
+        is_kept = (
+            precedence.tracker.is_in_files(REQUIREPASS)
+            or self._current(REQUIREPASS) == precedence.own[REQUIREPASS]
+        )
+        if is_implied and is_kept and DEFAULT_USER not in self._entries:
             # The line would override a later edit of requirepass.
             options.user = tuple(line for line in options.user if line[0] != "default")
         return options
