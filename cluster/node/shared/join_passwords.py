@@ -10,9 +10,11 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.admission import CLIENT_WAIT_MS
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.server.server import Server
+from starling.cluster.server.shared.entries import REQUIREPASS
 from starling.cluster.session.acl.user import User, hash_of
 from starling.cluster.spec.options import ServerOptions
 
+_CHECK_INTERVAL_MS: Final = 1000
 _OPEN_BUS: Final = (
     "WARNING: This node has a password, but its cluster bus has neither cluster-secret nor tls-cluster. Any "
     "host that reaches the bus port can forge messages, and so obtain the data and passwords. "
@@ -69,7 +71,20 @@ class JoinPasswords:
         if not self._is_bus_open or not (core.management.is_managed or core.shared.content.version):
             return []
         hashes = [] if default.is_open and _may_run(default, "acl|setuser") else self._privileged()
-        return None if self._may_be_outdated(has_password=bool(hashes)) else hashes
+        if self._may_be_outdated(has_password=bool(hashes)):
+            return None
+        return hashes + self._next_password() if set(hashes).intersection(default.passwords) else hashes
+
+    def _next_password(self) -> list[bytes]:
+        """Returns the hash of a requirepass that this member's next restart would make valid.
+
+        Nodes without disks return blank with it. If they were refused, a rolling restart would leave no copy.
+        """
+        tracker = self._precedence.tracker
+        tracker.check_files(_CHECK_INTERVAL_MS)
+        password = "" if tracker.configuration is None else tracker.configuration.options.requirepass
+        is_edit = password and tracker.unloaded(REQUIREPASS)
+        return [hash_of(password.encode(errors="surrogateescape"))] if is_edit else []
 
     def _may_be_outdated(self, *, has_password: bool) -> bool:
         """Whether this member may have missed a new password. Without a sign of that, it waits only as long

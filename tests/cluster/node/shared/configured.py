@@ -11,6 +11,7 @@ from tests.cluster.node.standalone.test_port import STANDALONE, Client
 
 CONF, ACL = "redis.conf", "users.acl"
 _QUICK = {"cluster_node_timeout": "1000", "cluster_replace_after_ms": "1000"}
+_LOGIN = {"masteruser": "admin", "masterauth": "any", "cluster_secret": "s" * 16}
 ADMIN = "user admin on nopass ~* +@all"
 
 
@@ -23,7 +24,7 @@ class Configured(Sharing):
         if acl is not None:
             self.template[ACL] = "\n".join((ADMIN, *acl, ""))
         self._lines = (*lines, ADMIN if acl is None else f"aclfile {ACL}", "")
-        super().__init__(masteruser="admin", masterauth="any", cluster_secret="s" * 16, **_QUICK | settings)
+        super().__init__(**_QUICK | _LOGIN | settings)
 
     def new_node(self, host):
         def read(path):

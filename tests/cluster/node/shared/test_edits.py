@@ -140,7 +140,7 @@ def slow_down_threads(world, delay_ms):
     world.in_background = in_background
 
 
-@pytest.mark.parametrize("read_ms", [0, 400])
+@pytest.mark.parametrize("read_ms", [0, 400, 5000])
 def test_a_saved_local_change_lasts_even_if_it_leaves_no_new_line(read_ms):
     cluster = Configured("hz 11")
     cluster.do("CONFIG SET hz 12 timeout 100")
@@ -441,3 +441,51 @@ def test_the_first_shared_change_of_permissions_keeps_a_password_that_one_node_h
     assert sorted(cluster.valid("app")) == ["A", "A", "B"]
     cluster.roll()
     assert cluster.valid("app") == ["B"] * 3
+
+
+@pytest.mark.parametrize("source", ["line", "flag", "variable"])
+def test_a_rewrite_keeps_a_local_password_that_was_never_shared(source):
+    cluster, _ = with_password(source)
+    host = cluster.replica
+    for request in ("CONFIG SET requirepass B", "CONFIG REWRITE"):
+        cluster.do(request, host)
+    cluster.restart_with(host)
+    assert sorted(cluster.valid()) == ["A", "A", "B"]
+
+
+def test_a_rewrite_does_not_hide_a_later_requirepass_in_a_cluster_that_is_managed_by_hand():
+    cluster = Configured("requirepass A")
+    host = cluster.replica
+    for each in cluster.hosts:
+        cluster.stop(each, "blank")
+    cluster.edit("cluster-", None)
+    cluster.edit("standalone-port", None)
+    cluster.edit("cluster-enabled ", "yes")
+    host.start()
+    cluster.do("CONFIG REWRITE", host)
+    cluster.edit("requirepass ", "B")
+    host.crash()
+    host.start()
+    assert cluster.valid() == ["B"]
+
+
+@pytest.mark.parametrize("change", ["CONFIG SET hz 12", "CONFIG SET requirepass B"])
+def test_blank_nodes_rejoin_over_an_open_bus_with_the_password_in_the_files_of_the_members(change):
+    cluster = Configured("requirepass A", cluster_secret="")
+    cluster.do(change)
+    cluster.do("SET k v")
+    cluster.edit("requirepass ", "C")
+    cluster.roll("blank")
+    assert cluster.valid() == ["C"] * 3
+    assert [host.node.server.stored_count() for host in cluster.hosts] == [1] * 3
+
+
+def test_a_retired_password_in_the_files_of_the_members_admits_no_node():
+    cluster = Configured("requirepass A", cluster_secret="")
+    cluster.rotate("B")
+    cluster.edit("requirepass ", "B")
+    cluster.rotate("C")
+    cluster.stop(host := cluster.replica, "blank")
+    host.start()
+    cluster.run(5000)
+    assert not host.node.core.members.others
