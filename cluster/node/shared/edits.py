@@ -14,9 +14,9 @@ from starling.cluster.node.config.sources import ConfigSources, Configuration
 from starling.cluster.node.shared.history import (
     former,
     is_listed,
-    replaced_key,
     untouched_parts,
     was_adopted_from,
+    was_replaced_whole,
 )
 from starling.cluster.node.shared.own_file import OUTDATED, Dated, OwnFile
 from starling.cluster.node.shared.own_values import (
@@ -171,7 +171,7 @@ class EditTracker:
         """Dates the values of a node with an empty disk, which has only the cluster's history to go by."""
         self.has_history, content = True, self._content
         for key, dates in self._file.loaded.items() if content.version else ():
-            is_replaced = content.get(*replaced_key(key)).value == whole_fingerprint(key, own).encode()
+            is_replaced = was_replaced_whole(content, key, whole_fingerprint(key, own))
             knows_passwords = former(content, rival(key)) or not version_of(content, key)
             for part, each in dates.items():
                 dated = each

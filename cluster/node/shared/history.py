@@ -75,6 +75,12 @@ def former(content: Content, key: Key) -> list[str]:
     return (content.get(*_former_key(key)).value or b"").decode(errors="replace").split()
 
 
+def was_replaced_whole(content: Content, key: Key, whole: str) -> bool:
+    """Whether release 1.0's history has this value, and no record says which of its parts were replaced."""
+    replaced, by_part = content.get(*replaced_key(key)), content.get(*_former_key(key))
+    return replaced.value == whole.encode() and not (by_part.value and by_part.version >= replaced.version)
+
+
 def record_former(
     draft: Draft, key: Key, in_force: bytes | None, own: Iterable[tuple[Part, Dated]], *, is_stated: bool
 ) -> None:

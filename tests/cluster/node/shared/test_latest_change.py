@@ -212,6 +212,7 @@ def play(steps):
         "edit_files app, restart 1 blank, change keys 0, restart_node_by_node",
         "edit_files keys, restart 1 blank, promote 1, acl_load all",
         "change app 0, edit_files app, restart 1 blank, promote 1, acl_load all",
+        "change app 0, edit_files keys, acl_load 0, change app 0, restart 1 blank, promote 1, acl_load all",
         "edit_files default, restart 1 clean, restart 0 clean, edit_files default, outage 2",
         "change app 0, edit_files app, acl_load 0, acl_load 1, edit_files keys, outage 2",
         "change app 0, edit_files app, acl_load 0, acl_load 1, acl_load 2, edit_files app, outage 2, "
