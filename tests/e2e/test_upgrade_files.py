@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from starling.tools.admin.autopilot.status import read_status
-from starling.tools.admin.client import config
+from starling.tools.admin.client import AdminError, config
 from starling.tools.cli import main
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.managed import SeededCluster
@@ -28,7 +28,13 @@ def persistence(appendonly):
     return {"appendonly": appendonly, "shutdown-on-sigterm": "nosave" if appendonly == "yes" else "save"}
 
 
+def wait_for_reads(cluster, *ports):
+    """A new primary of an older release can lack its read lease for a quarter of the node timeout."""
+    until("reads", lambda: [cluster.client(port).call("KEYS", "none") for port in ports], despite=AdminError)
+
+
 def fill(cluster):
+    wait_for_reads(cluster, *primary_ports(cluster))
     with cluster.redis() as client:
         for command in (*EVERY_TYPE, *FIELD_EXPIRY, *STREAM_STATE):
             name, *args = command.split()
@@ -154,6 +160,7 @@ def test_the_files_and_the_backup_of_an_unsharded_cluster_open_whole(tmp_path, r
     options = {"cluster-node-timeout": "5000", **persistence(appendonly)}
     with UnshardedCluster(tmp_path / "nodes", command=old_command, **options) as cluster:
         primary, replicas = cluster.wait_for_roles()
+        wait_for_reads(cluster, primary)
         ports = [*replicas, primary]
         client = cluster.client(primary)
         start_import(client)
@@ -193,6 +200,7 @@ def test_two_crashed_nodes_of_1_0_serve_with_their_shared_state_and_complete_fil
     options = {"cluster-node-timeout": "3000", "appendfsync": "always"}
     with UnshardedCluster(tmp_path / "nodes", command=old_command, **options) as cluster:
         primary, replicas = cluster.wait_for_roles()
+        wait_for_reads(cluster, primary)
         client = cluster.client(primary)
         client.call("CLUSTER", "SHARED", "ACL", "SETUSER", "app", "on", ">password", "~app:*", "+get")
         client.call("CLUSTER", "SHARED", "CONFIG", "SET", "slowlog-max-len", "77")
