@@ -50,7 +50,10 @@ def search(
         stored = re.search(r"(\S+) states, stored", report)
         states = int(float(stored[1])) if stored else 0
         if "assertion violated 0 " in report:
-            steps = run("spin", "-t", "-T", "-B", "main.pml").partition("spin: ")[0]
+            replay = run("spin", "-t", "-T", "-B", "main.pml")
+            steps = re.sub(r"spin: warning.*\n", "", replay).partition("spin: ")[0]
+            if not steps:  # An empty trail would mean that the property holds.
+                raise IncompleteSearchError(report + replay)
             return Result(states, tuple(steps.splitlines()))
         if "errors: 0" not in report or re.search(
             "not completed|depth too small|MEMLIM|out of memory", report
