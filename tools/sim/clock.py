@@ -43,6 +43,8 @@ class Simulation:
         self.random = random.Random(f"simulation {seed}")
         self.now_us = START_US
         self.events = 0
+        self.current = ScheduledEvent("", "", lambda: None)
+        """The event that runs now, or ran last."""
         self.trace: list[str] | None = None
         self._heap: list[tuple[int, int, ScheduledEvent]] = []
         """The pending events as (time, sequence number, event). Simultaneous events run in the order they
@@ -85,7 +87,7 @@ class Simulation:
                 self._events_this_instant = self._events_this_instant + 1 if when_us == self.now_us else 0
                 if self._events_this_instant > BUSY_LOOP_EVENTS:
                     raise BusyLoop(f"{event.node} at {self.now_us} us: {event.what}")
-                self.now_us = when_us
+                self.now_us, self.current = when_us, event
                 self.events += 1
                 self.note(event.node, event.what)
                 event.action()

@@ -394,9 +394,12 @@ class SimWorld:
 
     def later(self, delay_us: int, what: str, action: Callable[[], None]) -> ScheduledEvent:
         """Schedules a callback of this process after `delay_us`."""
-        return self.simulation.at(
-            self.simulation.now_us + delay_us, self.host, what, lambda: self.run(action)
-        )
+
+        def due() -> None:
+            event = self.simulation.current  # It can still be cancelled while the process is paused.
+            self.run(lambda: None if event.cancelled else action())
+
+        return self.simulation.at(self.simulation.now_us + delay_us, self.host, what, due)
 
     def _end(self, exit_code: int) -> None:
         if not self.alive:

@@ -168,3 +168,13 @@ def test_slow_disk_and_resolver_delay_background_work_but_not_the_process() -> N
     assert (done, pair.server.data) == ([], b"one")
     pair.simulation.run_for(100)
     assert done == ["", "", ()]
+
+
+def test_a_timer_that_came_due_in_a_pause_can_still_be_cancelled() -> None:
+    pair = Pair()
+    world, fired = pair.worlds[0], []
+    timer = world.call_at(world.now_ms() + 20, lambda: fired.append("timer"))
+    world.call_at(world.now_ms() + 10, timer.cancel)
+    world.stall(50_000)
+    pair.simulation.run_for(100)
+    assert fired == []
