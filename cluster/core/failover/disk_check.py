@@ -25,7 +25,6 @@ _VALID_MS = 500
 
 def can_elect_successor(members: parts.Members, voters: parts.Voters, ids: set[str]) -> bool:
     """Returns whether these are enough voters. In a sharded cluster with write acks, we cannot vote."""
-    voters = voters
     absent = {*voters.failing_ids}
     if not voters.primary_may_vote():
         absent.add(members.me.node_id)
