@@ -30,10 +30,7 @@ from starling.cluster.core.failover.election_timer import ElectionTimer
 from starling.cluster.core.failover.eligibility import Eligibility
 from starling.cluster.core.failover.manual_status import ManualFailoverStatus
 from starling.cluster.core.failover.obstacles import Obstacle
-from starling.cluster.core.failover.sync_records import (
-    SyncRecords,
-    newest_about,
-)
+from starling.cluster.core.failover.sync_records import SyncRecords, newest_about, recency
 from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.myself.roles import Roles
@@ -104,6 +101,8 @@ class _Election:
     rivals: dict[str, str] = field(default_factory=dict)
     """By voter, the other replica of our primary that has its vote."""
     first_refusal_ms: int = 0
+    records: dict[str, SyncRecord] = field(default_factory=dict)
+    """By voter, the in-sync record that it has sent instead of its vote."""
 
 
 @dataclass(eq=False, repr=False)
@@ -339,6 +338,7 @@ class Candidate:
             and source.node_id in self._voters
             and source.node_id != self._election.primary_id
         ):
+            self._election.records[source.node_id] = message.record
             self._is_left_out |= (
                 not self._request.answers.keys() - {self._me.node_id}
                 and self._me.node_id not in message.record.members
@@ -458,6 +458,8 @@ class Candidate:
         now_ms = self._env.now_ms
         if message.rival_id == self._me.node_id:
             self.note_voted_out(source, (self._me.primary_id or "",))
+            if self._machine.phase is REQUESTING and self._lacks_the_data():
+                self._back_off()  # Another replica may be waiting for the votes that we hold.
         if not self._counts(source, message.election_epoch):
             return
         if not (self._election.refusals or self._election.rivals):
@@ -481,6 +483,18 @@ class Candidate:
             self._lose()
             # Forced elections are not staggered, so without a random skip they would collide again.
             self._take_epoch(primary, skip=self._env.rng.randint(0, 2) if self._manual.can_start else 0)
+
+    def _lacks_the_data(self) -> bool:
+        """Returns whether the newest in-sync record that the voters have shown us rules out our win."""
+        primary = self._eligibility.primary_to_replace()
+        if primary is None or not self._request.answers:
+            return False
+        record = self._newest_record(primary)
+        return not self._eligibility.may_win(record) or any(
+            self._me.node_id not in each.members and (record is None or recency(each) > recency(record))
+            for voter_id, each in self._election.records.items()
+            if voter_id not in self._request.answers
+        )
 
     def _absent_voters(self, primary: Peer | None) -> set[str]:
         """Returns the ids of the slot-owning primaries from which this candidate can expect no vote.

@@ -93,11 +93,11 @@ class SyncRecords:
             for each in self._of_other_primaries(primary)
             if each.version and not self._has_dissolved(primary, each)
         ]
-        newest = max(found, key=_recency, default=None)
+        newest = max(found, key=recency, default=None)
         if newest is None:
             return None
-        for record in sorted(known.values(), key=_recency):
-            is_next = _recency(record) > _recency(newest) and record.primary_id in newest.members
+        for record in sorted(known.values(), key=recency):
+            is_next = recency(record) > recency(newest) and record.primary_id in newest.members
             if is_next and self._is_ahead(record):
                 newest = record
         return newest
@@ -149,7 +149,7 @@ class SyncRecords:
         if (
             newer is not None
             and (newer.primary_id, newer.config_epoch) == (primary.node_id, primary.config_epoch)
-            and _recency(newer) > _recency(record)
+            and recency(newer) > recency(record)
             and candidate.node_id in newer.members
         ):
             return False
@@ -272,7 +272,7 @@ class SyncRecords:
             is_against = record.primary_id not in self._members.peers or record.primary_id in vote.voted_out
             self._votes.granted.inherit(record, vote.open_votes, is_against=is_against)
             known = self._votes.records.get(record.primary_id, record)
-            newest = max(known, record, key=lambda each: (_recency(each), each.shard_id))
+            newest = max(known, record, key=lambda each: (recency(each), each.shard_id))
             self._votes.put(replace(newest, vote_fence=max(record.vote_fence, known.vote_fence)))
             self._keep_for_shard(record if newest is known else known, newest.shard_id)
 
@@ -299,7 +299,7 @@ class SyncRecords:
             own = self._votes.records.get(node_id, SyncRecord(node_id, 0, 0, 0, ()))
             # Older releases could leave two working shards with one id.
             is_same_shard = not {node_id, *self._members.replica_index.of(node_id)}.isdisjoint(old.members)
-            if is_same_shard and _recency(own) < _recency(old) and old.config_epoch < successor.config_epoch:
+            if is_same_shard and recency(own) < recency(old) and old.config_epoch < successor.config_epoch:
                 fence = max(own.vote_fence, old.vote_fence)
                 self._votes.put(replace(old, primary_id=node_id, vote_fence=fence))
 
@@ -308,11 +308,11 @@ class SyncRecords:
         the vote that is stored with it still applies.
         """
         known, by_author = self._votes.records, {each.primary_id: each for each in newer}
-        by_shard = {each.shard_id: each for each in sorted(newer, key=_recency) if each.shard_id}
+        by_shard = {each.shard_id: each for each in sorted(newer, key=recency) if each.shard_id}
         for old in list(known.values()):
             successors = filter(None, (by_shard.get(old.shard_id), *map(by_author.get, old.members)))
             if any(
-                _recency(old) < _recency(each) and old.vote_fence <= each.config_epoch for each in successors
+                recency(old) < recency(each) and old.vote_fence <= each.config_epoch for each in successors
             ):
                 author = self._members.peers.get(old.primary_id)
                 if author is None or not (author.owned or self._is_voted_out(author)):
@@ -326,7 +326,7 @@ class SyncRecords:
     def _is_obsolete(self, record: SyncRecord) -> bool:
         """Returns whether a record's author has left the cluster, and no successor still depends on it."""
         return record.primary_id in self._management.removed and all(
-            _recency(self._votes.records.get(peer.node_id, record)) > _recency(record)
+            recency(self._votes.records.get(peer.node_id, record)) > recency(record)
             for peer in self._members.primaries
             if self._members.shard_id(peer) == record.shard_id
         )
@@ -343,7 +343,7 @@ class SyncRecords:
             return
         fence = self._owner_fence(author)
         known = self._votes.records.get(author.node_id)
-        is_known = known is not None and _recency(known) == _recency(record)
+        is_known = known is not None and recency(known) == recency(record)
         # Only the checks below make a record count. One that came with a list of voters has not passed them.
         is_stored = (is_known and not self._voters.hand_over_state) or (
             fence <= record.config_epoch
@@ -373,7 +373,7 @@ class SyncRecords:
         # A primary that imports its first slots owns none, and claims none.
         if not source.owned and (source.claims or self._members.slotless_successor(source) is not None):
             return False
-        return known is None or _recency(known) <= _recency(record)
+        return known is None or recency(known) <= recency(record)
 
     def counts_own_vote(self, *, may_skip_lease: bool) -> bool:
         """Returns whether this primary counts toward the majority that stores its own record.
@@ -400,8 +400,8 @@ def newest_about(primary: Peer, votes: Iterable[Vote]) -> SyncRecord | None:
         for each in vote.records
         if each.version and (each == vote.shard_record or primary.node_id in (each.primary_id, *each.members))
     )
-    return max(found, key=_recency, default=None)
+    return max(found, key=recency, default=None)
 
 
-def _recency(record: SyncRecord) -> tuple[int, int]:
+def recency(record: SyncRecord) -> tuple[int, int]:
     return record.config_epoch, record.version

@@ -13,8 +13,8 @@ order, once in each. Two further rules keep this safe:
   later winner has the higher epoch and its claim prevails.
 
 After a vote, a voter refuses the shard's other replicas for two node timeouts, because a second winner would
-discard the writes of the first. This *hold* ends early if the candidate has crashed or stays silent. No rule
-of cluster-write-acks depends on it.
+discard the writes of the first. This *hold* ends early if the candidate has crashed, stays silent or cannot
+win. No rule of cluster-write-acks depends on it.
 """
 
 from __future__ import annotations
@@ -142,6 +142,8 @@ class Voter:
         hold_ms = 2 * self._env.settings.node_timeout_ms + outbox.disk_allowance_ms
         holder_id = votes.rival(primary, candidate_id, self._env.now_ms - hold_ms)
         if holder_id in ("", self._members.me.node_id):
+            if holder_id and candidate_id:
+                outbox.send(self._members.me, VoteRefused(*outbox.header(), 0, holder_id))
             return holder_id
         holder = self._members.get(holder_id)
         since_ms = self._env.now_ms - self._env.settings.candidate_silence_ms
@@ -156,7 +158,7 @@ class Voter:
             return ""
         self._crashes.check_candidate(holder)
         if holder.supports(Capability.FAST_FAILOVER):
-            # A candidate that has restarted knows nothing of our vote, and answers with ElectionEnded.
+            # A candidate that has restarted or cannot win answers with ElectionEnded.
             outbox.send(holder, VoteRefused(*outbox.header(), 0, holder_id))
         return holder_id
 

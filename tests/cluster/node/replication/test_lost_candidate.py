@@ -119,3 +119,19 @@ def test_the_first_record_of_a_winner_waits_for_the_replicas_of_its_predecessor(
     winner.crash()
     shard.primary.crash()
     assert time_to_write(shard, winner) < 4000
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_a_former_primary_that_cannot_win_gives_its_vote_to_the_in_sync_replica(seed):
+    shard = Unsharded(seed=seed, cluster_replace_after_ms="300000")
+    shard.write()
+    shard.isolate(shard.primary)
+    shard.send(shard.primary.host, "SET", "unacknowledged", "x" * 10_000)  # Its offset ranks it first.
+    shard.until(lambda: any(host.core.agreed_in_sync for host in shard.replicas), 20_000)
+    shard.write()
+    (successor := shard.owner()).crash()
+    shard.network.heal()
+    shard.until(lambda: shard.primary.core.peers[successor.node_id].failed, 20_000)
+    shard.until(lambda: shard.primary.core.me.is_replica, 20_000)
+    shard.until(lambda: any(host.core.me.owned for host in shard.alive()), 2000)
+    shard.assert_nothing_lost()
