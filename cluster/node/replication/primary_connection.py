@@ -241,6 +241,11 @@ class PrimaryConnection:
                 if self.is_stopped:
                     return
                 self._execute(effect)
+            if self._was_behind or not self._was_up:
+                self._report_link()  # Before the ack that makes this replica count as in sync.
+        self._report_link()
+
+    def _report_link(self) -> None:
         self._report_unsaved()
         is_up = self._host.replication.link_up
         if is_up != self._was_up:

@@ -13,7 +13,7 @@ from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.test_liveness import obstacle
 from tests.cluster.node.replication.test_restart import shut_down
 from tests.cluster.node.replication.unsharded import Unsharded
-from tests.cluster.node.simulated import config_set, crash_all, start_all
+from tests.cluster.node.simulated import config_set, crash_all, set_fault, start_all
 
 pytestmark = pytest.mark.slow
 
@@ -383,3 +383,21 @@ def test_a_voter_whose_old_vote_kept_the_record_out_still_elects_a_replica_in_it
         members=(voter.me.node_id,),
     )
     assert_serves(shard, 3 * TIMEOUT_MS)
+
+
+def test_a_replica_is_electable_as_soon_as_its_new_primary_lists_it():
+    shard = Shard(replicas=2, cluster_fast_failover="yes", **DURABLE)
+    write_to_disk(shard)
+    shard.primary.crash()
+    shard.until(lambda: any(host.core.me.owned for host in shard.replicas), 10_000)
+    successor = shard.owner()
+    [replica] = set(shard.replicas) - {successor}
+    set_fault([replica], "slow", 40)
+    shard.until(lambda: successor.core.proposed_in_sync, 10_000)
+    cut_power(shard, replica)
+    assert successor.core.agreed_in_sync == (replica.node_id,)
+    cut_power(shard, successor)
+    replica.start()
+    shard.until(lambda: replica.core.me.owned, 3 * TIMEOUT_MS)
+    shard.primary.start()
+    shard.assert_nothing_lost()
