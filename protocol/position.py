@@ -76,7 +76,8 @@ class DataReport:
     has lost nothing since, and False for one that may have lost writes in a restart. `is_diverged` is
     True if the node failed to apply some of the writes before that offset. `is_durable` is True with
     `appendfsync always`, and is not sent to other nodes. If a replica's data comes from another node than
-    its primary, `rival_epoch` is the config epoch of that node. Release 1.0 does not send it.
+    its primary, `rival_epoch` is the config epoch of that node. `primary_epoch` is that of its primary, as
+    far as the replica knows. Release 1.0 sends neither.
     """
 
     position: Position
@@ -85,10 +86,11 @@ class DataReport:
     is_diverged: bool = False
     is_durable: bool = False
     rival_epoch: int = 0
+    primary_epoch: int = 0
 
     def encode(self) -> bytes:
-        text = b"%s %d %d %d" % (self.position.encode(), self.content, self.is_live, self.is_diverged)
-        return b"%s %d" % (text, self.rival_epoch) if self.rival_epoch else text
+        numbers = self.content, self.is_live, self.is_diverged, self.rival_epoch, self.primary_epoch
+        return b"%s %d %d %d %d %d" % (self.position.encode(), *numbers)
 
 
 def parse_report(text: bytes) -> DataReport | None:
@@ -100,8 +102,12 @@ def parse_report(text: bytes) -> DataReport | None:
     if len(fields) < 4 or fields[1] not in (b"0", b"1", b"2"):
         return None
     position, content = parse_position(fields[0]), Content(int(fields[1]))
-    epoch = int(fields[4]) if fields[4:] and fields[4].isdigit() and len(fields[4]) <= 20 else 0
-    return DataReport(position, content, fields[2] == b"1", fields[3] == b"1", rival_epoch=epoch)
+    rival, primary = (
+        int(each) if each.isdigit() and len(each) <= 20 else 0 for each in [*fields, b"", b""][4:6]
+    )
+    return DataReport(
+        position, content, fields[2] == b"1", fields[3] == b"1", rival_epoch=rival, primary_epoch=primary
+    )
 
 
 class Relation(Enum):

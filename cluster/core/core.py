@@ -289,6 +289,11 @@ class Core:
         return self._components.in_sync.proposed
 
     @property
+    def reelected_epoch(self) -> int:
+        """The config epoch from this node's last re-election, or 0."""
+        return self._components.reelection.won_epoch
+
+    @property
     def electable_predecessor(self) -> str:
         """The id of the primary that this node has just replaced, if it has all of this node's data."""
         return self._components.in_sync.electable_predecessor()

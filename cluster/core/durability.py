@@ -48,10 +48,11 @@ class OwnState:
 
 def own_state(state: State) -> OwnState:
     me, slot_map, management = state.members.me, state.slot_map, state.management
+    primary = state.members.my_primary()
     layout = (
-        *(me.node_id, me.primary_id, (state.members.my_primary() or me).owned, state.replication.saved_data),
+        *(me.node_id, me.primary_id, (primary or me).owned, state.replication.saved_data),
         *(dict(slot_map.migrating), dict(slot_map.importing), dict(slot_map.own_migrations)),
-        *(management.is_founding, management.saved.is_released),
+        *(management.is_founding, management.saved.is_released, primary and primary.config_epoch),
     )
     promise_ms = state.promises.longest_ms or state.env.settings.node_timeout_ms
     identity = me.node_id, state.members.saved_incarnation, me.is_replica, me.config_epoch

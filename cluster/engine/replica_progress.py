@@ -27,6 +27,9 @@ class ReplicaProgress:
         self._assumed.pop(node_id, None)
         self.disconnected.discard(node_id)
 
+    def forget_beyond(self, offset: int) -> None:
+        self._acked = {node_id: min(acked, offset) for node_id, acked in self._acked.items()}
+
     def has_acked(self, node_id: str, offset: int = 0) -> bool:
         return self._acked.get(node_id, -1) >= offset
 

@@ -17,6 +17,9 @@ sent:
   this primary dies. Once it has *stalled*, writes are rejected. Reads continue, except those of the keys that
   it may lack (unconfirmed_keys.py). It is removed for such a read only if it is gone anyway.
 
+An ack counts only from a replica that knows the epoch of this primary's last election. Any other may yet
+follow the winner of an earlier election, and lose what it has acknowledged.
+
 With `appendfsync always`, a node acknowledges nothing while its AOF is incomplete (`Replication.awaits_aof`),
 so the files of the primary and of each in-sync replica hold every acknowledged write.
 
@@ -43,6 +46,7 @@ from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.engine.held_replies import AckRequirement
 from starling.cluster.engine.replica_progress import ReplicaProgress
 from starling.cluster.engine.unconfirmed_keys import UnconfirmedKeys, reads_data
+from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import COMMANDS, CommandSpec
@@ -92,6 +96,8 @@ class WriteAcks:
         self._client_offset = 0
         """The offset of the latest write that has a reply. `_written` also covers other changes."""
         self._getack_offset = 0
+        self._epoch = 0
+        """The config epoch that a replica must know."""
         self._progress = ReplicaProgress()
         self._unconfirmed: UnconfirmedKeys | None = None
         """The keys that late replicas may lack, or None while no replica is late."""
@@ -211,14 +217,37 @@ class WriteAcks:
         self._getack_offset = self._written
         return True
 
-    def acked(self, node_id: str, offset: int) -> bool:
+    def acked(self, replica: Replica, offset: int) -> bool:
         """Records a replica's ack. Returns whether it had stalled, so that postponed writes are retried."""
+        node_id = replica.node_id
         if not self.is_on or not node_id or self._replication.primary is not None:
+            return False
+        if replica.known_epoch < self._epoch or offset < replica.told_offset:
+            self._tell_epoch()
             return False
         had_stalled = node_id in self._progress.stalled
         self._progress.acked(node_id, offset)
         (self.tick if had_stalled else self.update)(self._now_ms)
         return had_stalled
+
+    def _tell_epoch(self) -> None:
+        """Puts our claim into the stream, if a replica needs it and it is on disk."""
+        core, replication = self._core, self._replication
+        unaware = [
+            each
+            for each in replication.replicas
+            if each.node_id and each.is_online and each.known_epoch < self._epoch
+        ]
+        if (
+            unaware
+            and core
+            and core.outbox.is_durable
+            and not (core.me.is_replica or replication.offset_frozen)
+        ):
+            self._server.slot_state.publish_claim()
+            for each in unaware:
+                each.told_epoch, each.told_offset = core.me.config_epoch, replication.offset
+            replication.ask_for_acks()
 
     def disconnected(self, node_id: str) -> None:
         """Records that a replica has closed its replication link, as it does when its process ends."""
@@ -241,10 +270,12 @@ class WriteAcks:
         if core is None:
             return
         self._update_slot_ownership(now_ms)
+        self._epoch = min(self._epoch, core.me.config_epoch)  # CLUSTER RESET HARD lowers it.
         if self.is_on:
             # Request acknowledgements again, in case one was lost.
             self._getack_offset = min(self._getack_offset, self.confirmed)
             self.update(now_ms)
+            self._tell_epoch()
         elif core.has_in_sync_record:
             core.execute(now_ms, ProposeInSync(()))
         lacks = self.is_on and self._replication.primary is None and not self._enough()
@@ -281,6 +312,7 @@ class WriteAcks:
         self._getack_offset = 0
         self.acknowledged = self.confirmed = -1
         self._started_ms = now_ms
+        self._epoch = self._core.me.config_epoch if self._core is not None else 0
 
     def update(self, now_ms: int) -> None:
         """Sends the delayed replies that the in-sync replicas have now acknowledged.
@@ -291,6 +323,9 @@ class WriteAcks:
         core = self._core
         if core is None or not self.is_on or core.me.is_replica or self._replication.primary is not None:
             return
+        if self._epoch < core.reelected_epoch <= core.me.config_epoch:
+            self._epoch = core.reelected_epoch
+            self._progress.forget_beyond(self.confirmed)
         self._written = max(self._written, self._server.slot_state.write_offset)
         before = self.acknowledged, self.confirmed
         agreed, proposed = self._agreed(), core.proposed_in_sync or ()

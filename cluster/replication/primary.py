@@ -33,6 +33,7 @@ class Replica:
     - `rdb_parts` says whether it requested keys, functions or both in the snapshot.
     - `node_id` is its cluster node ID, `primary_id` the node ID that it expects us to have, and `data` its
       report of how recent its data is.
+    - `told_epoch` is the config epoch that we have told it in the stream, before the offset `told_offset`.
     - `diverged_at` is the offset after which it, as a former primary, has writes that we never received, or
       -1.
     - `next_offset` is the next stream offset to send to it, or None until its snapshot has started. It
@@ -62,6 +63,8 @@ class Replica:
     node_id: str = ""
     primary_id: str = ""
     data: DataReport | None = None
+    told_epoch: int = 0
+    told_offset: int = 0
     diverged_at: int = -1
     next_offset: int | None = None
     unsent_bytes: Callable[[], int] = lambda: 0
@@ -70,6 +73,11 @@ class Replica:
     def name(self) -> tuple[str, int]:
         """The host and port at which the replica accepts connections."""
         return self.announced_host or self.host, self.port
+
+    @property
+    def known_epoch(self) -> int:
+        """The config epoch of ours that the replica knows once it has reached `told_offset`."""
+        return self.told_epoch or (self.data.primary_epoch if self.data is not None else 0)
 
     @property
     def has_field_expiry(self) -> bool:

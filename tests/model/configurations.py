@@ -15,10 +15,12 @@ RULES = (
     # Restarts
     "SAVED_EPOCH", "SAVED_RECORDS", "SAVED_FENCES", "SAVED_FREEZE", "SAVED_LIST", "SAVED_SOURCE",
     "SAVED_FAILED_CHECK", "PROVEN_CANDIDATE", "COMPARISON", "NO_EARLY_SYNC", "IN_SYNC_WITNESS",
-    "PROVEN_WITNESS", "LAST_IN_SYNC", "WINNER_RECORDS", "NO_RIVAL_WITNESS", "NO_RIVAL_BRANCH",
+    "PROVEN_WITNESS", "LAST_IN_SYNC", "WINNER_RECORDS", "NO_RIVAL_BRANCH", "KNOWN_EPOCH", "FRESH_ACKS",
 )  # fmt: skip
 OLD_RULES = "MERGED_RECORDS", "MERGED_FENCES"
 """Release ffe939d4 had only these, for the winner of an election."""
+RULES_OF_1_0 = tuple(each for each in RULES if each not in ("KNOWN_EPOCH", "FRESH_ACKS"))
+"""Some rules matter only without these two, as beside a primary of release 1.0."""
 GOALS = (
     "WRITE_ON_SUCCESSOR", "WRITE_AFTER_REELECTION", "OVERTAKEN_WINNER", "THIRD_ELECTION",
     "ELECTION_BY_LAST_LIST", "ELECTION_BY_STALE_LIST", "ELECTION_BY_NEW_MEMBERS", "HAND_OVER",
@@ -51,8 +53,6 @@ class Configuration:
     """How often an unsharded cluster's voters may change, and which of nodes 0 to 4 may join or leave."""
     restarts: str = ""
     """For each of up to three successive restarts, the nodes that it may hit."""
-    known_gap: bool = False
-    """Whether a primary may lose its files while all its in-sync replicas have an overtaken winner's data."""
     b_fails_over: bool = False
     """Under the old rules: whether the second list results from the election of node 4 to replace node 3."""
     rules: tuple[str, ...] = RULES
@@ -62,7 +62,7 @@ class Configuration:
     def needs(self, *rules: str, outcome: str = LOST) -> dict[str, Configuration]:
         """Returns, by name, a configuration without each of these rules."""
         return {
-            _name("without", rule): replace(self, rules=tuple({*RULES} - {rule}), outcome=outcome)
+            _name("without", rule): replace(self, rules=tuple({*self.rules} - {rule}), outcome=outcome)
             for rule in rules
         }
 
@@ -88,7 +88,6 @@ class Configuration:
             "MEMBER_CHANGES": member_changes,
             "CHANGING": sum(_bitmaps(changing)),
             "RESTARTS": sum(each << 10 * index for index, each in enumerate(_bitmaps(self.restarts))),
-            "KNOWN_GAP": self.known_gap,
             "B_FAILS_OVER": self.b_fails_over,
             "ALL_RULES": self.rules == RULES,
             "OLD_RULES": is_old,
@@ -107,6 +106,7 @@ def _bitmaps(sets: str) -> list[int]:
 
 _ONE_FAILOVER = Configuration("1", 1, "345 567")
 _REELECTION = Configuration("1 0 2", 1, "34567")
+_REELECTION_IN_1_0 = replace(_REELECTION, rules=RULES_OF_1_0)
 _STALE_LISTS = Configuration("1", 1, "34567 56789", interleaved=True)
 _OLD = Configuration("1", 1, rules=OLD_RULES)
 _WITHDRAWALS = Configuration("1 0 2", 1, "345", withdrawals=True)
@@ -116,6 +116,7 @@ _VOTER_REPLACED = Configuration("1", 1, "3", unsharded=(2, "34"), restarts="3")
 _TWO_RESTARTS = Configuration("1 02", 1, "3", restarts="012 012")
 _THREE_RESTARTS = Configuration("12", 0, "3", restarts="012 012 012")
 _RESTART_AND_RIVAL = Configuration("1 0 2", 1, "3", restarts="012")
+_REPLICA_RESTARTS_IN_1_0 = replace(_RESTART_AND_RIVAL, restarts="2", rules=RULES_OF_1_0)
 _VOTER_RESTARTS = replace(_ONE_FAILOVER, restarts="34567")
 _RESTART_IN_EPOCH = Configuration("1 0 2", 0, "345", same_epoch=True, restarts="345")
 
@@ -146,7 +147,7 @@ QUICK = {
     **Configuration("1", 1, "034 345").needs("KNOWN_RECORD_FENCE"),
     **Configuration("1 2", 2, "034").needs("SHARD_RECORD"),
     **Configuration("1 2", 1, "3 4").needs("SHARD_FENCE"),
-    **_REELECTION.needs("NEW_TERM_RECORD", "NO_RIVAL_DATA"),
+    **_REELECTION_IN_1_0.needs("NEW_TERM_RECORD", "NO_RIVAL_DATA"),
     **_REELECTION.reaches(
         "WRITE_ON_SUCCESSOR", "WRITE_AFTER_REELECTION", "OVERTAKEN_WINNER", "THIRD_ELECTION"
     ),
@@ -194,8 +195,10 @@ ALL = {
     "two-restarts": _TWO_RESTARTS,
     **_TWO_RESTARTS.needs("IN_SYNC_WITNESS", "LAST_IN_SYNC", "WINNER_RECORDS"),
     "restart-and-rival": _RESTART_AND_RIVAL,
-    **_RESTART_AND_RIVAL.needs("SAVED_SOURCE", "NO_RIVAL_WITNESS", "NO_RIVAL_BRANCH"),
-    "known-gap": replace(_RESTART_AND_RIVAL, known_gap=True, outcome=LOST),
+    "overtaken-winner-in-1.0": _REELECTION_IN_1_0,
+    "replica-restarts-in-1.0": _REPLICA_RESTARTS_IN_1_0,
+    **_REPLICA_RESTARTS_IN_1_0.needs("SAVED_SOURCE"),
+    **_RESTART_AND_RIVAL.needs("NO_RIVAL_BRANCH", "KNOWN_EPOCH", "FRESH_ACKS"),
     "voter-restarts": _VOTER_RESTARTS,
     **_VOTER_RESTARTS.needs("SAVED_RECORDS", "SAVED_FENCES", "SAVED_FREEZE"),
     "restart-in-epoch": _RESTART_IN_EPOCH,

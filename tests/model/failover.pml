@@ -292,6 +292,7 @@ inline win(e) {
     REACHED(ELECTION_BY_NEW_MEMBERS, acknowledged && !(voters[list_of[me]] & LIST_0));
     WHEN(NEW_TERM_LIST && TERM(list_of[me]) < e) issue(voters[list_of[me]]) END;
 #endif
+    WHEN(FRESH_ACKS && e != GRANT && writer == me) confirmed = 0 END;
     WHEN(NEW_TERM_RECORD && e != GRANT) agreed[me] = 0 END
 }
 
@@ -418,8 +419,11 @@ inline vote_for_b2() {
 /* Replication (engine/write_acks.py) */
 
 #define SOURCE          candidate[role[me]]
+/* The replication stream brings the claim before an ack counts. An epoch grant overtakes nobody. */
+#define KNOWS_EPOCH     (!KNOWN_EPOCH || role[me] == role[SOURCE] || \
+    role[SOURCE] == GRANT && role[me] == basis[GRANT])
 #define IS_WAITED_FOR   (proposed[SOURCE] != NOBODY && HAS(agreed[SOURCE] | members[proposed[SOURCE]], me))
-#define MAY_CONFIRM     (IS_WAITED_FOR && !HAS(confirmed, me))
+#define MAY_CONFIRM     (IS_WAITED_FOR && !HAS(confirmed, me) && KNOWS_EPOCH)
 #define IS_LINKED       (MAY_ACT && SOURCE != me && IS_PRIMARY(SOURCE) && \
     !(HAS(comparing, SOURCE) && NO_EARLY_SYNC))
 #define MAY_SYNC        (IS_LINKED && (HAS(holders, me) != HAS(holders, SOURCE) || \

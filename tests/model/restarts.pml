@@ -55,12 +55,9 @@ inline find_in_sync() {
  * none if the primary must wait. Copies that agree on this write can differ by others, so any can be newest. */
 inline compare(set) {
     find_in_sync();
-    /* A known gap: the rival's sync and this restart have together destroyed every in-sync copy. */
-    j = !KNOWN_GAP && !HAS(holders, me) && found && !(found & ~RIVAL_COPIES);
     k = set & (IN_SYNC_WITNESS -> found : 7) & (PROVEN_WITNESS -> ~unproven : 7);
-    WHEN(NO_RIVAL_WITNESS) k = k & ~RIVAL_COPIES END;
     ok = k || !HAS(unproven, me) || !(found & ~set);
-    set = (ok && !j -> (k -> k : set) | BIT(me) : 0);
+    set = (ok -> (k -> k : set) | BIT(me) : 0);
     WHEN(set & holders) set = set & (holders | (NO_RIVAL_BRANCH -> 0 : RIVAL_COPIES)) END
 }
 

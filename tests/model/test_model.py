@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from tests.model.configurations import ALL, GOALS, QUICK, RULES
+from tests.model.configurations import ALL, GOALS, QUICK, RULES, RULES_OF_1_0
 from tests.model.spin import IncompleteSearchError, search
 
 pytestmark = [
@@ -28,7 +28,8 @@ def test_the_search_has_the_expected_outcome(name):
 
 def test_every_rule_and_goal_has_a_configuration():
     rule_sets = [{*each.rules} for each in ALL.values()]
-    assert [rule for rule in RULES if {*RULES} - {rule} not in rule_sets] == []
+    for rule in RULES:
+        assert any({*rules} - {rule} in rule_sets for rules in (RULES, RULES_OF_1_0) if rule in rules), rule
     assert {each.goal for each in ALL.values()} >= {*GOALS}
 
 

@@ -49,7 +49,12 @@ def test_unrelated_copies_are_ranked_by_content_then_liveness_then_offset():
 
 
 def test_a_report_survives_encoding_and_later_fields():
-    report = DataReport(Position(B, 7, ((A, UNCOUNTED),)), Content.FUNCTIONS, is_live=True)
+    report = DataReport(
+        Position(B, 7, ((A, UNCOUNTED),)), Content.FUNCTIONS, is_live=True, rival_epoch=2, primary_epoch=3
+    )
+    assert parse_report(report.encode().removesuffix(b" 2 3")) == DataReport(
+        report.position, report.content, is_live=True
+    )
     assert parse_report(report.encode()) == parse_report(report.encode() + b" more") == report
     assert parse_report(b"? 7 1 0") is None
 

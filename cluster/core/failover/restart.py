@@ -17,7 +17,7 @@ written since the restart.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.failover.in_sync import InSyncSets
@@ -215,8 +215,7 @@ class Restart:
         """Returns a replica's report, as far as it counts.
 
         A winner that we have overtaken has branched off from the replication id that we served. A replica
-        that has synced from it has lost what it acknowledged to us after that point. So it proves nothing,
-        and any copy that got further under our id is better.
+        that has synced from it can look newer, but any copy that got further under our id is better.
         """
         data = NO_DATA if node_id in self._declined else self._reports[node_id][1].data
         if not 0 < data.rival_epoch < self._me.config_epoch:
@@ -227,7 +226,7 @@ class Restart:
             return data
         copies = (self.loaded or NO_DATA, *(report.data for _, report in self._reports.values()))
         reached = max(dict(each.position.lineage).get(served_id, 0) for each in copies)
-        return NO_DATA if reached > branched_at else replace(data, is_live=False)
+        return NO_DATA if reached > branched_at else data
 
     def _is_strict(self) -> bool:
         return bool(self._env.settings.write_acks and self._in_sync_ids())

@@ -74,6 +74,7 @@ def describe_data(server: Server) -> DataReport:
     assert core is not None
     slots = server.filled_slots()
     primary = core.members.my_primary()
+    primary_epoch = primary.config_epoch if primary is not None else 0
     is_live = primary is not None and core.replication.synced and not server.replication.data_discarded
     if primary is not None and not is_live:
         # After CLUSTER REPLICATE, a replica holds another shard's keys until its first sync.
@@ -86,7 +87,7 @@ def describe_data(server: Server) -> DataReport:
         exports = (each for each in core.slot_map.migrations.values() if each.is_export)
         is_drained = any(each.peer_shard_id == shard_id for each in exports)
         if is_drained or 2 * ours < len(slots):
-            return DataReport(Position(), Content.NOTHING)
+            return DataReport(Position(), Content.NOTHING, primary_epoch=primary_epoch)
     content = Content.FUNCTIONS if server.scripting.libraries.has_unshared() else Content.NOTHING
     replication = server.replication
     position, is_diverged = replication.position(), bool(replication.divergence.error)
@@ -100,4 +101,4 @@ def describe_data(server: Server) -> DataReport:
     source_id, epoch = core.replication.data_source or (core.me.node_id, core.me.config_epoch)
     rival_epoch = 0 if source_id == core.me.primary_id else epoch
     content = Content.KEYS if slots else content
-    return DataReport(position, content, is_live, is_diverged, is_durable, rival_epoch)
+    return DataReport(position, content, is_live, is_diverged, is_durable, rival_epoch, primary_epoch)

@@ -495,7 +495,7 @@ class ReplicaLinks:
             self._host.world.now_ms(),
             synced_offset=-1 if synced is None else synced,
         )
-        if synced != -1 and self._host.write_acks.acked(channel.replica.node_id, offset):
+        if synced != -1 and self._host.write_acks.acked(channel.replica, offset):
             self._host.engine.retry_soon()
         self._host.replication_advanced()
         return NO_REPLY

@@ -80,6 +80,13 @@ class ReplicatedSlotState:
         self.has_new_imports = False
         self._replication.feed(encode_command(slot_records.to_command(SlotRecord(save=number))))
 
+    def publish_claim(self) -> None:
+        """Tells the replicas this primary's config epoch and slots. No reply waits for that."""
+        assert self._core is not None
+        record = SlotRecord(claim=self._core.me.claim_fact())
+        self._replication.feed_control(slot_records.to_command(record))
+        self._append_to_file(record)  # The replicas' files must not seem newer than ours.
+
     def publish_marks(self, marks: dict[int, SlotMark]) -> bool:
         """Takes the slots that are now migrating or importing (`marks`), and sends any difference from the
         last call to the replicas and the AOF. Returns whether there was one.

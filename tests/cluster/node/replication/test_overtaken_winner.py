@@ -1,19 +1,21 @@
-"""Tests a primary that restarts after an in-sync replica has synced from a winner that it has overtaken."""
+"""Tests a primary whose re-election overtakes a replica that has won unnoticed."""
 
 from __future__ import annotations
 
 import pytest
 
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard
+from tests.cluster.node.replication.test_restart import shut_down
+from tests.cluster.node.simulated import is_error
 
 pytestmark = pytest.mark.slow
 
 
-def overtake(ping_s="1", **settings):
-    """Returns a shard whose second replica is cut off, and has lost an acknowledged write to the first."""
+def hide_a_win(**settings):
+    """Returns a shard whose first replica wins an election, of which no other node hears."""
     settings |= {"cluster_allow_replica_migration": "no", "cluster_write_acks_timeout_ms": "5000"}
-    shard = Shard(replicas=2, cluster_write_acks="1", repl_ping_replica_period=ping_s, **settings)
-    winner, misled = shard.replicas
+    shard = Shard(replicas=2, cluster_write_acks="1", repl_ping_replica_period="1", **settings)
+    winner = shard.replica
     shard.until(lambda: len(shard.primary.node.core.agreed_in_sync) == 2, 10_000)
     shard.run(2000)
     shard.write()
@@ -24,37 +26,63 @@ def overtake(ping_s="1", **settings):
     # The votes still arrive, but nobody hears of the win.
     shard.network.reject([winner.host], [each.host for each in shard.hosts])
     shard.network.cut([winner.host], [shard.primary.host])
-    client = shard.client(shard.primary.host)
-    client.send("RPUSH", KEY, "late")
-    shard.written.append(b"late")
-    shard.run(50)
-    shard.network.heal()
-    shard.isolate(winner, misled)
-    assert client.reply() == len(shard.written)
-    shard.run(1500)  # The winner's pings make its data look newer.
-    assert misled.node.replication.id == winner.node.replication.id != shard.primary.node.replication.id
     return shard
 
 
-@pytest.mark.parametrize("appendfsync", ["always", "everysec"])
-def test_the_primary_keeps_its_own_data(appendfsync):
-    shard = overtake(**AOF | {"appendfsync": appendfsync})
+def mislead(shard):
+    """Makes the second replica acknowledge a write, and lose it to the winner. Returns the write's reply."""
+    winner, misled = shard.replicas
+    client = shard.client(shard.primary.host)
+    client.send("RPUSH", KEY, "late")
+    shard.run(50)
+    shard.network.heal()
+    shard.isolate(winner, misled)
+    shard.run(5500)  # The winner's pings make its data look newer.
+    assert misled.node.replication.id == winner.node.replication.id != shard.primary.node.replication.id
+    assert shard.owner() is shard.primary
+    return client.reply()
+
+
+def test_an_ack_from_before_the_re_election_does_not_count():
+    shard = hide_a_win()
+    assert is_error(mislead(shard), b"NOREPLICAS")
+    assert is_error(shard.held_by(shard.primary), b"NOREPLICAS")
     shard.restart(shard.primary)
+    shard.network.heal()
+    shard.assert_nothing_lost()
+
+
+def test_a_replica_that_acknowledges_a_write_no_longer_follows_the_winner(monkeypatch):
+    shard = hide_a_win()
+    winner, replica = shard.replicas
+    with monkeypatch.context() as patch:
+        patch.setattr(replica.node.driver, "receive", lambda *_: None)
+        shard.write(1)
+        shard.primary.crash()
+        shard.network.heal()
+        shard.isolate(winner, replica)
+        shard.run(50)
+    shard.run(2 * TIMEOUT_MS)
+    shard.primary.start()
     shard.network.heal()
     shard.run(TIMEOUT_MS)
     shard.assert_nothing_lost()
 
 
-@pytest.mark.parametrize("ping_s", ["1", "10"])
-def test_a_primary_without_files_waits_for_the_other_in_sync_replica(ping_s):
-    shard = overtake(ping_s)
+@pytest.mark.parametrize("appendfsync", ["always", "everysec"])
+def test_a_restarted_primary_does_not_yield_to_a_copy_from_the_winner(appendfsync):
+    shard = hide_a_win(**AOF | {"appendfsync": appendfsync})
     winner, misled = shard.replicas
+    mislead(shard)
+    shard.written.append(b"late")
     shard.network.heal()
     shard.isolate(misled)
-    shard.until(lambda: len(shard.primary.node.core.agreed_in_sync) == 2, 10_000)
-    shard.restart(shard.primary)
+    shard.until(lambda: shard.primary.core.agreed_in_sync == (winner.node_id,), 10_000)
+    shard.write()
+    shut_down(shard, shard.primary)
     shard.network.heal()
     shard.isolate(winner)
+    shard.primary.start()
     shard.run(3 * TIMEOUT_MS)
     shard.network.heal()
     shard.assert_nothing_lost()
