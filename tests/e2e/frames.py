@@ -10,16 +10,14 @@ from __future__ import annotations
 
 import random
 import sys
-import threading
 import time
 from typing import Any
 
 from playwright.sync_api import Page
 
 from starling.tools.admin.common.slots import SLOT_COUNT, even_shares
-from starling.tools.dashboard.feed import Feed
-from starling.tools.dashboard.server import PageServer
-from tests.support.browser import browsing
+from tests.e2e.test_dashboard import fed
+from tests.support.waiting import repeating
 
 SECONDS = 20
 CURVE_POINTS = 180
@@ -119,26 +117,15 @@ def main(primaries: int, picture: str | None) -> None:
     """Opens the dashboard of a synthetic cluster in a browser, and prints the time between animation frames.
     Saves a screenshot to `picture` if it is given.
     """
-    feed, cluster = Feed(), SyntheticCluster(primaries)
-    has_ended = threading.Event()
-
-    def publish() -> None:
-        while not has_ended.wait(0.5):
-            feed.publish(cluster.parts())
-
+    cluster = SyntheticCluster(primaries)
     with (
-        PageServer(0, feed, lambda _: {}, lambda _: {}) as server,
-        browsing(viewport={"width": 1280, "height": 800}) as page,
+        fed(viewport={"width": 1280, "height": 800}) as (feed, page),
+        repeating(lambda: feed.publish(cluster.parts()), 0.5),
     ):
-        for target in (server.serve_forever, publish):
-            threading.Thread(target=target, daemon=True).start()
-        page.goto(server.url)
         time.sleep(3)
         print(f"{2 * primaries} nodes, {measure(page)}")
         if picture:
             page.screenshot(path=picture)
-        has_ended.set()
-        server.shutdown()
 
 
 if __name__ == "__main__":

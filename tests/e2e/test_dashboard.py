@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from types import SimpleNamespace
@@ -21,6 +20,7 @@ from starling.tools.dashboard.server import PageServer
 from tests.e2e.cluster import RunningCluster
 from tests.e2e.conftest import plain_and_tls
 from tests.support.browser import browsing, dashboard, needs_browser
+from tests.support.listener import serving
 from tests.support.process import CLI
 from tests.support.waiting import until
 
@@ -108,11 +108,9 @@ def fed(heat=lambda _: {}, **options: Any) -> Iterator[tuple[Feed, Page]]:
     publishes made-up data, and the browser page.
     """
     feed = Feed()
-    with PageServer(0, feed, lambda _: {}, heat) as server, browsing(**options) as page:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with serving(PageServer(0, feed, lambda _: {}, heat)) as server, browsing(**options) as page:
         page.goto(server.url)
         yield feed, page
-        server.shutdown()
 
 
 def test_a_cluster_without_reports_is_not_shown_as_down() -> None:

@@ -1,8 +1,6 @@
 """Tests in a real browser that a page of another origin can neither use nor read the dashboard."""
 
 import json
-import threading
-from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
@@ -10,6 +8,7 @@ import pytest
 from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.server import HOST, PageServer
 from tests.support.browser import browsing, needs_browser
+from tests.support.listener import serving
 from tests.tools.dashboard.test_server import FakePlay
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_browser]
@@ -49,14 +48,6 @@ class OtherSite(BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
-
-
-@contextmanager
-def serving(server):
-    with server:
-        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
-        yield server
-        server.shutdown()
 
 
 def test_a_page_of_another_origin_triggers_no_action():

@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import random
 import socket
-import threading
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -19,6 +18,7 @@ import redis
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.tools.admin.common.waiting import wait_until
 from tests.support import connecting
+from tests.support.listener import Listener
 from tests.support.process import Process, Start, ready
 from tests.support.rdb_files import DatabaseRecord, encode_file
 from tests.support.waiting import until
@@ -40,22 +40,17 @@ def flipped(data: bytes) -> bytes:
     return data[:at] + bytes((data[at] ^ 1,)) + data[at + 1 :]
 
 
-class FakePrimary:
+class FakePrimary(Listener):
     """A fake primary. It completes the handshake, answers PSYNC with `answer`, and closes the connection."""
 
     def __init__(self) -> None:
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.port: int = self._listener.getsockname()[1]
         self.greeting = b"+PONG\r\n"
         self.answer = b""
-        threading.Thread(target=self._serve, daemon=True).start()
+        super().__init__(self._serve)
 
-    def _serve(self) -> None:
-        with contextlib.suppress(OSError):
-            while True:
-                connection, _ = self._listener.accept()
-                with contextlib.suppress(OSError), connecting.accepted(connection) as primary:
-                    self._talk(primary)
+    def _serve(self, connection: socket.socket) -> None:
+        with connecting.accepted(connection) as primary:
+            self._talk(primary)
 
     def _talk(self, connection: socket.socket) -> None:
         data = b""
@@ -72,17 +67,11 @@ class FakePrimary:
         while connection.recv(1 << 16):
             pass
 
-    def close(self) -> None:
-        with contextlib.suppress(OSError):
-            self._listener.shutdown(socket.SHUT_RDWR)
-        self._listener.close()
-
 
 @pytest.fixture
 def fake_primary() -> Iterator[FakePrimary]:
-    made = FakePrimary()
-    yield made
-    made.close()
+    with contextlib.closing(FakePrimary()) as made:
+        yield made
 
 
 CASES = {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+from contextlib import closing
 from http.client import HTTPConnection
 
 import pytest
@@ -18,13 +19,10 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 def get(port: int, path: str) -> tuple[int, str]:
     """Sends an HTTP GET and returns the status and body."""
-    connection = HTTPConnection(HOST, port, timeout=10)
-    try:
+    with closing(HTTPConnection(HOST, port, timeout=10)) as connection:
         connection.request("GET", path)
         answer = connection.getresponse()
         return answer.status, answer.read().decode()
-    finally:
-        connection.close()
 
 
 def scrape(port: int) -> dict[Key, float]:

@@ -5,15 +5,14 @@ from __future__ import annotations
 import contextlib
 import re
 import socket
-import threading
 
 import pytest
 
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.up.ports import free_port
+from tests.support.listener import Listener
 from tests.support.oracle import Connection
-from tests.support.proxy import stop_accepting
 from tests.support.raw_replica import RawReplica
 from tests.support.rdb_files import decode_file, encode_file
 from tests.support.server_process import KINDS, SERVER_TIMEOUT_S, STARLING, Launch, ServerProcess
@@ -24,41 +23,21 @@ MEGABYTE = 1 << 20
 REFUSED = b"-NOREPLICAS Not enough good replicas to write.\r\n"
 
 
-class Primary:
-    """A fake primary that sends an empty snapshot and then goes silent. With `mute`, it never answers."""
+def fake_primary(*, mute: bool) -> Listener:
+    """A primary that sends an empty snapshot and then goes silent. With `mute`, it never answers."""
 
-    def __init__(self, *, mute: bool) -> None:
-        self._mute = mute
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.port: int = self._listener.getsockname()[1]
-        self._open: list[socket.socket] = []
-        self._acceptor = threading.Thread(target=self._accept, daemon=True)
-        self._acceptor.start()
+    def serve(link: socket.socket) -> None:
+        while data := link.recv(1 << 16):
+            if mute:
+                continue
+            if b"PING" in data:
+                link.sendall(b"+PONG\r\n")
+            link.sendall(b"+OK\r\n" * (data.count(b"REPLCONF") if b"ACK" not in data else 0))
+            if b"PSYNC" in data:
+                copy = b"".join(encode_file([], {}))
+                link.sendall(b"+FULLRESYNC %b 1\r\n$%d\r\n%b" % (b"a" * 40, len(copy), copy))
 
-    def _accept(self) -> None:
-        with contextlib.suppress(OSError):
-            while True:
-                link, _ = self._listener.accept()
-                self._open.append(link)
-                if not self._mute:
-                    threading.Thread(target=self._serve, args=(link,), daemon=True).start()
-
-    def _serve(self, link: socket.socket) -> None:
-        with contextlib.suppress(OSError):
-            while data := link.recv(1 << 16):
-                if b"PING" in data:
-                    link.sendall(b"+PONG\r\n")
-                link.sendall(b"+OK\r\n" * (data.count(b"REPLCONF") if b"ACK" not in data else 0))
-                if b"PSYNC" in data:
-                    copy = b"".join(encode_file([], {}))
-                    link.sendall(b"+FULLRESYNC %b 1\r\n$%d\r\n%b" % (b"a" * 40, len(copy), copy))
-
-    def close(self) -> None:
-        stop_accepting(self._listener, self._acceptor)
-        for each in self._open:
-            with contextlib.suppress(OSError):
-                each.shutdown(socket.SHUT_RDWR)
-            each.close()
+    return Listener(serve)
 
 
 def test_writes_need_good_replicas(server: ServerProcess) -> None:
@@ -120,7 +99,7 @@ def test_a_replica_that_never_had_a_link_says_so(server: ServerProcess) -> None:
     server.ok("REPLICAOF", "127.0.0.1", free_port())
     names = ("master_link_down_since_seconds", "repl_backlog_active", "repl_backlog_first_byte_offset")
     assert [server.info("replication", name) for name in names] == ["-1", "0", "0"]
-    with contextlib.closing(Primary(mute=False)) as primary:
+    with contextlib.closing(fake_primary(mute=False)) as primary:
         server.ok("REPLICAOF", "127.0.0.1", primary.port)
         server.wait_for("replication", "master_link_status", "up")
     server.wait_for("replication", "master_link_status", "down")
@@ -158,7 +137,7 @@ def test_a_silent_primary_times_out_and_is_retried(server: ServerProcess, mute: 
     message = (
         "Timeout connecting to the MASTER..." if mute else "MASTER timeout: no data nor PING received..."
     )
-    with contextlib.closing(Primary(mute=mute)) as primary:
+    with contextlib.closing(fake_primary(mute=mute)) as primary:
         server.ok("REPLICAOF", "127.0.0.1", primary.port)
         until("it to be given up twice", lambda: server.log.count(message) >= 2)
     # The old data is dropped only when a snapshot arrives.

@@ -1,8 +1,8 @@
 from __future__ import annotations
 
 import socket
-import threading
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
@@ -15,46 +15,31 @@ from starling.tools.admin.client import (
     parse_address,
     show,
 )
+from tests.support.listener import Listener
 
 
-class Scripted:
+class Scripted(Listener):
     """A server that sends the next prepared reply each time data arrives. None closes the connection."""
 
     def __init__(self) -> None:
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.address: tuple[str, int] = self._listener.getsockname()
+        super().__init__(self._serve)
+        self.address = "127.0.0.1", self.port
         self.replies: list[bytes | None] = []
         self.received: list[bytes] = []
         self.client = Client(self.address)
-        self._thread = threading.Thread(target=self._serve)
-        self._thread.start()
 
-    def _serve(self) -> None:
-        while True:
-            try:
-                connection, _ = self._listener.accept()
-            except OSError:
-                return
-            with connection:
-                while data := connection.recv(65536):
-                    self.received.append(data)
-                    reply = self.replies.pop(0)
-                    if reply is None:
-                        break
-                    connection.sendall(reply)
-
-    def stop(self) -> None:
-        self.client.close()
-        self._listener.shutdown(socket.SHUT_RDWR)
-        self._listener.close()
-        self._thread.join()
+    def _serve(self, connection: socket.socket) -> None:
+        while data := connection.recv(65536):
+            self.received.append(data)
+            if (reply := self.replies.pop(0)) is None:
+                break
+            connection.sendall(reply)
 
 
 @pytest.fixture
 def server() -> Iterator[Scripted]:
-    scripted = Scripted()
-    yield scripted
-    scripted.stop()
+    with closing(Scripted()) as scripted, closing(scripted.client):
+        yield scripted
 
 
 def test_addresses_are_parsed_and_formatted() -> None:

@@ -1,32 +1,17 @@
 from __future__ import annotations
 
-import contextlib
 import socket
-import threading
 import time
+from contextlib import closing
+from itertools import count
 
 import pytest
 
 from starling.tools.bench import paced
 from starling.tools.bench.paced import latencies_s
+from tests.support.listener import Listener
 
 PAUSE_S = 0.3
-
-
-def serve(listener: socket.socket, answers: list[bytes], pauses_at: int) -> None:
-    """A fake server that answers PINGs. It serves two connections, one after the other, and stalls once, just
-    before reply number `pauses_at`.
-    """
-    served = 0
-    for _ in range(2):
-        link, _ = listener.accept()
-        with link, contextlib.suppress(OSError):
-            while data := link.recv(1 << 16):
-                for _ in range(data.count(b"PING")):
-                    served += 1
-                    if served == pauses_at:
-                        time.sleep(PAUSE_S)
-                    link.sendall(answers[min(served, len(answers)) - 1])
 
 
 @pytest.fixture(autouse=True)
@@ -35,13 +20,18 @@ def one_connection(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def ask(answers: list[bytes], pauses_at: int = 0) -> list[float]:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        server = threading.Thread(target=serve, args=(listener, answers, pauses_at))
-        server.start()
-        try:
-            return latencies_s(listener.getsockname()[1], 100, 1.0, [b"PING"])
-        finally:
-            server.join()
+    """Measures a fake server that answers PINGs, and stalls once, just before reply number `pauses_at`."""
+    numbers = count(1)
+
+    def serve(link: socket.socket) -> None:
+        while data := link.recv(1 << 16):
+            for _ in range(data.count(b"PING")):
+                if (number := next(numbers)) == pauses_at:
+                    time.sleep(PAUSE_S)
+                link.sendall(answers[min(number, len(answers)) - 1])
+
+    with closing(Listener(serve)) as server:
+        return latencies_s(server.port, 100, 1.0, [b"PING"])
 
 
 @pytest.mark.slow

@@ -1,33 +1,27 @@
 from __future__ import annotations
 
 import socket
-import threading
 import time
+from contextlib import closing
 
 import pytest
 
 from starling.tools.bench.probe import waits_ms
+from tests.support.listener import Listener
 
 SLOW_S = 0.2
 
 
-def answer(listener: socket.socket, delays_s: list[float]) -> None:
-    with listener.accept()[0] as connection:
+def pinged(delays_s: list[float], pings: int) -> tuple[float, float]:
+    def answer(connection: socket.socket) -> None:
         for delay_s in delays_s:
             connection.recv(100)
             time.sleep(delay_s)
             connection.sendall(b"-LOADING\r\n")
 
-
-def pinged(delays_s: list[float], pings: int) -> tuple[float, float]:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        server = threading.Thread(target=answer, args=(listener, delays_s))
-        server.start()
-        left = iter([False] * pings + [True])
-        try:
-            return waits_ms(listener.getsockname()[1], lambda: next(left))
-        finally:
-            server.join()
+    left = iter([False] * pings + [True])
+    with closing(Listener(answer)) as server:
+        return waits_ms(server.port, lambda: next(left))
 
 
 def test_longest_wait_counts_error_replies_too() -> None:

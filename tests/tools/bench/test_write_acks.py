@@ -1,9 +1,7 @@
 from __future__ import annotations
 
-import contextlib
 import socket
-import threading
-from collections.abc import Callable, Iterator
+from contextlib import closing
 from dataclasses import replace
 
 import pytest
@@ -12,54 +10,35 @@ from starling.tools.admin.client import AdminError
 from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import STARLING, Program
 from starling.tools.bench.write_acks import run_write_acks, write_for
+from tests.support.listener import Listener
 from tests.tools.bench.conftest import REDIS_STAND_IN
 
 SECONDS = 0.3
-Serve = Callable[..., int]
 
 
-@pytest.fixture
-def answering() -> Iterator[Serve]:
-    """Yields a function that starts a fake server and returns its port. The server answers every request with
-    the byte strings passed to that function.
-    """
-    with contextlib.ExitStack() as stack:
+def write_to_fake(lines: int, *parts: bytes) -> float:
+    """Measures a fake server that answers every request with `parts`."""
 
-        def serve(*parts: bytes) -> int:
-            listener = socket.create_server(("127.0.0.1", 0))
-            stack.callback(listener.close)
-            stack.callback(listener.shutdown, socket.SHUT_RDWR)
-            threading.Thread(target=accept, args=(listener, parts), daemon=True).start()
-            port: int = listener.getsockname()[1]
-            return port
-
-        yield serve
-
-
-def accept(listener: socket.socket, parts: tuple[bytes, ...]) -> None:
-    with contextlib.suppress(OSError):
-        while True:
-            threading.Thread(target=answer, args=(listener.accept()[0], parts), daemon=True).start()
-
-
-def answer(link: socket.socket, parts: tuple[bytes, ...]) -> None:
-    with link, contextlib.suppress(OSError):
+    def answer(link: socket.socket) -> None:
         while link.recv(1 << 16):
             for part in parts:
                 link.sendall(part)
+
+    with closing(Listener(answer)) as server:
+        return write_for(server.port, b"SET a 1\r\n", lines, SECONDS)
 
 
 @pytest.mark.parametrize(
     ("lines", "parts"),
     [(1, [b"-NOREPLICAS Not enough good replicas to write.\r\n"]), (2, [b"+OK\r\n", b":0\r\n"])],
 )
-def test_rejected_write_is_an_error(answering: Serve, lines: int, parts: list[bytes]) -> None:
+def test_rejected_write_is_an_error(lines: int, parts: list[bytes]) -> None:
     with pytest.raises(AdminError, match="refused: "):
-        write_for(answering(*parts), b"SET a 1\r\n", lines, SECONDS)
+        write_to_fake(lines, *parts)
 
 
-def test_set_and_wait_count_as_one_write(answering: Serve) -> None:
-    assert write_for(answering(b"+O", b"K\r\n", b":1\r\n"), b"SET a 1\r\n", 2, SECONDS) > 0
+def test_set_and_wait_count_as_one_write() -> None:
+    assert write_to_fake(2, b"+O", b"K\r\n", b":1\r\n") > 0
 
 
 @pytest.mark.e2e

@@ -3,8 +3,8 @@ from __future__ import annotations
 import http.client
 import json
 import re
-import threading
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -14,6 +14,7 @@ from starling.tools.dashboard.feed import Feed
 from starling.tools.dashboard.server import HOST, PageServer
 from starling.tools.play.api import Description, State
 from starling.tools.testing.node import MisuseError
+from tests.support.listener import serving
 
 
 class FakePlay:
@@ -53,24 +54,17 @@ def play() -> FakePlay:
 
 @pytest.fixture
 def server(play: FakePlay) -> Iterator[PageServer]:
-    with PageServer(0, Feed(), inspect_slot, heat, play) as served:
-        thread = threading.Thread(target=served.serve_forever, args=(0.01,))
-        thread.start()
+    with serving(PageServer(0, Feed(), inspect_slot, heat, play)) as served:
         yield served
-        served.shutdown()
-        thread.join()
 
 
 def fetch(
     server: PageServer, path: str, method: str = "GET", body: str | None = None, **headers: str
 ) -> tuple[int, str]:
-    connection = http.client.HTTPConnection(HOST, server.server_port, timeout=10)
-    try:
+    with closing(http.client.HTTPConnection(HOST, server.server_port, timeout=10)) as connection:
         connection.request(method, path, body, {name.replace("_", "-"): headers[name] for name in headers})
         answer = connection.getresponse()
         return answer.status, answer.read().decode()
-    finally:
-        connection.close()
 
 
 def token(server: PageServer) -> str:
@@ -152,8 +146,6 @@ def test_a_port_in_use_is_named(server: PageServer) -> None:
 
 
 def test_dashboard_is_read_only_without_play() -> None:
-    with PageServer(0, Feed(), inspect_slot, heat) as server:
-        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+    with serving(PageServer(0, Feed(), inspect_slot, heat)) as server:
         assert 'name="token" content=""' in fetch(server, "/")[1]
         assert fetch(server, "/play", "POST", "{}", X_Token=server.token)[0] == 404
-        server.shutdown()
