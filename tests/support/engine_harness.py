@@ -7,11 +7,11 @@ and shutdown, go to a stub that records them.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from starling.cluster.core.core import Core
 from starling.cluster.engine.engine import Engine
-from starling.cluster.server.host import BusLink, Migration, SocketState, Usage
+from starling.cluster.server.host import Migration, Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
@@ -20,15 +20,15 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, Reply
 from starling.protocol.resp.writer import encode
+from tests.support.local import NOW_MS, QuietHost
 from tests.support.oracle import to_argv
 from tests.support.shadow import Shadow, ShadowedReplication
 
-NOW_MS = 1_700_000_000_000
 DATABASES = 4
 """The number of databases in a test server. It is small because each allocates a dict for every slot."""
 
 
-class RecordingHost:
+class RecordingHost(QuietHost):
     """A stub of `Host`, the interface through which commands log, save or shut down the server process.
 
     It records the calls that it gets. Set `refuses` to an error message to make saves, shutdowns and
@@ -38,11 +38,10 @@ class RecordingHost:
     run_id = "f" * 40
     pid = 4242
     executable = "/usr/bin/starling"
-    config_path = ""
     os_name = "Linux"
 
     def __init__(self, clock: Clock) -> None:
-        self.clock = clock
+        super().__init__(clock)
         self.logged: list[str] = []
         self.changed: list[str] = []
         self.shutdowns: list[tuple[bool | None, bool, bool, bool]] = []
@@ -56,28 +55,17 @@ class RecordingHost:
     def usage(self) -> Usage:
         return Usage(self.rss_bytes, self.rss_bytes, 8 << 30, 1.0, 2.0, 0.0, 0.0, 0, 0)
 
-    def reset_statistics(self) -> None:
-        """Does nothing, because the stub keeps no statistics."""
-
     def allocated(self, *, force: bool = False) -> Allocated:
         return Allocated(0, self.rss_bytes)
 
     def release_memory(self) -> None:
         self.changed.append("memory")
 
-    def in_background(self, job: Iterator[object]) -> None:
-        """Runs a background job (an iterator of small steps) to completion immediately."""
-        for _ in job:
-            pass
-
-    def soon(self, call: Callable[[], None]) -> None:
-        raise AssertionError("there is no event loop here")
-
     def stall(self, duration_us: int) -> None:
-        self.clock.now_ms += duration_us // 1000
+        self._clock.now_ms += duration_us // 1000
 
     def unix_us(self) -> int:
-        return self.clock.now_ms * 1000 + 7
+        return self._clock.now_ms * 1000 + 7
 
     def shutdown(self, *, save: bool | None, now: bool, force: bool, failover: bool) -> str | None:
         self.shutdowns.append((save, now, force, failover))
@@ -111,9 +99,6 @@ class RecordingHost:
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
         return self.refuses or None
 
-    def when_config_saved(self, done) -> None:
-        done("")
-
     def setslot_done(self, _session: Session, _slot: int, _wait_ms: int | None) -> Reply:
         return OK
 
@@ -137,15 +122,6 @@ class RecordingHost:
             raise OSError(self.refuses)
         self.changed.append(name)
 
-    def read_users(self) -> str:
-        raise FileNotFoundError(2, "No such file or directory")
-
-    def write_users(self, text: str) -> None:
-        raise PermissionError(13, "Permission denied")
-
-    def secret(self, size_bytes: int) -> bytes:
-        return bytes(range(size_bytes % 256))
-
     def rewrite_config(self, *, include_defaults: bool = False) -> str | None:
         return self.refuses or None
 
@@ -158,12 +134,6 @@ class RecordingHost:
 
     def close_bus_links(self, host: str, bus_port: int, *, to: bool, from_: bool) -> None:
         self.changed.append(f"closed links {'to ' if to else ''}{'from ' if from_ else ''}{host}:{bus_port}")
-
-    def socket_state(self, _session: Session) -> SocketState:
-        return SocketState()
-
-    def bus_links(self) -> list[BusLink]:
-        return []
 
     def info_fields(self, section: str) -> dict[str, str | int]:
         return (
