@@ -10,97 +10,52 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-import redis
 
-from starling.tools.admin.common.waiting import wait_until
+from starling.tools.admin.client import info
+from starling.tools.admin.members.form import cluster_info
 from starling.tools.up.ports import free_port
+from tests.e2e.cluster import RunningCluster
 from tests.support import connecting
 from tests.support.connecting import HOST
-from tests.support.process import Process, Start, client_of, ready
+from tests.support.process import Start, ready
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("bad-input")]
-HALF = 8192
-KEPT = {"a": "in slot 15495", "b": "in slot 3300", "c": "in slot 7365"}
+KEPT = {"b": b"in slot 3300", "c": b"in slot 7365", "a": b"in slot 15495"}
+"""One key for each primary, in their order."""
 GROWTH_BYTES_MAX = 32 << 20
 """How much the node's memory may grow when clients declare huge bulk lengths but do not send the data."""
 
 
-def _ask(client: redis.Redis, *args: str | int) -> str:
-    return str(client.execute_command(*args))  # type: ignore[no-untyped-call]
-
-
-class Pair:
-    """A test cluster of two primaries, which own half of the slots each and hold a few keys."""
-
-    def __init__(self, folder: Path) -> None:
-        self.ports = [free_port(), free_port()]
-        args = ("--bind", HOST, "--cluster-enabled", "yes", "--save", "")
-        self.processes = [
-            Process(folder / str(one), [*connecting.server_args(one), *args]) for one in self.ports
-        ]
-        self.clients = [client_of(port) for port in self.ports]
-
-    def begin(self) -> None:
-        for process in self.processes:
-            process.wait_for("Ready to accept connections")
-        low, high = self.clients
-        _ask(low, "CLUSTER", "ADDSLOTSRANGE", 0, HALF - 1)
-        _ask(high, "CLUSTER", "ADDSLOTSRANGE", HALF, 16383)
-        _ask(low, "CLUSTER", "MEET", HOST, self.ports[1])
-        wait_until("both to say ok", self.problem, 30)
-        for key, value in KEPT.items():
-            self.owner(key).set(key, value)
-
-    def owner(self, key: str) -> redis.Redis:
-        slot = int(_ask(self.clients[0], "CLUSTER", "KEYSLOT", key))
-        return self.clients[slot >= HALF]
-
-    def problem(self) -> str:
-        """Returns a description of what is wrong with the cluster, or "" if it is healthy."""
-        for client in self.clients:
-            lines = _ask(client, "CLUSTER", "INFO").split("\r\n")
-            if not {"cluster_state:ok", "cluster_known_nodes:2"} <= set(lines):
-                return str(lines)
-        return ""
-
+class Nodes(RunningCluster):
     def resident_bytes(self) -> int:
-        return int(self.clients[0].info("memory")["used_memory_rss"])
-
-    def check(self) -> None:
-        """Asserts that both processes are alive, the cluster is healthy and no key has changed."""
-        assert [each.process.poll() for each in self.processes] == [None, None]
-        assert self.problem() == ""
-        assert {key: self.owner(key).get(key) for key in KEPT} == KEPT
-        for counter in ("unexpected_error_replies", "background_errors"):
-            assert [each.info("stats")[counter] for each in self.clients] == [0, 0]
+        return int(info(self.client(self.port), "memory")["used_memory_rss"])
 
     def send(self, data: bytes) -> bytes:
         """Sends raw bytes to the first node and returns its response."""
-        return connecting.exchange(self.ports[0], data)
-
-    def stop(self) -> None:
-        for client, process in zip(self.clients, self.processes, strict=True):
-            client.close()
-            process.kill()
+        return connecting.exchange(self.port, data)
 
 
 @pytest.fixture(scope="module")
-def shared_pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
-    made = Pair(tmp_path_factory.mktemp("pair"))
-    try:
-        made.begin()
-        yield made
-    finally:
-        made.stop()
+def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
+    tls_files = {name: path for name, path in connecting.options(0).items() if name.endswith("-file")}
+    options = {"cluster-node-timeout": "15000", **tls_files}
+    with Nodes(tmp_path_factory.mktemp("nodes"), replicas=0, tls=connecting.USES_TLS, **options) as nodes:
+        for port, key in zip(nodes.ports, KEPT, strict=True):
+            nodes.client(port).call("SET", key, KEPT[key])
+        yield nodes
 
 
 @pytest.fixture
-def pair(shared_pair: Pair) -> Iterator[Pair]:
-    """The two-node cluster that this file's tests share. After each test, it must be healthy and have all its
-    keys.
-    """
-    yield shared_pair
-    shared_pair.check()
+def nodes(running: Nodes) -> Iterator[Nodes]:
+    """The cluster that this file's tests share. After each test, it must be healthy and have all its keys."""
+    yield running
+    for client, key in zip(map(running.client, running.ports), KEPT, strict=True):
+        assert cluster_info(client).items() >= {("cluster_state", "ok"), ("cluster_known_nodes", "3")}
+        assert client.call("GET", key) == KEPT[key]
+        assert info(client, "stats").items() >= {
+            ("unexpected_error_replies", "0"),
+            ("background_errors", "0"),
+        }
 
 
 @pytest.mark.parametrize(
@@ -117,26 +72,26 @@ def pair(shared_pair: Pair) -> Iterator[Pair]:
         (b"a" * 70_000, "Protocol error: too big inline request"),
     ],
 )
-def test_malformed_requests(pair: Pair, data: bytes, error: str) -> None:
-    assert pair.send(b"PING\r\n" + data) == b"+PONG\r\n-ERR " + error.encode() + b"\r\n"
+def test_malformed_requests(nodes: Nodes, data: bytes, error: str) -> None:
+    assert nodes.send(b"PING\r\n" + data) == b"+PONG\r\n-ERR " + error.encode() + b"\r\n"
 
 
-def test_announced_sizes_allocate_no_memory(pair: Pair) -> None:
-    before = pair.resident_bytes()
-    raws = [connecting.dial(pair.ports[0]) for _ in range(40)]
+def test_announced_sizes_allocate_no_memory(nodes: Nodes) -> None:
+    before = nodes.resident_bytes()
+    raws = [connecting.dial(nodes.port) for _ in range(40)]
     for raw in raws:
         raw.sendall(b"*2147483647\r\n$536870912\r\nx")
-    assert pair.send(b"PING\r\n") == b"+PONG\r\n"
-    assert pair.resident_bytes() - before < GROWTH_BYTES_MAX
+    assert nodes.send(b"PING\r\n") == b"+PONG\r\n"
+    assert nodes.resident_bytes() - before < GROWTH_BYTES_MAX
     for raw in raws:
         raw.close()
 
 
-def test_random_bytes_on_the_client_port(pair: Pair) -> None:
+def test_random_bytes_on_the_client_port(nodes: Nodes) -> None:
     generator = random.Random(1)
     starts = (b"", b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n", b"*1\r\n$", b"*", b"GET ")
     for _ in range(100):
-        pair.send(generator.choice(starts) + generator.randbytes(generator.randrange(2000)))
+        nodes.send(generator.choice(starts) + generator.randbytes(generator.randrange(2000)))
 
 
 @pytest.mark.parametrize(
@@ -156,22 +111,22 @@ def test_random_bytes_on_the_client_port(pair: Pair) -> None:
         ("CLUSTER MEET nowhere 0", "ERR Invalid node address specified: nowhere:0"),
     ],
 )
-def test_wrong_requests(pair: Pair, request_line: str, error: str) -> None:
-    assert pair.send(request_line.encode() + b"\r\nPING\r\n").decode() == f"-{error}\r\n+PONG\r\n"
+def test_wrong_requests(nodes: Nodes, request_line: str, error: str) -> None:
+    assert nodes.send(request_line.encode() + b"\r\nPING\r\n").decode() == f"-{error}\r\n+PONG\r\n"
 
 
-def test_requests_sent_before_eof_are_answered(pair: Pair) -> None:
-    assert pair.send(b"PING\r\n" * 20_000) == b"+PONG\r\n" * 20_000
+def test_requests_sent_before_eof_are_answered(nodes: Nodes) -> None:
+    assert nodes.send(b"PING\r\n" * 20_000) == b"+PONG\r\n" * 20_000
 
 
-def test_a_key_of_the_other_node_is_redirected(pair: Pair) -> None:
-    moved = f"-MOVED 15495 {HOST}:{pair.ports[1]}\r\n"
-    assert pair.send(b"SET a lost\r\nGET a\r\n").decode() == 2 * moved
+def test_a_key_of_another_node_is_redirected(nodes: Nodes) -> None:
+    moved = f"-MOVED 15495 {HOST}:{nodes.ports[2]}\r\n"
+    assert nodes.send(b"SET a lost\r\nGET a\r\n").decode() == 2 * moved
 
 
-def test_random_bytes_at_the_bus_port(pair: Pair) -> None:
+def test_random_bytes_at_the_bus_port(nodes: Nodes) -> None:
     generator = random.Random(2)
-    bus = (HOST, pair.ports[0] + 10_000)
+    bus = (HOST, nodes.port + 10_000)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as datagrams:
         for size in (0, 1, 8, 100, 1400, 9000):
             for _ in range(30):

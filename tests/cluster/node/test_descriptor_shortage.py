@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import resource
 import socket
-import subprocess
 import sys
 from pathlib import Path
 from urllib.request import urlopen
@@ -18,7 +16,7 @@ from starling.protocol.resp.types import ErrorReply
 from starling.tools.up.ports import free_port
 from tests.support.oracle import Connection
 from tests.support.platforms import IS_LINUX, needs_linux
-from tests.support.process import ROOT
+from tests.support.server_process import STARLING, ServerProcess
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -55,33 +53,17 @@ NEED_FILES = (
 )
 
 
-class Starved:
+class Starved(ServerProcess):
     """A node process with `ulimit -n 128`, and a client that connected before the descriptors ran out."""
 
     def __init__(self, stack, folder, *arguments):
         folder.mkdir()
-        self.stack, self.folder = stack, folder
-        self.port, self.bus_port, self.metrics_port = free_port(), free_port(), free_port()
         (folder / "users.acl").touch()
-        (folder / "redis.conf").write_text(
-            f"port {self.port}\ncluster-port {self.bus_port}\nmetrics-port {self.metrics_port}\n"
-            "bind 127.0.0.1\nappendonly yes\naclfile users.acl\nenable-debug-command yes\n"
-            "repl-diskless-sync-delay 0\n"
-        )
-        self.process = subprocess.Popen(
-            [sys.executable, "-c", PROGRAM, "redis.conf", *arguments],
-            cwd=folder,
-            env=os.environ | {"PYTHONPATH": str(ROOT)},
-            stdout=stack.enter_context((folder / "log").open("a")),
-            stderr=subprocess.STDOUT,
-        )
-        stack.callback(self.process.wait)
-        stack.callback(self.process.kill)
-        until("the node to start", lambda: "Ready to accept" in self.log())
-        self.client = stack.enter_context(contextlib.closing(Connection(self.port, timeout_s=30)))
-
-    def log(self):
-        return (self.folder / "log").read_text()
+        self.stack, self.bus_port, self.metrics_port = stack, free_port(), free_port()
+        config = f"cluster-port {self.bus_port}\nmetrics-port {self.metrics_port}\n"
+        config += "appendonly yes\nsave 3600 1\naclfile users.acl\nrepl-ping-replica-period 10\n"
+        super().__init__(STARLING, folder, *arguments, config=config, command=(sys.executable, "-c", PROGRAM))
+        stack.push(self)
 
     def call(self, command):
         reader = ReplyReader()
@@ -90,15 +72,15 @@ class Starved:
         assert not isinstance(reply, ErrorReply), command
         return reply
 
-    def info(self, command="INFO"):
+    def fields(self, command="INFO"):
         return dict(line.split(":", 1) for line in self.call(command).decode().splitlines() if ":" in line)
 
     def flood(self, port):
         """Opens more idle connections than the node has descriptors."""
-        before = int(self.info()["rejected_connections"])
+        before = int(self.fields()["rejected_connections"])
         for _ in range(LIMIT + 20):
             self.stack.enter_context(socket.create_connection(("127.0.0.1", port)))
-        until("connections to be rejected", lambda: int(self.info()["rejected_connections"]) >= before + 20)
+        until("connections to be rejected", lambda: int(self.fields()["rejected_connections"]) >= before + 20)
 
     def starve(self, how):
         self.flood(self.port)
@@ -107,12 +89,12 @@ class Starved:
             first_free = min(set(range(20 + LIMIT // 3, LIMIT + 1)) - used)
             resource.prlimit(self.process.pid, resource.RLIMIT_NOFILE, (first_free - 10, LIMIT))
             self.flood(self.port)
-        elif self.info()["cluster_enabled"] == "1":
+        elif self.fields()["cluster_enabled"] == "1":
             self.flood(self.bus_port)
 
     def check_log(self):
-        assert "Traceback" not in self.log()
-        assert self.info()["background_errors"] == self.info()["unexpected_error_replies"] == "0"
+        assert "Traceback" not in self.log
+        assert self.fields()["background_errors"] == self.fields()["unexpected_error_replies"] == "0"
 
 
 @pytest.fixture
@@ -155,22 +137,22 @@ def test_all_commands_and_the_cron_work_without_free_descriptors(stack, tmp_path
     node = Starved(stack, tmp_path / "node", "--cluster-enabled", cluster)
     if cluster == "yes":
         node.call("CLUSTER ADDSLOTSRANGE 0 16383")
-        until("a healthy cluster", lambda: node.info("CLUSTER INFO")["cluster_state"] == "ok")
+        until("a healthy cluster", lambda: node.fields("CLUSTER INFO")["cluster_state"] == "ok")
     node.starve(how)
 
     node.call("SET short lived PX 10")
     assert not node.call("BLPOP nothing 0.05")
     until("the keys to be gone", lambda: node.call("DBSIZE") == 0)
     size = (node.folder / "appendonlydir/appendonly.aof.1.incr.aof").stat().st_size
-    until("the fsync", lambda: f"fdatasync of {size} bytes" in node.log())
+    until("the fsync", lambda: f"fdatasync of {size} bytes" in node.log)
 
     for command in NEED_FILES:
         if IS_LINUX or "oom-score-adj" not in command:
             assert node.call(command)
     for command, field in (("BGSAVE", "rdb_bgsave_in_progress"), ("BGREWRITEAOF", "aof_rewrite_in_progress")):
         node.call(command)
-        until("the child to finish", lambda field=field: node.info()[field] == "0")
-    assert {value for name, value in node.info().items() if name.endswith("_status")} == {"ok"}
+        until("the child to finish", lambda field=field: node.fields()[field] == "0")
+    assert {value for name, value in node.fields().items() if name.endswith("_status")} == {"ok"}
     with urlopen(f"http://127.0.0.1:{node.metrics_port}/metrics", timeout=30) as response:
         assert b"\nstarling_background_errors_total 0.0\n" in response.read()
 
@@ -179,7 +161,7 @@ def test_all_commands_and_the_cron_work_without_free_descriptors(stack, tmp_path
     for command in commands:
         node.client.raw("DEL", "key")
         assert b"Too many open files" not in node.client.raw(*command.split()), command
-    assert "Too many open files" not in node.log()
+    assert "Too many open files" not in node.log
     node.check_log()
     with pytest.raises(ConnectionError):
         node.call("SHUTDOWN SAVE")
@@ -189,7 +171,7 @@ def test_all_commands_and_the_cron_work_without_free_descriptors(stack, tmp_path
 def test_maxclients_can_be_reached_and_the_next_client_gets_an_error(stack, tmp_path):
     node = Starved(stack, tmp_path / "node")
     node.flood(node.port)
-    assert node.info()["connected_clients"] == node.info()["maxclients"] == str(LIMIT - 32)
+    assert node.fields()["connected_clients"] == node.fields()["maxclients"] == str(LIMIT - 32)
     with socket.create_connection(("127.0.0.1", node.port), 30) as late:
         assert late.recv(100) == b"-ERR max number of clients reached\r\n"
 
@@ -217,16 +199,16 @@ def test_idle_peers_without_a_password_cannot_take_all_descriptors(stack, tmp_pa
 def test_a_node_flooded_with_clients_can_join_replicate_and_be_promoted(stack, tmp_path):
     primary, replica = (Starved(stack, tmp_path / name, "--cluster-enabled", "yes") for name in "ab")
     primary.call("CLUSTER ADDSLOTSRANGE 0 16383")
-    until("the primary to serve", lambda: primary.info("CLUSTER INFO")["cluster_state"] == "ok")
+    until("the primary to serve", lambda: primary.fields("CLUSTER INFO")["cluster_state"] == "ok")
     primary.call("SET key value")
     replica.flood(replica.port)
     primary.call(f"CLUSTER MEET 127.0.0.1 {replica.port} {replica.bus_port}")
-    until("the replica to serve", lambda: replica.info("CLUSTER INFO")["cluster_state"] == "ok")
+    until("the replica to serve", lambda: replica.fields("CLUSTER INFO")["cluster_state"] == "ok")
     replica.call(f"CLUSTER REPLICATE {primary.call('CLUSTER MYID').decode()}")
-    until("the link", lambda: replica.info().get("master_link_status") == "up")
+    until("the link", lambda: replica.fields().get("master_link_status") == "up")
     until("the primary to know its replica", lambda: b"slave" in primary.call("CLUSTER NODES"))
     replica.call("CLUSTER FAILOVER")
-    until("the promotion", lambda: replica.info()["role"] == "master")
+    until("the promotion", lambda: replica.fields()["role"] == "master")
     assert replica.call("GET key") == b"value"
     until(
         "the promotion in nodes.conf", lambda: "myself,master" in (replica.folder / "nodes.conf").read_text()
@@ -234,5 +216,5 @@ def test_a_node_flooded_with_clients_can_join_replicate_and_be_promoted(stack, t
     replica.check_log()
     target = Starved(stack, tmp_path / "target", "--cluster-enabled", "yes")
     target.call("CLUSTER ADDSLOTSRANGE 0 16383")
-    until("the target to serve", lambda: target.info("CLUSTER INFO")["cluster_state"] == "ok")
+    until("the target to serve", lambda: target.fields("CLUSTER INFO")["cluster_state"] == "ok")
     assert replica.call(f"MIGRATE 127.0.0.1 {target.port} key 0 10000") == b"OK"

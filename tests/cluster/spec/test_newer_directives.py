@@ -16,14 +16,12 @@ from starling.cluster.session.acl.users import UserError, Users
 from starling.cluster.spec.directives import STARLING_ONLY
 from starling.cluster.spec.no_effect import DEFAULT_ONLY
 from starling.cluster.spec.options import BY_NAME, DIRECTIVES, ChangeRefused, OptionError, ServerOptions
-from starling.tools.up.layout import Layout
-from starling.tools.up.local import HOST, LocalCluster
 from starling.tools.up.ports import free_port
+from tests.e2e.cluster import RunningCluster
 from tests.support.local import Local
-from tests.support.oracle import Connection, Oracle
+from tests.support.oracle import Oracle
 from tests.support.peers import PEERS, peer_program
 from tests.support.process import Start
-from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -87,18 +85,16 @@ def test_the_files_that_a_peer_ships_and_rewrites_start_a_node(
     text += f"\nport {port}\nbind 127.0.0.1\ndir {tmp_path}\npidfile ''\nlogfile ''\ndaemonize no\n"
     config.write_text(text + "enable-debug-command yes\n" + ("aclfile users.acl\n" if has_acl_file else ""))
     (tmp_path / "users.acl").touch()
-    with subprocess.Popen([program, config], stdout=subprocess.DEVNULL) as process:
-        try:
-            until("the peer", lambda: is_listening(port))
-            with redis.Redis("127.0.0.1", port) as client:
-                client.execute_command("ACL SETUSER app on >secret ~app:* +@read -keys (+set ~tmp:*)")
-                client.config_set("masterauth", "upstream", "slowlog-max-len", 7)
-                if has_acl_file:
-                    client.acl_save()
-                # Unlike CONFIG REWRITE, this also writes the directives that have their defaults.
-                client.execute_command("DEBUG", "CONFIG-REWRITE-FORCE-ALL")
-        finally:
-            process.kill()
+    writer = start(str(config), command=[program])
+    writer.wait_for("Ready to accept connections")
+    with redis.Redis("127.0.0.1", port) as client:
+        client.execute_command("ACL SETUSER app on >secret ~app:* +@read -keys (+set ~tmp:*)")
+        client.config_set("masterauth", "upstream", "slowlog-max-len", 7)
+        if has_acl_file:
+            client.acl_save()
+        # Unlike CONFIG REWRITE, this also writes the directives that have their defaults.
+        client.execute_command("DEBUG", "CONFIG-REWRITE-FORCE-ALL")
+    writer.kill()
     start(str(config)).wait_for("Ready to accept connections")
     with redis.Redis("127.0.0.1", port, decode_responses=True) as client:
         assert client.config_get("masterauth", "slowlog-max-len") == {
@@ -109,14 +105,6 @@ def test_the_files_that_a_peer_ships_and_rewrites_start_a_node(
         assert (app.get("app:1"), app.set("tmp:1", "x")) == (None, True)
         with pytest.raises(redis.exceptions.NoPermissionError):
             app.set("app:1", "x")
-
-
-def is_listening(port: int) -> bool:
-    try:
-        Connection(port).close()
-    except ConnectionRefusedError:
-        return False
-    return True
 
 
 @pytest.mark.parametrize(
@@ -161,24 +149,20 @@ def test_the_availability_zone_is_reported_once_it_is_set() -> None:
 @pytest.mark.e2e
 def test_valkey_cli_reshards_a_cluster(tmp_path: Path) -> None:
     cli = peer_program("valkey-9.1", "cli")
-    cluster = LocalCluster(tmp_path, Layout(free_port(3), primaries=3, replicas=0, options={}))
-    cluster.up()
-    try:
-        with redis.RedisCluster(HOST, cluster.layout.port) as client:
-            keys = [f"key{number}" for number in range(3000)]
-            client.mset_nonatomic(dict.fromkeys(keys, "value"))
-            source, target = (client.nodes_manager.get_node_from_slot(slot) for slot in (0, 16383))
-            before = client.dbsize(target_nodes=target)
-            command = [cli, "--cluster", "reshard", source.name, "--cluster-slots", "50", "--cluster-yes"]
-            command += [
-                "--cluster-from",
-                client.cluster_myid(source),
-                "--cluster-to",
-                client.cluster_myid(target),
-            ]
-            subprocess.run(command, check=True, capture_output=True, timeout=120)
-            assert client.dbsize(target_nodes=target) > before
-            assert all(client.get(key) == b"value" for key in keys if client.keyslot(key) < 100)
-            assert client.dbsize(target_nodes=client.PRIMARIES) == len(keys)
-    finally:
-        cluster.down()
+    options = {"cluster-node-timeout": "5000"}
+    with RunningCluster(tmp_path, replicas=0, **options) as cluster, cluster.redis() as client:
+        keys = [f"key{number}" for number in range(3000)]
+        client.mset_nonatomic(dict.fromkeys(keys, "value"))
+        source, target = (client.nodes_manager.get_node_from_slot(slot) for slot in (0, 16383))
+        before = client.dbsize(target_nodes=target)
+        command = [cli, "--cluster", "reshard", source.name, "--cluster-slots", "50", "--cluster-yes"]
+        command += [
+            "--cluster-from",
+            client.cluster_myid(source),
+            "--cluster-to",
+            client.cluster_myid(target),
+        ]
+        subprocess.run(command, check=True, capture_output=True, timeout=120)
+        assert client.dbsize(target_nodes=target) > before
+        assert all(client.get(key) == b"value" for key in keys if client.keyslot(key) < 100)
+        assert client.dbsize(target_nodes=client.PRIMARIES) == len(keys)

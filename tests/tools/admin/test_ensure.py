@@ -8,11 +8,13 @@ from contextlib import suppress
 
 import pytest
 
+from starling.testing import Node
 from starling.tools.admin.client import NO_AUTH, AdminError, Client, show
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.members import ensure
 from starling.tools.admin.members.form import view
 from starling.tools.cli import main
+from starling.tools.testing.event_log import EventLog
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
 from tests.support.waiting import until
@@ -25,32 +27,18 @@ class Nodes:
 
     def __init__(self, folder):
         self.folder = folder
-        self.ports = {free_port(): free_port() for _ in range(6)}
-        self.clients = [Client(("127.0.0.1", port), timeout_s=60) for port in self.ports]
-        self.arguments = [
-            "create",
-            "--ensure",
-            "--replicas",
-            "1",
-            *(show(one.address) for one in self.clients),
-        ]
-        self.processes = {}
+        self.nodes = [self._node(folder / str(index)) for index in range(6)]
+        self.clients = [Client(node.admin.address, timeout_s=60) for node in self.nodes]
+        addresses = [show(one.address) for one in self.clients]
+        self.arguments = ["create", "--ensure", "--replicas", "1", *addresses]
 
-    def start(self, index):
-        port, bus_port = list(self.ports.items())[index]
-        options = (
-            f"--port {port} --cluster-port {bus_port} --cluster-enabled yes --repl-diskless-sync-delay 0"
-        )
-        folder = self.folder / str(index)
-        folder.mkdir(exist_ok=True)
-        self.processes[index] = subprocess.Popen(
-            [*NODE_COMMAND, *options.split(), "--bind", "127.0.0.1"], cwd=folder, stdout=subprocess.DEVNULL
-        )
+    def _node(self, folder):
+        options = {"bind": Node.host, "cluster-port": str(free_port())}
+        return Node(folder, Node.host, free_port(), NODE_COMMAND, lambda *_: options, NO_AUTH, EventLog())
 
     def stop(self, index):
         self.clients[index].close()
-        self.processes[index].kill()
-        self.processes[index].wait()
+        self.nodes[index].end()
 
     def reset(self):
         def why_not_empty():
@@ -79,12 +67,12 @@ def started(tmp_path_factory):
         # The command starts first, as it may in a container.
         with ThreadPoolExecutor(1) as pool:
             code = pool.submit(main, nodes.arguments)
-            for index in range(6):
-                nodes.start(index)
+            for node in nodes.nodes:
+                node.start()
         assert code.result() == 0
         yield nodes
     finally:
-        for index in nodes.processes:
+        for index in range(6):
             nodes.stop(index)
 
 
@@ -142,7 +130,7 @@ def test_a_node_that_left_the_cluster_is_reported_and_not_added(formed, starling
         formed.stop(5)
         (formed.folder / "5/nodes.conf").unlink()
         (formed.folder / "5/dump.rdb").unlink(missing_ok=True)
-        formed.start(5)
+        formed.nodes[5].start()
     assert f"{show(formed.clients[5].address)} is not in the cluster" in starling(*formed.arguments).out
     assert formed.roles() == [*FORMED[:5], (0, None)]
 

@@ -40,12 +40,12 @@ def lines_of(heading):
 class Shell:
     """Runs the page's commands. Ports are given as on the page."""
 
-    def __init__(self, peer, folder, stack, starling):
+    def __init__(self, peer, folder, stack, starling, start):
         self._program = real_server() if peer == "redis-7.0" else peer_program(peer)
         self._folder, self._stack, self._starling = folder, stack, starling
         self._has_field_ttls = peer not in ("redis-7.0", "redis-7.2")
         self._ports = {port: free_port() for port in (*OLD, *NEW, 7003, 6379, 6380)}
-        self._processes = {}
+        self._start_process, self._processes = start, {}
 
     def client(self, port):
         return self._stack.enter_context(closing(connect(self._ports[port])))
@@ -64,7 +64,7 @@ class Shell:
             reply = subprocess.run(args, capture_output=True, text=True, check=True).stdout
             assert not reply.startswith("ERR"), reply
             if "SHUTDOWN" in args:
-                self._processes[port].wait(60)
+                self._processes[port].process.wait(60)
             return reply
         if args[0] == "redis-server":
             return self._start(port, [self._program, *args[1:], "--repl-diskless-sync-delay", "0"])
@@ -79,10 +79,7 @@ class Shell:
 
     def _start(self, port, args):
         folder = self._folder / str(port)
-        folder.mkdir(exist_ok=True)
-        process = subprocess.Popen([*args, "--bind", "127.0.0.1"], cwd=folder, stdout=subprocess.DEVNULL)
-        self._processes[port] = self._stack.enter_context(process)
-        self._stack.callback(process.kill)
+        self._processes[port] = self._start_process("--bind", "127.0.0.1", command=args, folder=folder)
         self.wait(port, lambda client: client.call("PING"))
 
     def wait(self, port, holds):
@@ -105,11 +102,11 @@ def has(name, value):
 
 
 @pytest.fixture(params=PEERS)
-def shell(request, tmp_path, starling, monkeypatch):
+def shell(request, tmp_path, starling, start, monkeypatch):
     real_server()  # for redis-cli
     monkeypatch.chdir(tmp_path)
     with ExitStack() as stack:
-        yield Shell(request.param, tmp_path, stack, starling)
+        yield Shell(request.param, tmp_path, stack, starling, start)
 
 
 def test_replication_of_a_standalone_server_and_back(shell):
