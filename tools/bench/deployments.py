@@ -4,51 +4,36 @@ unsharded Starling cluster with sentinel-port.
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
-from dataclasses import dataclass, field
-from pathlib import Path
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass, replace
 
 from starling.tools.admin.client import AdminError, Client, info
 from starling.tools.admin.common.waiting import wait_until
-from starling.tools.bench.servers import REFERENCE, WAIT_TIMEOUT_S, Program, server_folder
+from starling.tools.bench.servers import (
+    REFERENCE,
+    WAIT_TIMEOUT_S,
+    Program,
+    started,
+    unsharded_options,
+)
+from starling.tools.testing.node import Node
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
-from starling.tools.up.processes import start_detached
 
 _NAME = "mymaster"
 _IGNORING_SIGXFSZ = ("sh", "-c", 'trap "" XFSZ; exec "$@"', "sh")
 """Makes a write beyond the file size limit fail, as on a full disk, instead of killing the process."""
+_AS_SENTINEL = ("sh", "-c", 'exec "$@" --sentinel', "sh")
 
 
 @dataclass
 class Machine:
-    """A server and its Sentinel. The server's command and process come first."""
+    """A server and its Sentinel. The server's process comes first in `nodes`."""
 
-    folder: Path
     port: int
     sentinel_port: int
-    commands: list[tuple[str, ...]] = field(default_factory=list)
-    processes: list[subprocess.Popen[bytes]] = field(default_factory=list)
-
-    def configure(self, program: Program, lines: Sequence[str], *flags: str) -> None:
-        """Adds a process with a config file of its own, in which Sentinel saves role changes."""
-        self.folder.mkdir(exist_ok=True)
-        path = self.folder / f"{len(self.commands)}.conf"
-        path.write_text("\n".join((f"bind {HOST}", *lines, "")))
-        self.commands.append((*_IGNORING_SIGXFSZ, *program.command, str(path), *flags))
-
-    def start(self) -> None:
-        self.processes = [start_detached(each, self.folder, self.folder / "log") for each in self.commands]
-
-    def kill(self) -> None:
-        for process in self.processes:
-            process.kill()
-
-    def wait(self) -> None:
-        for process in self.processes:
-            process.wait()
+    nodes: list[Node]
 
     def primary_port(self) -> int:
         """Asks this machine's Sentinel for the primary. Returns 0 if it knows none."""
@@ -61,54 +46,41 @@ class Machine:
 def deployment(program: Program, timeout_ms: int, *, is_durable: bool) -> Iterator[list[Machine]]:
     """Yields three machines with AOFs, the primary's first, once they are ready for a failover."""
     first = free_port(9)
-    with server_folder() as folder:
-        machines = [Machine(folder / str(port), port, port + 3) for port in range(first, first + 3)]
-        common = ["appendonly yes", f"appendfsync {'always' if is_durable else 'everysec'}"]
-        common += ["repl-diskless-sync-delay 0", f"busy-reply-threshold {timeout_ms}"]
-        try:
-            for machine in machines:
-                if program.name == REFERENCE:
-                    machine.configure(program, [*common, *_redis_config(machine, first)])
-                    machine.configure(program, _sentinel_config(machine, first, timeout_ms), "--sentinel")
-                else:
-                    acks = f"cluster-write-acks {int(is_durable)}"
-                    machine.configure(program, [*common, acks, *_starling_config(machine, first, timeout_ms)])
-                machine.start()
-            wait_until("the replicas and Sentinels", lambda: _missing(machines), WAIT_TIMEOUT_S * 2)
-            primary_port = machines[0].primary_port()
-            yield sorted(machines, key=lambda each: each.port != primary_port)
-        finally:
-            for machine in machines:
-                machine.kill()
-                machine.wait()
+    server = replace(program, command=(*_IGNORING_SIGXFSZ, *program.command))
+    sentinel = replace(program, command=(*_AS_SENTINEL, *program.command))
+    options = ["--appendonly", "yes", "--appendfsync", "always" if is_durable else "everysec"]
+    options += ["--save", "3600 1 300 100 60 10000", "--repl-diskless-sync-delay", "0"]
+    machines = []
+    with ExitStack() as stack:
+        for cluster_port in range(first, first + 3):
+            port, sentinel_port = cluster_port + 3, cluster_port + 6
+            # Roles belong in the config file, in which Sentinel saves their changes.
+            config = [f"busy-reply-threshold {timeout_ms}"]
+            if program.name == REFERENCE:
+                config += [] if cluster_port == first else [f"replicaof {HOST} {first + 3}"]
+                nodes = [
+                    started(server, options, None, port, config),
+                    started(sentinel, (), None, sentinel_port, _sentinel_config(first + 3, timeout_ms)),
+                ]
+            else:
+                config += [f"sentinel-port {sentinel_port}", f"cluster-node-timeout {timeout_ms}"]
+                config += [f"cluster-write-acks {int(is_durable)}"]
+                own = unsharded_options(first, cluster_port)
+                nodes = [started(server, options + own, None, cluster_port, config)]
+            machines.append(Machine(port, sentinel_port, [stack.enter_context(each) for each in nodes]))
+        wait_until("the replicas and Sentinels", lambda: _missing(machines), WAIT_TIMEOUT_S * 2)
+        primary_port = machines[0].primary_port()
+        yield sorted(machines, key=lambda each: each.port != primary_port)
 
 
-def _redis_config(machine: Machine, first: int) -> list[str]:
-    return [f"port {machine.port}", *([] if machine.port == first else [f"replicaof {HOST} {first}"])]
-
-
-def _sentinel_config(machine: Machine, first: int, timeout_ms: int) -> list[str]:
+def _sentinel_config(first: int, timeout_ms: int) -> list[str]:
     return [
-        f"port {machine.sentinel_port}",
         f"sentinel monitor {_NAME} {HOST} {first} 2",
         f"sentinel down-after-milliseconds {_NAME} {timeout_ms}",
         # With the default, a split vote would cost six minutes.
         f"sentinel failover-timeout {_NAME} {timeout_ms}",
         # Sentinel would otherwise look for replicas only every ten seconds.
         *(f"sentinel known-replica {_NAME} {HOST} {first + index}" for index in (1, 2)),
-    ]
-
-
-def _starling_config(machine: Machine, first: int, timeout_ms: int) -> list[str]:
-    return [
-        f"port {machine.port + 6}",
-        f"standalone-port {machine.port}",
-        f"sentinel-port {machine.sentinel_port}",
-        "cluster-enabled yes",
-        "cluster-unsharded yes",
-        f"cluster-seeds {' '.join(f'{HOST}:{first + 6 + index}' for index in range(3))}",
-        f"cluster-node-timeout {timeout_ms}",
-        "cluster-settle-ms 0",
     ]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import time
 from collections.abc import Callable, Sequence
@@ -25,16 +26,16 @@ _POLL_S = 0.01
 
 
 def _crash(machines: Sequence[Machine]) -> None:
-    machines[0].processes[0].kill()
+    os.kill(machines[0].nodes[0].pid, signal.SIGKILL)
 
 
 def _hang(machines: Sequence[Machine]) -> None:
-    machines[0].processes[0].send_signal(signal.SIGSTOP)
+    os.kill(machines[0].nodes[0].pid, signal.SIGSTOP)
 
 
 def _fill_disk(machines: Sequence[Machine]) -> None:
     """Makes every write to a file fail. Unlike a small file system, that needs no privileges."""
-    if not limit_file_size(machines[0].processes[0].pid, 0):
+    if not limit_file_size(machines[0].nodes[0].pid, 0):
         raise AdminError("remaining rows skipped: this system cannot limit another process's file size")
     _send(machines[0], "SET", "unsaved", "value")
 
@@ -46,10 +47,12 @@ def _run_stuck_script(machines: Sequence[Machine]) -> None:
 def _cut_power(machines: Sequence[Machine]) -> None:
     """Kills every process, and starts those of the replicas' machines again."""
     for machine in reversed(machines):  # The primary dies last, so that no failover begins.
-        machine.kill()
+        for node in machine.nodes:
+            os.kill(node.pid, signal.SIGKILL)
     for machine in machines[1:]:
-        machine.wait()
-        machine.start()
+        for node in machine.nodes:
+            node.end()
+            node.start()
 
 
 FAULTS: dict[str, Callable[[Sequence[Machine]], None]] = {

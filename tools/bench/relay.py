@@ -17,7 +17,6 @@ from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.load import KEYS, PIPELINED_FACTOR, PIPELINES, Load, fill_strings
 from starling.tools.bench.results import TIMES, Plan, Row, Rows, alternate, row_of
 from starling.tools.bench.servers import (
-    CLUSTER,
     LOAD_CORE,
     SERVER_CORE,
     STARLING,
@@ -26,6 +25,7 @@ from starling.tools.bench.servers import (
     error_of,
     running,
     server_folder,
+    unsharded_options,
     wait_until_ready,
 )
 from starling.tools.up.local import HOST
@@ -95,14 +95,9 @@ def _cpu_us(load: Load, count: int, target: Target) -> float:
 def _start_cluster(stack: ExitStack) -> tuple[int, Target]:
     """Starts an unsharded cluster with data, and returns the primary's standalone port and a relay."""
     first = free_port(6)
-    seeds = " ".join(f"{HOST}:{first + index}" for index in range(3))
-    options = [*CLUSTER, "--cluster-unsharded", "yes", "--cluster-seeds", seeds, "--cluster-settle-ms", "0"]
-    options += ["--protected-mode", "no", "--repl-diskless-sync-delay", "0", "--standalone-port"]
     primary, relay, other = (
-        stack.enter_context(
-            running(STARLING, *options, str(first + 3 + index), core=core, port=first + index)
-        )
-        for index, core in enumerate((LOAD_CORE, SERVER_CORE, LOAD_CORE))
+        stack.enter_context(running(STARLING, *unsharded_options(first, port), core=core, port=port))
+        for port, core in enumerate((LOAD_CORE, SERVER_CORE, LOAD_CORE), first)
     )
     wait_until("the replicas to sync", lambda: _lacks_replicas(primary, relay, other), WAIT_TIMEOUT_S)
     if _lacks_replicas(primary):

@@ -23,6 +23,7 @@ from starling.tools.testing.health import fetch_view
 from starling.tools.testing.node import Node
 from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
+from starling.tools.up.node_dir import NodeDir
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND
 
@@ -114,13 +115,19 @@ def _kill_processes_in(folder: Path) -> None:
 
 @contextmanager
 def started(
-    program: Program, options: Sequence[str] = (), core: int | None = SERVER_CORE, port: int = 0
+    program: Program,
+    options: Sequence[str] = (),
+    core: int | None = SERVER_CORE,
+    port: int = 0,
+    config: Sequence[str] = (),
 ) -> Iterator[Node]:
     """Starts a server without persistence, and kills it when the block ends. `options` are pairs of --NAME
-    and VALUE. The server may not be listening yet when the block begins.
+    and VALUE, and `config` has the lines of a config file. The server may not be listening yet.
     """
     command = _UNFORKED if program.command == NODE_COMMAND else program.command
     with server_folder() as folder:
+        if config:
+            NodeDir(folder, port).add_config(*config)
         node = Node(folder, HOST, port or free_port(), command, lambda *_: _DEFAULTS, NO_AUTH, EventLog())
         node.settings = {name.removeprefix("--"): value for name, value in as_dict([*options]).items()}
         try:
@@ -140,6 +147,13 @@ def running(
     with started(program, options, core, port) as node:
         node.wait_until_serving()
         yield RunningServer(program, node.port, node.admin, node.pid)
+
+
+def unsharded_options(first: int, port: int) -> list[str]:
+    """Returns the options of one of three nodes from port `first` on. Its standalone-port is `port` + 3."""
+    seeds = " ".join(f"{HOST}:{first + index}" for index in range(3))
+    options = [*CLUSTER, "--cluster-unsharded", "yes", "--cluster-seeds", seeds, "--cluster-settle-ms", "0"]
+    return [*options, "--protected-mode", "no", "--standalone-port", str(port + 3)]
 
 
 def form_cluster(*primaries: RunningServer, replicas: Sequence[RunningServer] = ()) -> None:
