@@ -7,11 +7,11 @@ import time
 from dataclasses import dataclass, field
 
 from starling.tools.admin.common.waiting import WaitTimeoutError
-from starling.tools.admin.members.form import cluster_info
 from tests.e2e.cluster import RunningCluster
 from tests.support.waiting import until
 
 CHANNEL = "broadcast"
+FRAMES_SENT = "cluster_stats_messages_publish_sent"
 PUBLISHERS = 3
 BATCH = 20
 """The number of PUBLISH commands in one pipeline."""
@@ -65,11 +65,11 @@ class Subscriber(threading.Thread):
 
 def broadcast(cluster: RunningCluster, messages: int) -> BroadcastResult:
     """Publishes `messages` in total from several nodes at once, with a subscriber on every node."""
-    ports = [node_dir.port for node_dir in cluster.local.node_dirs]
+    ports = cluster.ports
     share = messages // PUBLISHERS
     found = BroadcastResult(share * PUBLISHERS)
     subscribers = [Subscriber(cluster, port, found.messages) for port in ports]
-    frames = -_frames(cluster)
+    frames = -cluster.total(FRAMES_SENT)
     started_s = time.monotonic()
     publishers = [
         threading.Thread(target=_publish, args=(cluster, port, share)) for port in ports[-PUBLISHERS:]
@@ -79,7 +79,7 @@ def broadcast(cluster: RunningCluster, messages: int) -> BroadcastResult:
     for thread in [*publishers, *subscribers]:
         thread.join()
     found.took_s = time.monotonic() - started_s
-    frames += _frames(cluster)
+    frames += cluster.total(FRAMES_SENT)
     found.frames_a_node = frames / (found.messages * (len(ports) - 1))
     expected = {str(port): list(range(share)) for port in ports[-PUBLISHERS:]}
     for subscriber in subscribers:
@@ -97,10 +97,3 @@ def _publish(cluster: RunningCluster, port: int, count: int) -> None:
                 for number in range(first, min(first + BATCH, count)):
                     pipe.publish(CHANNEL, f"{port}:{number}")
                 pipe.execute()
-
-
-def _frames(cluster: RunningCluster) -> int:
-    return sum(
-        int(cluster_info(cluster.client(node_dir.port)).get("cluster_stats_messages_publish_sent", "0"))
-        for node_dir in cluster.local.node_dirs
-    )

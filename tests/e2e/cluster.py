@@ -174,6 +174,10 @@ class RunningCluster:
     def myself(self, port: int) -> Member:
         return view(self.client(port))[0]
 
+    def total(self, counter: str) -> int:
+        """Adds up a field of CLUSTER INFO over all nodes. A message type is missing until it is used."""
+        return sum(int(cluster_info(self.client(port)).get(counter, 0)) for port in self.ports)
+
     def save(self, port: int) -> None:
         """Sends SAVE once the node has reaped the child of an earlier full sync."""
         client = self.client(port)

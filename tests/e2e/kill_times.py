@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import tempfile
 import time
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -14,7 +13,7 @@ from pathlib import Path
 from statistics import median
 
 from starling.tools.admin.client import AdminError, Client, ServerError, UnreachableError, info
-from starling.tools.bench.servers import STARLING, Program
+from starling.tools.bench.servers import STARLING, Program, server_folder
 from starling.tools.bench.workloads.peers import newest_peers
 from starling.tools.up.ports import free_port
 from tests.e2e.cluster import RunningCluster
@@ -174,10 +173,7 @@ def _measure_unsharded(setup: Setup, rounds: int) -> list[Kill]:
     if setup.tls:
         options["cluster-secret"] = os.urandom(16).hex()
     kills = []
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        UnshardedCluster(Path(folder), tls=setup.tls, **options) as cluster,
-    ):
+    with server_folder() as folder, UnshardedCluster(folder, tls=setup.tls, **options) as cluster:
         for number in range(rounds):
             kills.append(kill_unsharded_primary(cluster, number % 2))
             _report("Starling, unsharded", kills[-1])
@@ -221,17 +217,15 @@ def _measure(first_port: int, program: Program, setup: Setup, rounds: int) -> li
     if setup.unsharded and program == STARLING:
         return _measure_unsharded(setup, rounds)
     kills = []
-    with tempfile.TemporaryDirectory() as folder:
-        cluster = _start(Path(folder), first_port, program, setup)
-        with cluster:
-            _fill(cluster, Shard(cluster, TAGS[0]), setup.megabytes)
-            for number in range(rounds):
-                shard = Shard(cluster, TAGS[0 if setup.megabytes else number % len(TAGS)])
-                port = shard.primary
-                kills.append(kill := shard.kill_primary(while_saving=bool(setup.megabytes)))
-                _report(f"{program.name} at port {port}", kill)
-                cluster.restart(port, timeout_s=_WAIT_S)
-                cluster.wait_until_ok(_WAIT_S)
+    with server_folder() as folder, _start(folder, first_port, program, setup) as cluster:
+        _fill(cluster, Shard(cluster, TAGS[0]), setup.megabytes)
+        for number in range(rounds):
+            shard = Shard(cluster, TAGS[0 if setup.megabytes else number % len(TAGS)])
+            port = shard.primary
+            kills.append(kill := shard.kill_primary(while_saving=bool(setup.megabytes)))
+            _report(f"{program.name} at port {port}", kill)
+            cluster.restart(port, timeout_s=_WAIT_S)
+            cluster.wait_until_ok(_WAIT_S)
     return kills
 
 

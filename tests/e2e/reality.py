@@ -12,12 +12,10 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
 import random
 import re
 import statistics
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, field
@@ -25,10 +23,11 @@ from datetime import datetime
 from pathlib import Path
 
 from starling.tools.admin.common.waiting import wait_until
-from starling.tools.admin.members.form import cluster_info
+from starling.tools.bench.servers import server_folder
 from starling.tools.sim.cores.measure import Case
 from starling.tools.sim.cores.runs import measured
-from tests.e2e.cluster import SERVER_VARIABLE, RunningCluster
+from starling.tools.up.processes import NODE_COMMAND
+from tests.e2e.cluster import RunningCluster
 
 LATENCY_MS = 0.1
 """The loopback latency that the simulator assumes."""
@@ -58,13 +57,11 @@ def real(who: str, args: argparse.Namespace, node_timeout_ms: int) -> Measured:
     """Measures idle cluster bus traffic and failure detection time on real Starling or redis-server
     processes.
     """
-    os.environ.pop(SERVER_VARIABLE, None)
-    if who == "Redis":
-        os.environ[SERVER_VARIABLE] = args.server
+    command = [args.server] if who == "Redis" else NODE_COMMAND
     found = Measured(who, node_timeout_ms)
-    with tempfile.TemporaryDirectory() as folder:
+    with server_folder() as folder:
         options = {"cluster-node-timeout": str(node_timeout_ms), "loglevel": "verbose"}
-        with RunningCluster(Path(folder), args.primaries, args.replicas, tls=False, **options) as cluster:
+        with RunningCluster(folder, args.primaries, args.replicas, command=command, **options) as cluster:
             cluster.wait_until_ok(TIMEOUT_S)
             time.sleep(SETTLE_S)
             sent_bytes = _bytes_of_redis if who == "Redis" else _bytes_of_starling
@@ -87,17 +84,11 @@ def _rates(
 
 
 def _messages(cluster: RunningCluster) -> int:
-    return _total(cluster, "cluster_stats_messages_sent")
+    return cluster.total("cluster_stats_messages_sent")
 
 
 def _bytes_of_starling(cluster: RunningCluster) -> int:
-    return _total(cluster, "cluster_stats_bytes_sent")
-
-
-def _total(cluster: RunningCluster, field_name: str) -> int:
-    return sum(
-        int(cluster_info(cluster.client(node_dir.port))[field_name]) for node_dir in cluster.local.node_dirs
-    )
+    return cluster.total("cluster_stats_bytes_sent")
 
 
 def _bytes_of_redis(cluster: RunningCluster) -> int:

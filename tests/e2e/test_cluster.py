@@ -65,10 +65,8 @@ def test_redis_py_sees_every_shard(cluster: RunningCluster) -> None:
 
 
 def _servers(cluster: RunningCluster) -> list[str]:
-    client = cluster.redis()
-    found = sorted(str(node.server_type) for node in client.nodes_manager.nodes_cache.values())
-    client.close()
-    return found
+    with cluster.redis() as client:
+        return sorted(str(node.server_type) for node in client.nodes_manager.nodes_cache.values())
 
 
 @plain_and_tls

@@ -12,20 +12,16 @@ from starling.tools.admin.client import NO_AUTH, AdminError
 from starling.tools.cli import main
 from starling.tools.play.controller import ClusterPlay
 from starling.tools.testing.existing import find_cluster
-from starling.tools.up.layout import Layout
 from starling.tools.up.local import HOST, LocalCluster
-from starling.tools.up.ports import free_port
+from tests.e2e.cluster import RunningCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
 @pytest.fixture
 def local(tmp_path: Path) -> Iterator[LocalCluster]:
-    layout = Layout(free_port(6), primaries=3, replicas=1, options={"cluster-node-timeout": "1000"})
-    cluster = LocalCluster(tmp_path, layout)
-    cluster.up()
-    yield cluster
-    cluster.down()
+    with RunningCluster(tmp_path, save="3600 1") as cluster:
+        yield cluster.local
 
 
 def test_existing_cluster_is_restored_after_faults_from_the_dashboard(local: LocalCluster) -> None:

@@ -25,6 +25,7 @@ from starling.tools.up.node_dir import NodeDir, running_nodes
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, environment
 from starling.tools.up.tls import tls_files
+from tests.support.process import Start
 from tests.support.waiting import until
 
 # Without a fork server, detached nodes are subprocesses that outlive their Popen object.
@@ -61,15 +62,7 @@ def answers(port: int) -> bool:
     return False
 
 
-def start_by_hand(folder: Path, port: int, *args: str) -> subprocess.Popen[bytes]:
-    folder.mkdir()
-    command = [*NODE_COMMAND, "--port", str(port), "--bind", HOST, "--cluster-enabled", "yes", *args]
-    process = subprocess.Popen(command, cwd=folder, env=environment(), stdout=subprocess.DEVNULL)
-    until("the node", lambda: answers(port))
-    return process
-
-
-def test_up_and_down_follow_the_members(tmp_path: Path, run: Run) -> None:
+def test_up_and_down_follow_the_members(tmp_path: Path, run: Run, start: Start) -> None:
     folder, port = tmp_path / "c", free_port(7)
     up, down, entry = ("up", "--detach", "--dir", folder), ("down", "--dir", folder), f"{HOST}:{port + 1}"
     run(*up, "--port", port, "--secret", *QUICK)
@@ -85,13 +78,13 @@ def test_up_and_down_follow_the_members(tmp_path: Path, run: Run) -> None:
     run("failover", f"{HOST}:{port + 3}")
     until("the old primary", lambda: call(port, "ROLE")[0] == b"slave")
     run("del-node", entry, f"{HOST}:{port}")
-    with start_by_hand(folder / "new", port + 6, "--dbfilename", "my data.rdb") as added:
-        try:
-            printed = run("add-node", f"{HOST}:{port + 6}", entry, "--primary-id", f"{HOST}:{port + 3}")
-            assert "[WARNING] cluster-node-timeout differs" in printed
-            assert run(*down) == "6 nodes stopped\n"
-        finally:
-            added.kill()
+    args = ["--port", str(port + 6), "--bind", HOST, "--cluster-enabled", "yes"]
+    added = start(*args, "--dbfilename", "my data.rdb", folder=folder / "new", command=NODE_COMMAND)
+    added.wait_for("Ready to accept connections", 60)
+    printed = run("add-node", f"{HOST}:{port + 6}", entry, "--primary-id", f"{HOST}:{port + 3}")
+    assert "[WARNING] cluster-node-timeout differs" in printed
+    assert run(*down) == "6 nodes stopped\n"
+    added.kill()
     printed = run(*up)
     assert "cluster_state:ok, 5 nodes" in printed
     assert f"redis-cli -c -p {port + 1}\n" in printed
