@@ -6,7 +6,6 @@ import ast
 import os
 import re
 import shutil
-import subprocess
 import sys
 import tomllib
 import venv
@@ -21,11 +20,11 @@ import pytest
 from packaging.requirements import Requirement
 
 import starling
+from tests.support.process import ROOT, output_of
 
 # The group builds and installs once, not in each worker.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("package")]
 
-ROOT = Path(__file__).parents[1]
 FOLDERS = ["protocol", "cluster", "tools"]
 SOURCES = ["pyproject.toml", "setup.py", "README.md", "LICENSE", "starling", *FOLDERS, "docs"]
 PIP = (sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check")
@@ -42,9 +41,7 @@ setup.to_c()
 
 def run(*args: str | Path, cwd: Path, **environment: str) -> str:
     """Runs a program that must succeed, and returns its standard output."""
-    done = subprocess.run(args, cwd=cwd, env=os.environ | environment, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    return output_of(*args, cwd=cwd, env=os.environ | environment)
 
 
 def copied(folder: Path, *, with_compiled: bool = False) -> Path:

@@ -3,14 +3,13 @@
 import os
 import subprocess
 from contextlib import ExitStack, closing, contextmanager, suppress
-from http.client import HTTPConnection
 
 import pytest
 
 from starling.tools.admin.client import ServerError, config, info
-from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
 from tests.e2e.managed import TIMEOUT_S, SeededCluster
+from tests.e2e.test_monitoring import get
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.slow_disk import SlowDisks
 from tests.support.waiting import until
@@ -45,9 +44,7 @@ def until_all(cluster, what, holds):
 
 
 def readiness(port):
-    with closing(HTTPConnection(HOST, port, timeout=TIMEOUT_S)) as connection:
-        connection.request("GET", "/ready")
-        return connection.getresponse().status
+    return get(port, "/ready", TIMEOUT_S)[0]
 
 
 def test_with_all_disks_full_the_nodes_stay_ready_and_first_aid_works(disk):

@@ -17,9 +17,9 @@ from tests.support.waiting import until
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 
-def get(port: int, path: str) -> tuple[int, str]:
+def get(port: int, path: str, timeout_s: float = 10) -> tuple[int, str]:
     """Sends an HTTP GET and returns the status and body."""
-    with closing(HTTPConnection(HOST, port, timeout=10)) as connection:
+    with closing(HTTPConnection(HOST, port, timeout=timeout_s)) as connection:
         connection.request("GET", path)
         answer = connection.getresponse()
         return answer.status, answer.read().decode()

@@ -86,14 +86,15 @@ def test_digests(drive: Drive) -> None:
     drive(Family("", mixes=(commands,), keys=KEYS))
 
 
+def object_facts(reply: Frame) -> dict[bytes, bytes]:
+    return dict(pair.split(b":") for pair in reply.text.removeprefix(b"Value ").split())
+
+
 def same_object(command: Command, ours: Frame, theirs: Frame) -> bool:
     """Compares DEBUG OBJECT replies, ignoring the address, the LRU clock and the quicklist layout."""
     if b"OBJECT" not in command:
         return same_reply(command, ours, theirs)
-    facts = [
-        dict(pair.split(b":") for pair in frame.text.removeprefix(b"Value ").split())
-        for frame in (ours, theirs)
-    ]
+    facts = object_facts(ours), object_facts(theirs)
     return all(facts[0][name] == facts[1][name] for name in (b"refcount", b"encoding", b"serializedlength"))
 
 

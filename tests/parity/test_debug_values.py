@@ -7,33 +7,18 @@ import pytest
 from starling.cluster.commands.server.debug_protocol import REPLIES
 from tests.parity.compare import Command, play
 from tests.parity.compare import same as same_reply
+from tests.parity.test_debug import object_facts
 from tests.support.frames import Frame
-from tests.support.local import Local
 from tests.support.oracle import Oracle
 
 pytestmark = pytest.mark.parity
-
-
-@pytest.fixture
-def debug_enabled(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Enables the DEBUG command, which is off by default."""
-    made = Local.__init__
-
-    def open_(self: Local, **settings: int) -> None:
-        made(self, **settings)  # type: ignore[arg-type]
-        self.options.enable_debug_command = "yes"
-
-    monkeypatch.setattr(Local, "__init__", open_)
 
 
 def same_object(command: Command, ours: Frame, theirs: Frame) -> bool:
     """Compares DEBUG OBJECT replies, ignoring the address and the LRU clock."""
     if b"OBJECT" not in command:
         return same_reply(command, ours, theirs)
-    facts = [
-        dict(pair.split(b":") for pair in frame.text.removeprefix(b"Value ").split())
-        for frame in (ours, theirs)
-    ]
+    facts = object_facts(ours), object_facts(theirs)
     for each in facts:
         for name in (b"at", b"lru", b"lru_seconds_idle"):
             del each[name]
@@ -41,7 +26,7 @@ def same_object(command: Command, ours: Frame, theirs: Frame) -> bool:
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
-def test_a_reply_of_each_type(oracle: Oracle, debug_enabled: None, protocol: int) -> None:
+def test_a_reply_of_each_type(oracle: Oracle, protocol: int) -> None:
     """DEBUG PROTOCOL must give Redis's reply for each RESP type. In RESP3 the attrib and push types are
     skipped, because they send two frames; test_debug_protocol.py covers them.
     """
@@ -50,7 +35,7 @@ def test_a_reply_of_each_type(oracle: Oracle, debug_enabled: None, protocol: int
     play(oracle, [*script, (b"DEBUG", b"PROTOCOL"), (b"DEBUG", b"PROTOCOL", b"a", b"b")], protocol)
 
 
-def test_large_elements_get_plain_quicklist_nodes(oracle: Oracle, debug_enabled: None) -> None:
+def test_large_elements_get_plain_quicklist_nodes(oracle: Oracle) -> None:
     threshold: Command = (b"DEBUG", b"QUICKLIST-PACKED-THRESHOLD")
     elements = [b"a" * 5, b"b" * 50, b"c", b"d" * 12, b"e" * 9, b"1" * 10, b"2" * 15]
     sizes = (b"0", b"1", b"-1", b"x", b"2b", b"4gb", b"4293918720", b"4293918721", b"1kb", b"")
@@ -60,7 +45,7 @@ def test_large_elements_get_plain_quicklist_nodes(oracle: Oracle, debug_enabled:
     play(oracle, script, same=same_object)
 
 
-def test_listpacks(oracle: Oracle, debug_enabled: None) -> None:
+def test_listpacks(oracle: Oracle) -> None:
     fillings: list[Command] = [
         (b"SET", b"a", b"12"),
         (b"RPUSH", b"b", b"1", b"two"),

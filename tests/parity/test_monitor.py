@@ -7,7 +7,6 @@ import re
 import pytest
 
 from tests.support.engine_harness import Client, EngineHarness
-from tests.support.multi_client import encoded
 from tests.support.oracle import Connection, Oracle
 
 pytestmark = pytest.mark.parity
@@ -50,7 +49,7 @@ def test_monitor_output(oracle: Oracle) -> None:
     theirs = b""
     while b"SUBSCRIBE" not in theirs:
         theirs += watching.next_reply()
-    assert comparable(encoded(monitor)) == comparable(theirs)
+    assert comparable(monitor.take_pending()) == comparable(theirs)
     for argv in (("GET", "k"), ("SET", "k", "v"), ("MONITOR",), ("RESET",), ("GET", "none")):
         if argv != ("MONITOR",):
             assert monitor.raw(*argv) == watching.raw(*argv)

@@ -12,7 +12,6 @@ from tests.support.oracle import Oracle
 pytestmark = pytest.mark.parity
 
 KEYS = [b"a", b"", b"\0\xff\r\n b"]
-FAR_MS = 4_000_000_000_000
 
 key = st.sampled_from(KEYS)
 number = st.one_of(

@@ -187,10 +187,15 @@ class Client:
         """Runs a command and returns the RESP bytes that the client would receive, including pending
         pushes.
         """
-        reply = self.call(*argv)
+        self.got.append(self.call(*argv))
+        return self.take_pending()
+
+    def take_pending(self) -> bytes:
+        """Returns the pending replies and pushes as RESP, and clears them."""
         out = bytearray()
-        for value in [*self.got, *([] if reply in (NO_REPLY, LATER) else [reply])]:
-            encode(value, self.session.protocol, out)
+        for value in self.got:
+            if value is not NO_REPLY and value is not LATER:
+                encode(value, self.session.protocol, out)
         self.got.clear()
         return bytes(out)
 

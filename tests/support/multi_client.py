@@ -13,7 +13,6 @@ from dataclasses import dataclass
 
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import LATER, NO_REPLY
-from starling.protocol.resp.writer import encode
 from starling.tools.admin.common.waiting import WaitTimeoutError
 from tests.support.engine_harness import Client, EngineHarness
 from tests.support.frames import Incomplete, parse_frame
@@ -81,17 +80,7 @@ class StarlingClients:
         return self._take()
 
     def _take(self) -> list[bytes]:
-        return [encoded(client) for client in self.clients]
-
-
-def encoded(client: Client) -> bytes:
-    """Returns the client's pending replies and pushes as RESP, and clears them."""
-    out = bytearray()
-    for value in client.got:
-        if value is not NO_REPLY:
-            encode(value, client.session.protocol, out)
-    client.got.clear()
-    return bytes(out)
+        return [client.take_pending() for client in self.clients]
 
 
 class RedisClients:

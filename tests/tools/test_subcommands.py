@@ -1,12 +1,12 @@
 from __future__ import annotations
 
-import subprocess
 import sys
 
 import pytest
 
 from starling.tools.admin.client import AdminError
 from starling.tools.cli import main
+from tests.support.process import output_of
 
 SUBCOMMANDS = ["up", "down", "node", "create", "check", "info", "fix", "reshard", "rebalance"]
 SUBCOMMANDS += ["add-node", "del-node", "failover", "call", "events", "top", "bench", "chaos", "sim"]
@@ -20,9 +20,9 @@ def test_help_lists_every_subcommand(starling) -> None:
 
 
 @pytest.mark.slow
-def test_importing_the_subcommands_does_not_import_the_server() -> None:
-    code = "import sys, starling.tools.subcommands; sys.exit('starling.cluster.server' in sys.modules)"
-    subprocess.run([sys.executable, "-c", code], check=True)
+def test_importing_the_subcommands_does_not_import_the_server_or_textual() -> None:
+    modules = output_of(sys.executable, "-c", "import sys, starling.tools.subcommands; print(*sys.modules)")
+    assert not {"starling.cluster.server", "textual"} & {*modules.split()}
 
 
 @pytest.mark.parametrize("args", [["frobnicate"], ["check"], ["reshard", "h:1", "--slots", "x", "--to", "y"]])

@@ -16,11 +16,6 @@ def test_top_requires_a_terminal(starling) -> None:
     assert text == "starling: `top` needs a terminal; use `info` or `events` instead\n"
 
 
-def test_other_subcommands_do_not_import_textual() -> None:
-    code = "import sys, starling.tools.subcommands; sys.exit('textual' in sys.modules)"
-    subprocess.run([sys.executable, "-c", code], check=True)
-
-
 REPORTS_SHUTDOWN = """
 import atexit, sys
 from starling.tools.cli import main

@@ -25,22 +25,12 @@ from starling.tools.bench.workloads.flat_forms import FORMS
 from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.sections import row_ids
 from starling.tools.bench.workloads.targets import Target, fresh_targets, load
+from tests.parity.drive import DATA_GROUPS
 from tests.support.peers import NEWEST, peer_program
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("workloads")]
 
-DATA_GROUPS = {
-    "string",
-    "bitmap",
-    "hyperloglog",
-    "hash",
-    "list",
-    "set",
-    "sorted-set",
-    "geo",
-    "stream",
-    "generic",
-}
+KEY_GROUPS = DATA_GROUPS - {"pubsub", "transactions"}
 WITHOUT_A_ROW = {
     "migrate": "its time is a round trip to another node, which the slots section measures",
     "restore-asking": "only MIGRATE sends it",
@@ -64,7 +54,7 @@ def spec_of(case: Case) -> CommandSpec:
 
 def test_every_data_command_has_a_row() -> None:
     specs = [each for spec in SPECS.values() for each in (spec, *spec.subcommands.values()) if each.handler]
-    data = {spec.name for spec in specs if spec.group in DATA_GROUPS or spec.key_specs}
+    data = {spec.name for spec in specs if spec.group in KEY_GROUPS or spec.key_specs}
     missing = data - {spec_of(case).name for case in COMMANDS}
     assert {name for name in missing if not name.endswith("|help")} == set(WITHOUT_A_ROW)
 

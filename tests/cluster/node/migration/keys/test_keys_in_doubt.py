@@ -9,14 +9,11 @@ import pytest
 from starling.cluster.server.migration.restore_tokens import restore_token
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary
+from tests.cluster.node.migration.moving import Moving
 from tests.cluster.node.simulated import restart
 from tests.support.managed import id_of
 
 pytestmark = pytest.mark.slow
-
-
-def stored_keys(host):
-    return host.node.server.databases[0].slot_count(0)
 
 
 def opened(acks, **options):
@@ -32,7 +29,7 @@ def timed_out(acks, **options):
     run.target.world.pause()
     assert run.migrate(KEY, timeout_ms=50).startswith(b"IOERR")
     run.target.world.resume()
-    run.until(lambda: stored_keys(run.target) == 1)
+    run.until(lambda: Moving.stored(run.target) == 1)
     return run
 
 
@@ -41,7 +38,7 @@ def refused(acks=1):
     run = opened(acks)
     run.target_replica.world.pause()
     assert b"NOREPLICAS" in run.migrate(KEY)
-    assert stored_keys(run.target) == 1
+    assert Moving.stored(run.target) == 1
     run.target_replica.world.resume()
     run.settle()
     return run
@@ -66,7 +63,7 @@ def test_the_next_migrate_replaces_the_stale_copy():
     assert run.call("SET", KEY, "new") == b"OK"
     assert run.migrate(KEY) == b"OK"
     assert run.call("GET", KEY) == b"new"
-    assert stored_keys(run.source) == 0
+    assert Moving.stored(run.source) == 0
 
 
 def test_a_copy_that_is_not_in_doubt_is_not_replaced():
@@ -111,7 +108,7 @@ def test_a_source_that_dies_during_migrate_leaves_no_copy_that_is_served(acks):
     run = opened(acks)
     run.run(20)
     run.cluster.send(run.source.host, "MIGRATE", run.target.host, str(PORT), KEY, "0", "1000")
-    run.until(lambda: stored_keys(run.target) == 1)
+    run.until(lambda: Moving.stored(run.target) == 1)
     run.fail_over(run.source, run.source_replica)
     run.source.start()
     run.settle()
@@ -195,7 +192,7 @@ def test_a_key_is_no_longer_in_doubt_once_another_shard_serves_its_slot():
     run.until(lambda: run.owners() == {id_of(run.target)})
     assert run.call("SET", KEY, "new") == b"OK"
     run.until(lambda: not run.source.node.server.slot_state.in_doubt.by_slot)
-    assert stored_keys(run.source) == 1, "with write acks, the keys of a slot that was taken away are kept"
+    assert Moving.stored(run.source) == 1, "with write acks, the keys of a slot that was taken away are kept"
     assert b"BUSYKEY" in run.migrate(KEY)
 
 
@@ -209,7 +206,7 @@ def test_a_stale_copy_that_is_moved_back_is_discarded():
     assert run.source.call("CLUSTER", "SETSLOT", "0", "STABLE") == b"OK"
     assert run.migrate(KEY, OTHER, source=run.target, target=run.source) == b"OK"
     assert (run.call("GET", KEY), run.call("GET", OTHER)) == (None, b"only at the target")
-    assert stored_keys(run.target) == 0
+    assert Moving.stored(run.target) == 0
 
 
 def test_without_write_acks_a_successor_that_missed_the_move_keeps_the_targets_copy():
