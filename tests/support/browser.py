@@ -19,7 +19,8 @@ from tests.conftest import NO_BROWSER
 from tests.e2e.cluster import RunningCluster
 from tests.support.process import CLI
 
-_NAMES = ("chromium", "chromium-browser", "google-chrome")
+_NAMES = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
+"""The first needs half the CPU time, because it does not render the browser's own interface."""
 CHROMIUM = next(filter(None, map(shutil.which, _NAMES)), None)
 REQUIRED = os.environ.get("STARLING_REQUIRE_BROWSER") == "1"
 
