@@ -468,7 +468,7 @@ class ServerNode:
         self.service.primary_link_changed(is_up=self.replication.link_up)
         if self.driver is not None:
             self.driver.tick()
-            if self.replication.link_up and self.aof.holds_up_acks:
+            if self.replication.link_up and self.options.appendonly and self.aof.holds_up_acks:
                 # After a restart, data from any other source than the primary that lists us is not electable.
                 self._update_data_proof()
                 self.driver.wait_for_data_layout()

@@ -401,3 +401,12 @@ def test_a_replica_is_electable_as_soon_as_its_new_primary_lists_it():
     shard.until(lambda: replica.core.me.owned, 3 * TIMEOUT_MS)
     shard.primary.start()
     shard.assert_nothing_lost()
+
+
+def test_a_replica_without_an_aof_acknowledges_without_waiting_for_its_disk():
+    shard = Shard(**DURABLE | {"appendonly": "no"})
+    write_to_disk(shard)
+    set_fault([shard.primary], "slow", 4000)
+    shard.replica.call("CLUSTER", "FAILOVER")
+    shard.until(lambda: shard.replica.core.me.owned, 1000)
+    shard.write()
