@@ -86,11 +86,11 @@ class DataReport:
     is_diverged: bool = False
     is_durable: bool = False
     rival_epoch: int = 0
-    primary_epoch: int = 0
+    primary_epoch: int | None = None
 
     def encode(self) -> bytes:
         numbers = self.content, self.is_live, self.is_diverged, self.rival_epoch, self.primary_epoch
-        return b"%s %d %d %d %d %d" % (self.position.encode(), *numbers)
+        return b" ".join((self.position.encode(), *(b"%d" % each for each in numbers if each is not None)))
 
 
 def parse_report(text: bytes) -> DataReport | None:
@@ -103,10 +103,10 @@ def parse_report(text: bytes) -> DataReport | None:
         return None
     position, content = parse_position(fields[0]), Content(int(fields[1]))
     rival, primary = (
-        int(each) if each.isdigit() and len(each) <= 20 else 0 for each in [*fields, b"", b""][4:6]
+        int(each) if each.isdigit() and len(each) <= 20 else None for each in [*fields, b"", b""][4:6]
     )
     return DataReport(
-        position, content, fields[2] == b"1", fields[3] == b"1", rival_epoch=rival, primary_epoch=primary
+        position, content, fields[2] == b"1", fields[3] == b"1", rival_epoch=rival or 0, primary_epoch=primary
     )
 
 

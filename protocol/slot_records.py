@@ -55,6 +55,11 @@ def is_record(argv: list[bytes]) -> bool:
     return len(argv) == 3 and argv[2].startswith(PREFIX)
 
 
+def has_only_claim(data: bytes) -> bool:
+    """Returns whether an encoded record changes nothing that is saved with the data."""
+    return data.startswith(PREFIX + b'{"claim":') and data.count(b'":') == 1
+
+
 def to_command(record: SlotRecord) -> list[bytes]:
     return [b"REPLCONF", b"capa", encode(record)]
 

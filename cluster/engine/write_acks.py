@@ -222,7 +222,7 @@ class WriteAcks:
         node_id = replica.node_id
         if not self.is_on or not node_id or self._replication.primary is not None:
             return False
-        if replica.known_epoch < self._epoch or offset < replica.told_offset:
+        if not replica.knows_epoch(self._epoch) or offset < replica.told_offset:
             self._tell_epoch()
             return False
         had_stalled = node_id in self._progress.stalled
@@ -236,7 +236,7 @@ class WriteAcks:
         unaware = [
             each
             for each in replication.replicas
-            if each.node_id and each.is_online and each.known_epoch < self._epoch
+            if each.node_id and each.is_online and not each.knows_epoch(self._epoch)
         ]
         if (
             unaware

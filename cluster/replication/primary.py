@@ -74,10 +74,12 @@ class Replica:
         """The host and port at which the replica accepts connections."""
         return self.announced_host or self.host, self.port
 
-    @property
-    def known_epoch(self) -> int:
-        """The config epoch of ours that the replica knows once it has reached `told_offset`."""
-        return self.told_epoch or (self.data.primary_epoch if self.data is not None else 0)
+    def knows_epoch(self, epoch: int) -> bool:
+        """Returns whether the replica knows this config epoch of ours once it has reached `told_offset`.
+        Releases up to 1.0 are assumed to: they would take being told for a write, and so seem newer than us.
+        """
+        reported = self.data.primary_epoch if self.data is not None else None
+        return reported is None or max(reported, self.told_epoch) >= epoch
 
     @property
     def has_field_expiry(self) -> bool:

@@ -553,7 +553,8 @@ class PrimaryLink:
                     self._ack_requested = True
                 elif slot_records.is_record(argv):
                     self._batch.append(argv)
-                    self._batch_bytes = self._raw_bytes
+                    if not slot_records.has_only_claim(argv[2]):
+                        self._batch_bytes = self._raw_bytes
                 elif argv[-1].startswith(SHARDING_COUNTS):
                     self._replication.sharding_counts = argv[-1]
                 elif self._replication.awaited_marker and argv[-1].startswith(
@@ -587,9 +588,11 @@ class PrimaryLink:
     def _flush(self) -> None:
         if self._batch or self._marker[0]:
             replication = self._replication
-            offset = replication.offset + self._batch_bytes if self._batch else replication.written_offset
+            offset = (
+                replication.offset + self._batch_bytes if self._batch_bytes else replication.written_offset
+            )
             self._effects.append(Apply(self._batch, offset, *self._marker))
-            self._batch, self._marker = [], (b"", 0)
+            self._batch, self._batch_bytes, self._marker = [], 0, (b"", 0)
         for piece in join_small(self._raw):
             self._replication.feed_verbatim(piece)
         self._raw, self._raw_bytes = [], 0

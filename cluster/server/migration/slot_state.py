@@ -85,7 +85,6 @@ class ReplicatedSlotState:
         assert self._core is not None
         record = SlotRecord(claim=self._core.me.claim_fact())
         self._replication.feed_control(slot_records.to_command(record))
-        self._append_to_file(record)  # The replicas' files must not seem newer than ours.
 
     def publish_marks(self, marks: dict[int, SlotMark]) -> bool:
         """Takes the slots that are now migrating or importing (`marks`), and sends any difference from the

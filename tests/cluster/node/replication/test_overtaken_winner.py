@@ -6,7 +6,7 @@ import pytest
 
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.test_restart import shut_down
-from tests.cluster.node.simulated import is_error
+from tests.cluster.node.simulated import config_set, is_error
 
 pytestmark = pytest.mark.slow
 
@@ -101,4 +101,19 @@ def test_a_branch_that_the_primary_has_made_itself_still_counts():
     shard.primary.disk.contents = backup
     shard.primary.start()
     shard.run(TIMEOUT_MS)
+    shard.assert_nothing_lost()
+
+
+def test_being_told_the_epoch_does_not_make_a_replica_newer():
+    shard = Shard(cluster_replica_no_failover="yes")
+    shard.write()
+    for host in (shard.hosts[1], shard.primary):
+        host.call("CLUSTER", "BUMPEPOCH")
+        shard.run(1000)
+    shard.primary.call("SAVE")
+    config_set(shard.hosts, "cluster-write-acks", "1")
+    shard.changed = {"cluster-write-acks": "1"}
+    shard.until(lambda: shard.primary.core.agreed_in_sync == (shard.replica.node_id,), TIMEOUT_MS)
+    assert shard.primary.node.replication.replicas[0].told_epoch
+    shard.restart(shard.primary)
     shard.assert_nothing_lost()
