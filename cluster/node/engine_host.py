@@ -11,7 +11,7 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.config import file as config_file
-from starling.cluster.node.config.acl_file import read_text
+from starling.cluster.node.config.acl_file import read_text, would_lose_password
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.node.core.driver import CoreDriver
@@ -263,6 +263,8 @@ class NodeEngineHost:
         self._options.user = tuple(tuple(line.split(" ")) for line in lines)
         sharing = self._server.sharing if self.config_path else None
         options = self._options if sharing is None else sharing.before_saving()
+        if self.config_path and would_lose_password(self._server.users, self._world.files, options):
+            return "The ACL file lacks the new requirepass, and would override it. Run ACL SAVE first"
         error = config_file.rewrite(
             self._world.files, self.config_path, options, include_defaults=include_defaults
         )

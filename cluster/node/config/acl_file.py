@@ -43,3 +43,20 @@ def load_users(users: Users, files: Files, options: ServerOptions) -> str:
     except UserError as error:
         raise StartError(f"Aborting Redis startup because of ACL errors: {error}") from error
     return text
+
+
+def would_lose_password(users: Users, files: Files, options: ServerOptions) -> bool:
+    """Returns whether saving `options` would make this node restart without a password.
+
+    A password from a file or the environment applies beside an ACL file, but the `requirepass` line that
+    replaces it does not.
+    """
+    is_replaced = (
+        users.had_external_password and options.requirepass and not options.is_external("requirepass")
+    )
+    if not (is_replaced and options.aclfile and users.default.passwords):
+        return False
+    try:
+        return not Users().parse(read_text(files, options.aclfile), "").default.passwords
+    except (OSError, UserError):
+        return False  # The node would not start at all.

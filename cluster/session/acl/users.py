@@ -37,6 +37,7 @@ class Users:
         self._users: dict[bytes, User] = {}
         self.member = MemberLogin()
         self._external_hash = b""
+        self.had_external_password = False
         """The hash of `requirepass` if that came from a file or the environment, else empty."""
         self.default = self._users[DEFAULT] = User(DEFAULT, all_channels=all_channels)
         for rule in (b"+@all", b"~*", b"&*", b"on", b"nopass"):
@@ -116,6 +117,7 @@ class Users:
         """
         hashed = hash_of(password.encode(errors="surrogateescape"))
         self._external_hash = hashed if is_external else b""
+        self.had_external_password |= is_external
         self.default.change(b"resetpass" if password else b"nopass")
         if password:
             self.default.change(b"#" + hashed)

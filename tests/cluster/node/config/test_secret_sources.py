@@ -144,3 +144,18 @@ def test_an_empty_password_file_stops_the_start(start: Start, tmp_path: Path) ->
     code, output = start("--port", str(free_port()), "--requirepass-file", "password").end()
     assert code == 1
     assert "requirepass-file 'password' is empty" in output
+
+
+@pytest.mark.slow
+def test_a_rewrite_cannot_leave_the_password_to_an_acl_file_that_lacks_it(tmp_path: Path) -> None:
+    (tmp_path / "redis.conf").write_text("bind 127.0.0.1\naclfile users.acl\n")
+    (tmp_path / "users.acl").touch()
+    with running(tmp_path, "first-password", "first-password") as client:
+        client.config_rewrite()
+        client.config_set("requirepass", "third")
+        with pytest.raises(redis.ResponseError, match="Run ACL SAVE first"):
+            client.config_rewrite()
+        client.acl_save()
+        client.config_rewrite()
+    with running(tmp_path, "first-password", "third") as client:
+        assert client.ping()
