@@ -224,6 +224,17 @@ class EditTracker:
         written = self._file.written.get(key, {}).items()
         return [each for part, each in written if each.version == version and each != loaded.get(part)]
 
+    def overridden(self, key: Key, current: Fingerprints) -> set[Part]:
+        """Returns the parts of an unshared user in which a command or another line has replaced a line."""
+        if version_of(self._content, key):
+            return set()
+        file, found = self._file, [self._file.loaded.get(key, {})]
+        if key == DEFAULT_USER:
+            found.append(file.loaded.get(REQUIREPASS, {}))
+            if Part.PASSWORDS in found[0]:
+                found.append(file.written.get(REQUIREPASS, {}))
+        return {part for one in found for part, each in one.items() if each.fingerprints != current.get(part)}
+
     def _has_read(self, _error: Exception | None) -> None:
         self._wait = None
 
@@ -318,15 +329,16 @@ class EditTracker:
         keys = {key for key in keys if key[0] in (Kind.DIRECTIVE, Kind.USER) and key != REQUIREPASS}
         if keys:
             self.read_files()
-        self._content = content
-        self._note_version()
         for key in keys | {REQUIREPASS} if DEFAULT_USER in keys else keys:
             if key in self._file.loaded or key in self._file.written:
                 version, current = version_of(before, key), fingerprints(rival(key), in_force(rival(key)))
                 old = _shared(before, key) or current
                 is_own = was_adopted_from(content, key, version, node_id)
                 exempt = self._later_edits(key, old, current) if is_own else []
-                self._outdate(key, version, untouched_parts(before, content, rival(key), old), exempt)
+                untouched = untouched_parts(before, content, rival(key), old)
+                self._outdate(key, content, untouched - self.overridden(rival(key), current), exempt)
+        self._content = content
+        self._note_version()
 
     def _later_edits(self, key: Key, old: Fingerprints, current: Fingerprints) -> list[Dated]:
         """Returns the edits that are not loaded yet, and those that have made `old` into `current`."""
@@ -338,8 +350,9 @@ class EditTracker:
             if [] != each.fingerprints == current.get(part) != old.get(part)
         ]
 
-    def _outdate(self, key: Key, old_version: int, untouched: set[Part], exempt: list[Dated]) -> None:
-        version, new = version_of(self._content, key), _shared(self._content, key)
+    def _outdate(self, key: Key, content: Content, untouched: set[Part], exempt: list[Dated]) -> None:
+        old_version = version_of(self._content, key)
+        version, new = version_of(content, key), _shared(content, key)
         written = self._file.written.get(key, {})
         if not old_version:
             # A first change also shares the edits that its author has loaded. They replace earlier ones.

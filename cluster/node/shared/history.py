@@ -82,10 +82,17 @@ def was_replaced_whole(content: Content, key: Key, whole: str) -> bool:
 
 
 def record_former(
-    draft: Draft, key: Key, in_force: bytes | None, own: Iterable[tuple[Part, Dated]], *, is_stated: bool
+    draft: Draft,
+    key: Key,
+    in_force: bytes | None,
+    own: Iterable[tuple[Part, Dated]],
+    overridden: set[Part],
+    *,
+    is_stated: bool,
 ) -> None:
     """Remembers what a change replaces: the shared value, and the author's `own` ones.
 
+    The parts that are `overridden` on the author count as set by the change.
     A directive starts afresh once all members have an edit, so that their configuration can be rolled back.
     A deletion frees the history, unless the entry `is_stated` in the author's configuration.
     """
@@ -93,7 +100,7 @@ def record_former(
     entry, new = shared_entry(content, key), fingerprints(key, value)
     old = fingerprints(key, in_force if entry is None else entry.value)
     same = {part for part in new if key[0] == Kind.USER and old.get(part) == new[part]}
-    set_again = same.intersection(part for rule in draft.rules.get(key, ()) for part in parts_set_by(rule))
+    set_again = same & overridden.union(*map(parts_set_by, draft.rules.get(key, ())))
     if (value is not None or is_stated) and not (ADOPTED in draft.written and key[0] == Kind.DIRECTIVE):
         untouched = same - set_again
         found = [

@@ -236,4 +236,5 @@ class Precedence:
             own += [pair for pair in self.file.written.get(each, {}).items() if pair[1] not in later]
             own += self.file.loaded.get(each, {}).items()
         is_configured = key == DEFAULT_USER or (key in self.file.written and key in self.own)
-        record_former(draft, key, in_force, own, is_stated=is_configured)
+        overridden = self.tracker.overridden(key, fingerprints(key, in_force))
+        record_former(draft, key, in_force, own, overridden, is_stated=is_configured)

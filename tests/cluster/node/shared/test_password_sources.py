@@ -1,0 +1,48 @@
+"""Tests passwords that come from several of requirepass, a user's line and a command on a node's own port."""
+
+import pytest
+
+from tests.cluster.node.shared.configured import ACL, Configured
+
+pytestmark = pytest.mark.slow
+
+
+def with_two_files(**settings):
+    cluster = Configured("requirepass-file pw", files={"pw": "A"}, acl=[], **settings)
+    cluster.do("CONFIG SET hz 12")
+    return cluster
+
+
+def load_default(cluster, rule, hosts=()):
+    cluster.edit("user default ", f"on {rule} ~* +@all", ACL, hosts)
+    for host in hosts or cluster.hosts:
+        cluster.do("ACL LOAD", host)
+
+
+@pytest.mark.parametrize(("rule", "count"), [("nopass", 3), (">B", 1)])
+def test_the_first_shared_change_restores_no_line_that_a_command_has_replaced(rule, count):
+    cluster = Configured(acl=[])
+    load_default(cluster, rule)
+    for host in cluster.hosts[:count]:
+        cluster.do("CONFIG SET requirepass C", host)
+    cluster.do("CLUSTER SHARED ACL SETUSER default -flushall", cluster.hosts[0])
+    assert cluster.valid() == ["C"] * 3
+    cluster.roll("blank")
+    assert cluster.valid() == ["C"] * 3
+
+
+def test_the_first_shared_change_restores_no_line_that_its_author_never_had():
+    cluster = Configured(acl=["user default on >A +@all"])
+    load_default(cluster, "nopass", [cluster.replica])
+    cluster.do("CONFIG SET requirepass A", cluster.replica)
+    cluster.do("ACL SETUSER default -flushall")
+    assert cluster.valid() == ["A"] * 3
+
+
+def test_the_first_shared_change_restores_no_requirepass_that_a_line_overrides():
+    cluster = Configured(acl=[])
+    cluster.edit("requirepass ", "B")
+    load_default(cluster, ">C")
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.roll()
+    assert cluster.valid() == ["C"] * 3
