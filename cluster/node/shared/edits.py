@@ -218,11 +218,22 @@ class EditTracker:
         dates = self._file.written.get(key, {}).items()
         return any(each.version == version and each.fingerprints != shared.get(part) for part, each in dates)
 
-    def unloaded(self, key: Key) -> list[Dated]:
+    def unloaded(self, key: Key) -> dict[Part, Dated]:
         """Returns the edits that the node has seen in its files, but not loaded."""
         version, loaded = version_of(self._content, key), self._file.loaded.get(key, {})
         written = self._file.written.get(key, {}).items()
-        return [each for part, each in written if each.version == version and each != loaded.get(part)]
+        return {part: each for part, each in written if each.version == version and each != loaded.get(part)}
+
+    def written_after(self, key: Key, adopted: Fingerprints) -> list[Dated]:
+        """Returns the unloaded edits that outlast an edit which all members have loaded.
+
+        Passwords have two sources, and only the order within one source is known.
+        """
+        found, new = self.unloaded(key), adopted.get(Part.PASSWORDS, [])
+        loaded = self._file.loaded.get(key, {}).get(Part.PASSWORDS, Dated([]))
+        if new != _shared(self._content, key).get(Part.PASSWORDS) and set(new) - set(loaded.fingerprints):
+            found.pop(Part.PASSWORDS, None)
+        return [*found.values()]
 
     def overridden(self, key: Key, current: Fingerprints) -> set[Part]:
         """Returns the parts of an unshared user in which a command or another line has replaced a line."""
@@ -334,19 +345,19 @@ class EditTracker:
                 version, current = version_of(before, key), fingerprints(rival(key), in_force(rival(key)))
                 old = _shared(before, key) or current
                 is_own = was_adopted_from(content, key, version, node_id)
-                exempt = self._later_edits(key, old, current) if is_own else []
+                exempt = self._later_edits(key, old, current, _shared(content, key)) if is_own else []
                 untouched = untouched_parts(before, content, rival(key), old)
                 self._outdate(key, content, untouched - self.overridden(rival(key), current), exempt)
         self._content = content
         self._note_version()
 
-    def _later_edits(self, key: Key, old: Fingerprints, current: Fingerprints) -> list[Dated]:
+    def _later_edits(
+        self, key: Key, old: Fingerprints, current: Fingerprints, new: Fingerprints
+    ) -> list[Dated]:
         """Returns the edits that are not loaded yet, and those that have made `old` into `current`."""
-        loaded, written = self._file.loaded.get(key, {}), self._file.written.get(key, {})
-        unloaded = [each for part, each in written.items() if each != loaded.get(part)]
-        return unloaded + [
+        return self.written_after(key, new) + [
             each
-            for part, each in loaded.items()
+            for part, each in self._file.loaded.get(key, {}).items()
             if [] != each.fingerprints == current.get(part) != old.get(part)
         ]
 

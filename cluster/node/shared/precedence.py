@@ -226,13 +226,13 @@ class Precedence:
 
     def record_replaced(self, draft: Draft, key: Key, in_force: bytes | None) -> None:
         """Adds to the history what the draft's value for `key` replaces."""
-        content, own = draft.content, []
+        content, new, own = draft.content, fingerprints(key, draft.written[key]), []
         for each in (key, REQUIREPASS) if key == DEFAULT_USER else (key,):
             is_stated = each in self.file.loaded and each in self.own
             whole = whole_fingerprint(each, self.own).encode() if is_stated else None
             if content.get(*replaced_key(each)).value != whole:
                 draft.written[replaced_key(each)] = whole
-            later = self.tracker.unloaded(each) if ADOPTED in draft.written else []
+            later = self.tracker.written_after(each, new) if ADOPTED in draft.written else []
             own += [pair for pair in self.file.written.get(each, {}).items() if pair[1] not in later]
             own += self.file.loaded.get(each, {}).items()
         is_configured = key == DEFAULT_USER or (key in self.file.written and key in self.own)

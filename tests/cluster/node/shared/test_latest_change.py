@@ -104,6 +104,17 @@ class Habits(RuleBasedStateMachine):
         self.cluster.rotate(self.new_value())
         self.oracles["default"].command(self.last)
 
+    @rule()
+    def rotate_node_by_node(self):
+        # The save would overwrite an edit which a node has not loaded.
+        if all(len(each.changes) == 1 for each in self.oracles.values()):
+            cluster, password = self.cluster, self.new_value()
+            for host in cluster.hosts:
+                cluster.do(f"ACL SETUSER default resetpass >{password}", host)
+                cluster.do("ACL SAVE" if self.has_acl_file else "CONFIG REWRITE", host)
+            self.oracles["default"].command(password)
+            self.wait_until_shared()
+
     @rule(node=nodes, saves_users=st.booleans())
     def save(self, node, saves_users):
         # As in Redis, that would overwrite an edit which the node has not loaded.
@@ -166,6 +177,9 @@ class Habits(RuleBasedStateMachine):
             assert not self.wrong()
         for each in self.oracles.values():
             each.command(each.changes[-1])
+        self.wait_until_shared()
+
+    def wait_until_shared(self):
         hosts = self.cluster.hosts
         self.cluster.until(
             lambda: not self.wrong() and all("edited" not in differences(each).values() for each in hosts),
@@ -207,6 +221,7 @@ def play(steps):
 @pytest.mark.parametrize(
     "steps",
     [
+        "write_down default, rotate_node_by_node, restart 1 crash",
         "edit_files keys, restart 2 crash, edit_files keys, acl_load 0, acl_load all",
         "edit_files app, acl_load 2, edit_files app, acl_load 1, change keys 1, acl_load all",
         "edit_files app, restart 1 blank, change keys 0, restart_node_by_node",

@@ -46,3 +46,14 @@ def test_the_first_shared_change_restores_no_requirepass_that_a_line_overrides()
     cluster.do("ACL SETUSER default -flushall")
     cluster.roll()
     assert cluster.valid() == ["C"] * 3
+
+
+@pytest.mark.parametrize(("written", "how"), [("B", "clean"), ("D", "blank")])
+def test_a_line_that_becomes_shared_outdates_an_unloaded_requirepass(written, how):
+    cluster = with_two_files()
+    cluster.rotate("B")
+    cluster.edit("", written, "pw")
+    load_default(cluster, ">C")
+    cluster.run(4000)
+    cluster.roll(how)
+    assert cluster.valid() == ["C"] * 3
