@@ -96,7 +96,9 @@ class EditTracker:
         replaced = set() if is_seen else set(former(self._content, rival(key)))
         retired = (kept | replaced).intersection(items).difference(shared.get(part, ()))
         is_old = retired.issuperset(items) or replaced.issuperset(set(items) - kept or items)
-        if (items and is_old) or (Part.ABSENT in shared and not is_seen):
+        # No history shows that a line without passwords is old, so it is new only if it has changed.
+        is_old &= bool(items) or not (is_seen or last)
+        if is_old or (Part.ABSENT in shared and not is_seen):
             return Dated(items, is_certain=is_seen)
         return Dated(items, version, retired=sorted(retired), replaces=shared.get(part, ()))
 

@@ -57,3 +57,10 @@ def test_a_line_that_becomes_shared_outdates_an_unloaded_requirepass(written, ho
     cluster.run(4000)
     cluster.roll(how)
     assert cluster.valid() == ["C"] * 3
+
+
+def test_blank_nodes_keep_the_shared_password_of_a_user_whose_line_has_none():
+    cluster = Configured(acl=["user app on"])
+    cluster.do("ACL SETUSER app >B")
+    cluster.roll("blank")
+    assert cluster.valid("app") == ["B"] * 3
