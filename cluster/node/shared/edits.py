@@ -132,7 +132,7 @@ class EditTracker:
         versions = (each.version for key, each in self._content.entries.items() if key[0] == Kind.DIRECTIVE)
         self._file.version = max(versions, default=0)
 
-    def is_in_files(self, key: Key) -> bool:
+    def _is_in_files(self, key: Key) -> bool:
         name = "user" if key[0] == Kind.USER else key[1].decode()
         return self._sources is not None and self._sources.is_in_files(name)
 
@@ -144,7 +144,7 @@ class EditTracker:
         for known in (written, loaded):
             if known is not None and known.fingerprints == items:
                 return known
-        is_seen = self._file.was_readable and self.is_in_files(key) and rival(key)[0] != Kind.USER
+        is_seen = self._file.was_readable and self._is_in_files(key) and rival(key)[0] != Kind.USER
         is_seen &= version_of(self._content, key) <= self._file.version
         return self._date(key, part, items, written, is_seen=is_seen)
 
@@ -165,7 +165,7 @@ class EditTracker:
         # The first upgraded node lists its edit, which makes the others' shared file the newer one.
         are_files_old &= not is_listed(self._content, version_of(self._content, key))
         # Release 1.0 kept no list of retired passwords, and does not say which part of a user has changed.
-        if rival(key)[0] == Kind.USER or (are_files_old and self.is_in_files(key)):
+        if rival(key)[0] == Kind.USER or (are_files_old and self._is_in_files(key)):
             return {part: Dated(each.fingerprints) for part, each in dates.items()}
         return dates
 
@@ -317,7 +317,7 @@ class EditTracker:
         needs_line = key[0] == Kind.USER or self._file.written.get(key, {}).get(Part.VALUE)
         if value is None or not (needs_line or value != directive_values(ServerOptions()).get(key)):
             return None
-        return fingerprints(key, value) if key[0] == Kind.USER or self.is_in_files(key) else {}
+        return fingerprints(key, value) if key[0] == Kind.USER or self._is_in_files(key) else {}
 
     def _load_saved(self, key: Key, value: bytes | None, stated: Fingerprints | None) -> bool:
         shared = _shared(self._content, key)

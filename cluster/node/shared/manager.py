@@ -377,16 +377,10 @@ class SharedManager:
                 name = key[1].decode()
                 kept = precedence.own[key] if found is None else directive_value(found.options, name)
                 options.assign(name, as_text(kept))
-        implied = Users()
-        implied.require_password(options.requirepass)
-        is_implied = self._current(DEFAULT_USER) == user_value(implied.default)
-        # A flag overrides the saved requirepass, so only the user's line can keep a new password.
-        is_kept = (
-            precedence.tracker.is_in_files(REQUIREPASS)
-            or self._current(REQUIREPASS) == precedence.own[REQUIREPASS]
-        )
-        if is_implied and is_kept and DEFAULT_USER not in self._entries:
-            # The line would override a later edit of requirepass.
+        has_line = found is None or DEFAULT_USER in {*precedence.file.loaded, *precedence.file.written}
+        is_changed = any(self._current(key) != precedence.own[key] for key in (DEFAULT_USER, REQUIREPASS))
+        if not (has_line or is_changed or DEFAULT_USER in self._entries):
+            # The line would save nothing, and override a later edit of requirepass.
             options.user = tuple(line for line in options.user if line[0] != "default")
         return options
 

@@ -64,3 +64,15 @@ def test_blank_nodes_keep_the_shared_password_of_a_user_whose_line_has_none():
     cluster.do("ACL SETUSER app >B")
     cluster.roll("blank")
     assert cluster.valid("app") == ["B"] * 3
+
+
+@pytest.mark.parametrize(
+    ("flag", "text"),
+    [("--requirepass-file", "A"), ("--include", "requirepass A")],
+)
+def test_a_rewrite_saves_a_new_password_that_another_file_would_override(flag, text):
+    cluster = Configured(flags=[flag, "other"], files={"other": text})
+    for request in ("CONFIG SET requirepass B", "CONFIG REWRITE"):
+        cluster.do(request, cluster.replica)
+    cluster.restart_with(cluster.replica)
+    assert "B" in cluster.valid()
