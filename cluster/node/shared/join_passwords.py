@@ -2,16 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from starling.cluster.core.core import Core
+from starling.cluster.core.data.shared_content import Key, Kind
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.admission import CLIENT_WAIT_MS
+from starling.cluster.node.shared.edits import version_of
+from starling.cluster.node.shared.history import former
+from starling.cluster.node.shared.own_values import Part, fingerprint, parsed_users, rival
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.server.server import Server
-from starling.cluster.server.shared.entries import REQUIREPASS
+from starling.cluster.server.shared.entries import (
+    DEFAULT_USER,
+    REQUIREPASS,
+    credentials,
+    directive_value,
+    user_value,
+)
 from starling.cluster.session.acl.user import User, hash_of
+from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import ServerOptions
 
 _CHECK_INTERVAL_MS: Final = 1000
@@ -31,6 +42,17 @@ def _may_run(user: User, *commands: str) -> bool:
     return user.enabled and any(each.permits(command) for each in user.selectors for command in commands)
 
 
+def _privileged(users: Users) -> list[User]:
+    """Returns the users with passwords that can copy all data anyway, or else the next best."""
+    able = (user for user in (users.default, *users) if _may_run(user, "psync", "acl|setuser"))
+    groups = (able, [users.default], (user for user in users if user.enabled))
+    return next(filter(None, ([user for user in group if user.passwords] for group in groups)), [])
+
+
+def _hashes(users: Users) -> list[bytes]:
+    return [each for user in _privileged(users) for each in user.passwords]
+
+
 class JoinPasswords:
     """The `Passwords` protocol documents the methods that the core calls.
 
@@ -45,7 +67,7 @@ class JoinPasswords:
         self._server = server
         self._core = core
         self._precedence = precedence
-        self._configured = [*configured, *self._privileged()]
+        self._configured = [*configured, *_hashes(self._server.users)]
         self._stale_since_ms: int | None = None
         self._has_warned = False
 
@@ -53,38 +75,54 @@ class JoinPasswords:
     def _is_bus_open(self) -> bool:
         return not (self._server.options.cluster_secret or self._server.options.tls_cluster)
 
-    def _privileged(self) -> list[bytes]:
-        """Returns the hashes of the users that can copy all data anyway, or else the next best."""
-        users = self._server.users
-        able = (user for user in (users.default, *users) if _may_run(user, "psync", "acl|setuser"))
-        groups = (able, [users.default], (user for user in users if user.enabled))
-        return next(
-            filter(None, ([each for user in group for each in user.passwords] for group in groups)), []
-        )
-
     def known(self) -> list[bytes]:
-        hashes = (*password_hashes(self._server.options), *self._configured, *self._privileged())
+        hashes = (*password_hashes(self._server.options), *self._configured, *_hashes(self._server.users))
         return list(dict.fromkeys(hashes))
 
     def accepted(self) -> list[bytes] | None:
         core, default = self._core, self._server.users.default
         if not self._is_bus_open or not (core.management.is_managed or core.shared.content.version):
             return []
-        hashes = [] if default.is_open and _may_run(default, "acl|setuser") else self._privileged()
+        hashes = [] if default.is_open and _may_run(default, "acl|setuser") else _hashes(self._server.users)
         if self._may_be_outdated(has_password=bool(hashes)):
             return None
-        return hashes + self._next_password() if set(hashes).intersection(default.passwords) else hashes
+        return list(dict.fromkeys((*hashes, *self._next_hashes()))) if hashes else []
 
-    def _next_password(self) -> list[bytes]:
-        """Returns the hash of a requirepass that this member's next restart would make valid.
+    def _next_hashes(self) -> Iterator[bytes]:
+        """Yields the new passwords that this member's files have for the privileged users.
 
-        Nodes without disks return blank with it. If they were refused, a rolling restart would leave no copy.
+        Nodes without disks return blank with them. A rolling restart must leave a copy of the data.
         """
-        tracker = self._precedence.tracker
-        tracker.check_files(_CHECK_INTERVAL_MS)
-        password = "" if tracker.configuration is None else tracker.configuration.options.requirepass
-        is_edit = password and tracker.unloaded(REQUIREPASS)
-        return [hash_of(password.encode(errors="surrogateescape"))] if is_edit else []
+        precedence, content = self._precedence, self._core.shared.content
+        precedence.tracker.check_files(_CHECK_INTERVAL_MS)
+        if precedence.tracker.configuration is None:
+            return
+        options, acl_text = precedence.tracker.configuration
+        stated = parsed_users(options.user, acl_text, all_channels=precedence.file.all_channels)
+        lines = {user.name: user.passwords for user in _privileged(stated)}
+        for user in _privileged(self._server.users):
+            key = Kind.USER, user.name
+            yield from self._unloaded(user, key, lines.get(user.name, ()))
+            if key == DEFAULT_USER and options.requirepass:
+                # The line overrides requirepass, unless the shared user has replaced the line.
+                is_replaced = version_of(content, key) and not precedence.tracker.is_edited(key)
+                is_local = directive_value(self._server.options, "requirepass") != precedence.wanted(
+                    content, REQUIREPASS
+                )
+                if (is_replaced or not stated.default.passwords) and not is_local:
+                    yield from self._unloaded(user, REQUIREPASS, password_hashes(options)[-1:])
+
+    def _unloaded(self, user: User, source: Key, hashes: Iterable[bytes]) -> list[bytes]:
+        """Returns those `hashes` of a source that are known to be later than the user's passwords."""
+        content, key = self._core.shared.content, rival(source)
+        edit = self._precedence.tracker.unloaded(source).get(Part.PASSWORDS)
+        # A local command has no date, so it may have retired what the files have.
+        if edit is None or credentials(user_value(user)) != credentials(
+            self._precedence.wanted(content, key)
+        ):
+            return []
+        new = set(edit.fingerprints).difference(edit.retired, former(content, key))
+        return [each for each in hashes if fingerprint(Part.PASSWORDS, b"#" + each) in new]
 
     def _may_be_outdated(self, *, has_password: bool) -> bool:
         """Whether this member may have missed a new password. Without a sign of that, it waits only as long

@@ -109,12 +109,19 @@ def stated_directives(options: ServerOptions) -> dict[Key, Fingerprints]:
 
 
 @lru_cache(maxsize=1)
-def stated_users(
-    directives: tuple[tuple[str, ...], ...], acl_text: str, *, all_channels: bool
-) -> Mapping[Key, Fingerprints]:
+def parsed_users(directives: tuple[tuple[str, ...], ...], acl_text: str, *, all_channels: bool) -> Users:
     """Returns the users as their lines define them, without the effect of requirepass. Raises UserError."""
     users = Users(all_channels=all_channels).parse(acl_text, "")
     users.load(directives)
+    return users
+
+
+@lru_cache(maxsize=1)
+def stated_users(
+    directives: tuple[tuple[str, ...], ...], acl_text: str, *, all_channels: bool
+) -> Mapping[Key, Fingerprints]:
+    """Returns the parts that the users' lines state. Raises UserError."""
+    users = parsed_users(directives, acl_text, all_channels=all_channels)
     found = {key: fingerprints(key, value) for key, value in user_values(users).items()}
     lines = [
         *(line.split()[:2] for line in acl_text.split("\n")),

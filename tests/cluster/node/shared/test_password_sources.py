@@ -76,3 +76,33 @@ def test_a_rewrite_saves_a_new_password_that_another_file_would_override(flag, t
         cluster.do(request, cluster.replica)
     cluster.restart_with(cluster.replica)
     assert "B" in cluster.valid()
+
+
+@pytest.mark.parametrize("name", ["default", "ops"])
+def test_blank_nodes_rejoin_over_an_open_bus_with_the_password_in_the_acl_files(name):
+    lines = {"default": "off", name: "on >A +@all"}
+    cluster = Configured(acl=[f"user {each} {rules}" for each, rules in lines.items()], cluster_secret="")
+    cluster.do("SET k v")
+    cluster.edit(f"user {name} ", "on >C +@all", ACL)
+    cluster.roll("blank")
+    assert cluster.valid(name) == ["C"] * 3
+    assert [host.node.server.stored_count() for host in cluster.hosts] == [1] * 3
+
+
+@pytest.mark.parametrize("retired_by", ["line", "command", "cluster"])
+def test_a_retired_password_in_an_unloaded_file_admits_no_node(retired_by):
+    cluster = with_two_files(cluster_secret="")
+    for password in "BC":
+        if retired_by == "line":
+            load_default(cluster, f">{password}")
+        elif retired_by == "cluster":
+            cluster.rotate(password)
+        else:
+            for host in cluster.hosts:
+                cluster.do(f"ACL SETUSER default resetpass >{password}", host)
+    cluster.edit("", "B", "pw")
+    cluster.stop(host := cluster.replica, "blank")
+    cluster.edit("user default ", None, ACL, [host])
+    host.start()
+    cluster.run(5000)
+    assert not host.node.core.members.others
