@@ -221,7 +221,7 @@ def play(steps):
 @pytest.mark.parametrize(
     "steps",
     [
-        "write_down default, rotate_node_by_node, restart 1 crash",
+        "write_down default, rotate_node_by_node, restart_node_by_node",
         "edit_files keys, restart 2 crash, edit_files keys, acl_load 0, acl_load all",
         "edit_files app, acl_load 2, edit_files app, acl_load 1, change keys 1, acl_load all",
         "edit_files app, restart 1 blank, change keys 0, restart_node_by_node",
