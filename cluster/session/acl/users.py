@@ -37,8 +37,8 @@ class Users:
         self._users: dict[bytes, User] = {}
         self.member = MemberLogin()
         self._external_hash = b""
-        self.had_external_password = False
         """The hash of `requirepass` if that came from a file or the environment, else empty."""
+        self.had_external_password = False
         self.default = self._users[DEFAULT] = User(DEFAULT, all_channels=all_channels)
         for rule in (b"+@all", b"~*", b"&*", b"on", b"nopass"):
             self.default.change(rule)
