@@ -39,6 +39,7 @@ _CHECK_INTERVAL_MS: Final = 20
 _OVERWRITTEN_MAX: Final = 16
 _OVERWRITTEN_PARTS_MAX: Final = 10_000
 _OFF: Final = [fingerprint(Part.ENABLED, b"off")]
+_NOPASS: Final = [fingerprint(Part.PASSWORDS, b"nopass")]
 _READ_WAIT_MS: Final = 250
 """A disk that hangs must not stop the event loop."""
 _READ_BACK_WAIT_MS: Final = 1000
@@ -58,6 +59,10 @@ def _name(key: Key, part: Part) -> str:
 def _shared(content: Content, key: Key) -> Fingerprints:
     entry = shared_entry(content, rival(key))
     return {} if entry is None else fingerprints(rival(key), entry.value)
+
+
+def _has_passwords(dates: Mapping[Part, Dated]) -> bool:
+    return Part.PASSWORDS in dates and dates[Part.PASSWORDS].fingerprints != _NOPASS
 
 
 class EditTracker:
@@ -238,15 +243,30 @@ class EditTracker:
         return [*found.values()]
 
     def overridden(self, key: Key, current: Fingerprints) -> set[Part]:
-        """Returns the parts of an unshared user in which a command or another line has replaced a line."""
+        """Returns the parts of an unshared user in which a command has replaced the configuration."""
         if version_of(self._content, key):
             return set()
-        file, found = self._file, [self._file.loaded.get(key, {})]
-        if key == DEFAULT_USER:
-            found.append(file.loaded.get(REQUIREPASS, {}))
-            if Part.PASSWORDS in found[0]:
-                found.append(file.written.get(REQUIREPASS, {}))
-        return {part for one in found for part, each in one.items() if each.fingerprints != current.get(part)}
+        loaded = self._file.loaded
+        found = loaded.get(key, {})
+        if key == DEFAULT_USER and not _has_passwords(found):
+            # Whether requirepass stands in for `nopass` depends on where it comes from.
+            line = found.get(Part.PASSWORDS)
+            if line is None or line.fingerprints != current.get(Part.PASSWORDS):
+                found = found | loaded.get(REQUIREPASS, {})
+        return {part for part, each in found.items() if each.fingerprints != current.get(part)}
+
+    def shadowed(self, key: Key, current: Fingerprints) -> list[Dated]:
+        """Returns the passwords in one source of the unshared default user that the other one overrides."""
+        if rival(key) != DEFAULT_USER or version_of(self._content, key):
+            return []
+        found, line = [self._file.loaded.get(key, {})], self._file.written.get(DEFAULT_USER, {})
+        has_line = self.configuration is None or DEFAULT_USER in self._stated
+        valid = [current.get(Part.PASSWORDS)]
+        if key == REQUIREPASS and has_line and _has_passwords(line):
+            found.append(self._file.written.get(key, {}))
+            valid.append(line[Part.PASSWORDS].fingerprints)
+        dates = (each[Part.PASSWORDS] for each in found if Part.PASSWORDS in each)
+        return [each for each in dates if each.fingerprints not in valid]
 
     def _has_read(self, _error: Exception | None) -> None:
         self._wait = None
@@ -349,7 +369,8 @@ class EditTracker:
                 is_own = was_adopted_from(content, key, version, node_id)
                 exempt = self._later_edits(key, old, current, _shared(content, key)) if is_own else []
                 untouched = untouched_parts(before, content, rival(key), old)
-                self._outdate(key, content, untouched - self.overridden(rival(key), current), exempt)
+                untouched -= self.overridden(rival(key), current)
+                self._outdate(key, content, untouched, exempt, self.shadowed(key, current))
         self._content = content
         self._note_version()
 
@@ -363,7 +384,9 @@ class EditTracker:
             if [] != each.fingerprints == current.get(part) != old.get(part)
         ]
 
-    def _outdate(self, key: Key, content: Content, untouched: set[Part], exempt: list[Dated]) -> None:
+    def _outdate(
+        self, key: Key, content: Content, untouched: set[Part], exempt: list[Dated], shadowed: list[Dated]
+    ) -> None:
         old_version = version_of(self._content, key)
         version, new = version_of(content, key), _shared(content, key)
         written = self._file.written.get(key, {})
@@ -377,7 +400,7 @@ class EditTracker:
                 self._file.has_new_dates = True
                 if part != Part.ABSENT and each.fingerprints == new.get(part):
                     dates[part] = Dated(each.fingerprints, version, replaces=each.replaces)
-                elif each in exempt or part in untouched:
+                elif each in exempt or (part in untouched and each not in shadowed):
                     dates[part] = each._replace(version=version)
                 else:  # A member that has missed no version may know better.
                     dates[part] = Dated(each.fingerprints, is_certain=False)

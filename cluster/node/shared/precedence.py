@@ -235,6 +235,8 @@ class Precedence:
             later = self.tracker.written_after(each, new) if ADOPTED in draft.written else []
             own += [pair for pair in self.file.written.get(each, {}).items() if pair[1] not in later]
             own += self.file.loaded.get(each, {}).items()
+            shadowed = self.tracker.shadowed(each, fingerprints(key, in_force))
+            own += [(Part.PASSWORDS, Dated(one.fingerprints)) for one in shadowed]
         is_configured = key == DEFAULT_USER or (key in self.file.written and key in self.own)
         overridden = self.tracker.overridden(key, fingerprints(key, in_force))
         record_former(draft, key, in_force, own, overridden, is_stated=is_configured)

@@ -106,3 +106,13 @@ def test_a_retired_password_in_an_unloaded_file_admits_no_node(retired_by):
     host.start()
     cluster.run(5000)
     assert not host.node.core.members.others
+
+
+@pytest.mark.parametrize("rule", ["nopass", ">C"])
+def test_the_first_shared_change_keeps_an_edit_of_the_source_in_force(rule):
+    cluster = with_two_files()
+    load_default(cluster, rule)
+    cluster.edit(*(("", "B", "pw") if rule == "nopass" else ("user default ", "on >B ~* +@all", ACL)))
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.roll()
+    assert cluster.valid() == ["B"] * 3
