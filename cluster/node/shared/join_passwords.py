@@ -42,9 +42,13 @@ def _may_run(user: User, *commands: str) -> bool:
     return user.enabled and any(each.permits(command) for each in user.selectors for command in commands)
 
 
+def _can_copy(user: User) -> bool:
+    return _may_run(user, "psync", "acl|setuser")
+
+
 def _privileged(users: Users) -> list[User]:
     """Returns the users with passwords that can copy all data anyway, or else the next best."""
-    able = (user for user in (users.default, *users) if _may_run(user, "psync", "acl|setuser"))
+    able = (user for user in (users.default, *users) if _can_copy(user))
     groups = (able, [users.default], (user for user in users if user.enabled))
     return next(filter(None, ([user for user in group if user.passwords] for group in groups)), [])
 
@@ -99,10 +103,11 @@ class JoinPasswords:
             return
         options, acl_text = precedence.tracker.configuration
         stated = parsed_users(options.user, acl_text, all_channels=precedence.file.all_channels)
-        lines = {user.name: user.passwords for user in _privileged(stated)}
         for user in _privileged(self._server.users):
             key = Kind.USER, user.name
-            yield from self._unloaded(user, key, lines.get(user.name, ()))
+            line = stated.get(user.name)
+            if line is not None and line.enabled and (_can_copy(line) or not _can_copy(user)):
+                yield from self._unloaded(user, key, line.passwords)
             if key == DEFAULT_USER and options.requirepass:
                 # The line overrides requirepass, unless the shared user has replaced the line.
                 is_replaced = version_of(content, key) and not precedence.tracker.is_edited(key)

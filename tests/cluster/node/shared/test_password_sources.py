@@ -116,3 +116,16 @@ def test_the_first_shared_change_keeps_an_edit_of_the_source_in_force(rule):
     cluster.do("ACL SETUSER default -flushall")
     cluster.roll()
     assert cluster.valid() == ["B"] * 3
+
+
+def test_the_new_password_of_a_user_that_is_being_restricted_admits_no_node():
+    cluster = Configured(
+        "requirepass-file pw", files={"pw": "A"}, acl=["user app on >B +@all"], cluster_secret=""
+    )
+    cluster.do("CONFIG SET hz 12")
+    cluster.edit("user app ", "on >C +ping", ACL)
+    cluster.stop(host := cluster.replica, "blank")
+    cluster.edit("", "C", "pw", [host])
+    host.start()
+    cluster.run(5000)
+    assert not host.node.core.members.others
