@@ -12,6 +12,7 @@ from typing import Final
 from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources, Configuration
 from starling.cluster.node.shared.history import (
+    NO_PASSWORDS,
     former,
     is_listed,
     untouched_parts,
@@ -101,8 +102,7 @@ class EditTracker:
         replaced = set() if is_seen else set(former(self._content, rival(key)))
         retired = (kept | replaced).intersection(items).difference(shared.get(part, ()))
         is_old = retired.issuperset(items) or replaced.issuperset(set(items) - kept or items)
-        # No history shows that a line without passwords is old, so it is new only if it has changed.
-        is_old &= bool(items) or not (is_seen or last)
+        is_old &= bool(items) or (NO_PASSWORDS in replaced and not last)
         if is_old or (Part.ABSENT in shared and not is_seen):
             return Dated(items, is_certain=is_seen)
         return Dated(items, version, retired=sorted(retired), replaces=shared.get(part, ()))

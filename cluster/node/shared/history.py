@@ -22,6 +22,8 @@ from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS, sh
 EDITS_PREFIX: Final = b"edited "
 ADOPTED: Final[Key] = Kind.INTERNAL, b"adopted-by"
 """Has the id of the last member that shared an edit because all members had it."""
+NO_PASSWORDS: Final = f"{Part.PASSWORDS}-"
+"""Stands for an empty set of passwords in a history."""
 _SET_PARTS: Final = "="
 """Precedes the parts that a change has set, even to their old values. Alone, it marks a history as kept."""
 _KEPT: Final = {Part.PASSWORDS: 256, Part.VALUE: 16, Part.ENABLED: 2}
@@ -108,6 +110,8 @@ def record_former(
         ]
         found += [(part, each[0]) for part, each in own if part not in untouched or each.version == OUTDATED]
         replaced = [one for part, items in found if items != new.get(part) for one in items]
+        if (Part.PASSWORDS, []) in found and new.get(Part.PASSWORDS):
+            replaced.append(NO_PASSWORDS)
         history = dict.fromkeys(replaced + former(content, key))
         for part, count in _KEPT.items():
             kept += [each for each in history if each.startswith(part)][:count]

@@ -129,3 +129,11 @@ def test_the_new_password_of_a_user_that_is_being_restricted_admits_no_node():
     host.start()
     cluster.run(5000)
     assert not host.node.core.members.others
+
+
+def test_blank_nodes_apply_the_removal_of_a_password_from_a_line():
+    cluster = Configured(acl=["user app on >A +@all"])
+    cluster.do("ACL SETUSER app -get")
+    cluster.edit("user app ", "on resetpass +@all", ACL)
+    cluster.roll("blank")
+    assert cluster.valid("app") == [""] * 3
