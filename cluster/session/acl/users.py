@@ -39,6 +39,8 @@ class Users:
         self._external_hash = b""
         """The hash of `requirepass` if that came from a file or the environment, else empty."""
         self.had_external_password = False
+        self._fallback_hash = b""
+        """The hash of the external password, or of the one that CONFIG SET has put in its place."""
         self.default = self._users[DEFAULT] = User(DEFAULT, all_channels=all_channels)
         for rule in (b"+@all", b"~*", b"&*", b"on", b"nopass"):
             self.default.change(rule)
@@ -118,13 +120,14 @@ class Users:
         hashed = hash_of(password.encode(errors="surrogateescape"))
         self._external_hash = hashed if is_external else b""
         self.had_external_password |= is_external
+        self._fallback_hash = hashed if password and self.had_external_password else b""
         self.default.change(b"resetpass" if password else b"nopass")
         if password:
             self.default.change(b"#" + hashed)
 
     def _keep_external_password(self) -> None:
-        if self._external_hash and not self.default.passwords:
-            self.default.change(b"#" + self._external_hash)
+        if self._fallback_hash and not self.default.passwords:
+            self.default.change(b"#" + self._fallback_hash)
 
     # Config and ACL files
 
@@ -158,7 +161,7 @@ class Users:
                 f"{errors}WARNING: ACL errors detected, no change to the previously active ACL rules was "
                 "performed"
             )
-        found._external_hash = self._external_hash
+        found._external_hash, found._fallback_hash = self._external_hash, self._fallback_hash
         found._keep_external_password()
         return found
 

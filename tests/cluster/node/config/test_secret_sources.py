@@ -104,6 +104,14 @@ def test_an_acl_file_cannot_leave_the_default_user_without_the_password(text: st
     assert [each for each in (b"external", b"own") if users.default.accepts_password(each)] == [accepted]
 
 
+def test_an_acl_file_keeps_the_password_that_has_replaced_an_external_one() -> None:
+    users = Users()
+    users.require_password("external", is_external=True)
+    users.require_password("new")
+    users.replace("", "users.acl")
+    assert [each for each in (b"external", b"new") if users.default.accepts_password(each)] == [b"new"]
+
+
 @contextmanager
 def running(folder: Path, variable: str, password: str) -> Iterator[redis.Redis]:
     """Runs a node with STARLING_REQUIREPASS, and checks that only `password` is accepted."""
