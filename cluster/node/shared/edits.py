@@ -264,7 +264,7 @@ class EditTracker:
         valid = [current.get(Part.PASSWORDS)]
         if key == REQUIREPASS and has_line and _has_passwords(line):
             found.append(self._file.written.get(key, {}))
-            valid.append(line[Part.PASSWORDS].fingerprints)
+            valid = [line[Part.PASSWORDS].fingerprints]
         dates = (each[Part.PASSWORDS] for each in found if Part.PASSWORDS in each)
         return [each for each in dates if each.fingerprints not in valid]
 

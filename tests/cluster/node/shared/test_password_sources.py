@@ -137,3 +137,14 @@ def test_blank_nodes_apply_the_removal_of_a_password_from_a_line():
     cluster.edit("user app ", "on resetpass +@all", ACL)
     cluster.roll("blank")
     assert cluster.valid("app") == [""] * 3
+
+
+def test_the_first_shared_change_outdates_a_requirepass_that_an_unloaded_line_overrides():
+    cluster = with_two_files()
+    cluster.edit("", "C", "pw")
+    cluster.roll()
+    cluster.edit("user default ", "on >B ~* +@all", ACL)
+    cluster.do("ACL LOAD", cluster.owner())
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.roll()
+    assert cluster.valid() == ["B"] * 3
