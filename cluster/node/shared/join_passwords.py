@@ -103,10 +103,16 @@ class JoinPasswords:
             return
         options, acl_text = precedence.tracker.configuration
         stated = parsed_users(options.user, acl_text, all_channels=precedence.file.all_channels)
-        for user in _privileged(self._server.users):
+        users = _privileged(self._server.users)
+        will_any_copy = any(_can_copy(stated.get(user.name) or user) for user in users) or any(
+            _can_copy(line) for line in _privileged(stated)
+        )
+        for user in users:
             key = Kind.USER, user.name
             line = stated.get(user.name)
-            if line is not None and line.enabled and (_can_copy(line) or not _can_copy(user)):
+            is_next_best = not _can_copy(user) or (key == DEFAULT_USER and not will_any_copy)
+            stays_privileged = line is not None and line.enabled and (_can_copy(line) or is_next_best)
+            if line is not None and stays_privileged:
                 yield from self._unloaded(user, key, line.passwords)
             if key == DEFAULT_USER and options.requirepass:
                 # The line overrides requirepass, unless the shared user has replaced the line.
@@ -114,7 +120,7 @@ class JoinPasswords:
                 is_local = directive_value(self._server.options, "requirepass") != precedence.wanted(
                     content, REQUIREPASS
                 )
-                if (is_replaced or not stated.default.passwords) and not is_local:
+                if (is_replaced or (stays_privileged and not stated.default.passwords)) and not is_local:
                     yield from self._unloaded(user, REQUIREPASS, password_hashes(options)[-1:])
 
     def _unloaded(self, user: User, source: Key, hashes: Iterable[bytes]) -> list[bytes]:

@@ -148,3 +148,17 @@ def test_the_first_shared_change_outdates_a_requirepass_that_an_unloaded_line_ov
     cluster.do("ACL SETUSER default -flushall")
     cluster.roll()
     assert cluster.valid() == ["B"] * 3
+
+
+@pytest.mark.parametrize("has_ops", [True, False])
+def test_the_new_password_of_a_restricted_default_user_admits_a_node_only_as_the_next_best(has_ops):
+    acl = ["user ops on >B +@all"] * has_ops
+    cluster = Configured("requirepass-file pw", files={"pw": "A"}, acl=acl, cluster_secret="")
+    cluster.do("CONFIG SET hz 12")
+    cluster.edit("user default ", "on +ping" if has_ops else "on >C +@all -@admin", ACL)
+    cluster.edit("", "C", "pw")
+    cluster.stop(host := cluster.replica, "blank")
+    cluster.edit("user ops ", None, ACL, [host])
+    host.start()
+    cluster.run(5000)
+    assert bool(host.node.core.members.others) != has_ops
