@@ -248,11 +248,9 @@ class EditTracker:
             return set()
         loaded = self._file.loaded
         found = loaded.get(key, {})
-        if key == DEFAULT_USER and not _has_passwords(found):
-            # Whether requirepass stands in for `nopass` depends on where it comes from.
-            line = found.get(Part.PASSWORDS)
-            if line is None or line.fingerprints != current.get(Part.PASSWORDS):
-                found = found | loaded.get(REQUIREPASS, {})
+        # Whether requirepass stands in for `nopass` depends on where it comes from.
+        if key == DEFAULT_USER and not _has_passwords(found) and current.get(Part.PASSWORDS) != _NOPASS:
+            found = found | loaded.get(REQUIREPASS, {})
         return {part for part, each in found.items() if each.fingerprints != current.get(part)}
 
     def shadowed(self, key: Key, current: Fingerprints) -> list[Dated]:

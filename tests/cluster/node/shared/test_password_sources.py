@@ -162,3 +162,11 @@ def test_the_new_password_of_a_restricted_default_user_admits_a_node_only_as_the
     host.start()
     cluster.run(5000)
     assert bool(host.node.core.members.others) != has_ops
+
+
+def test_the_first_shared_change_keeps_a_new_line_beside_a_requirepass_without_effect():
+    cluster = Configured("requirepass A", acl=[])
+    cluster.edit("user default ", "on >B ~* +@all", ACL)
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.roll()
+    assert cluster.valid() == ["B"] * 3
