@@ -110,6 +110,8 @@ def record_former(
         ]
         found += [(part, each[0]) for part, each in own if part not in untouched or each.version == OUTDATED]
         replaced = [one for part, items in found if items != new.get(part) for one in items]
+        if Part.PASSWORDS in untouched:
+            replaced = [each for each in replaced if each not in new[Part.PASSWORDS]]
         if (Part.PASSWORDS, []) in found and new.get(Part.PASSWORDS):
             replaced.append(NO_PASSWORDS)
         history = dict.fromkeys(replaced + former(content, key))

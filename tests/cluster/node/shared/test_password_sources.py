@@ -170,3 +170,11 @@ def test_the_first_shared_change_keeps_a_new_line_beside_a_requirepass_without_e
     cluster.do("ACL SETUSER default -flushall")
     cluster.roll()
     assert cluster.valid() == ["B"] * 3
+
+
+def test_the_first_shared_change_retires_no_requirepass_that_the_line_has_too():
+    cluster = Configured("requirepass B", acl=["user default on >A >B +@all"])
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.edit("user default ", "on >B +@all", ACL)
+    cluster.roll("blank")
+    assert cluster.valid() == ["B"] * 3
