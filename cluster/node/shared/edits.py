@@ -368,7 +368,7 @@ class EditTracker:
                 exempt = self._later_edits(key, old, current, _shared(content, key)) if is_own else []
                 untouched = untouched_parts(before, content, rival(key), old)
                 untouched -= self.overridden(rival(key), current)
-                self._outdate(key, content, untouched, exempt, self.shadowed(key, current))
+                self._outdate(key, content, untouched, exempt, current)
         self._content = content
         self._note_version()
 
@@ -383,7 +383,7 @@ class EditTracker:
         ]
 
     def _outdate(
-        self, key: Key, content: Content, untouched: set[Part], exempt: list[Dated], shadowed: list[Dated]
+        self, key: Key, content: Content, untouched: set[Part], exempt: list[Dated], current: Fingerprints
     ) -> None:
         old_version = version_of(self._content, key)
         version, new = version_of(content, key), _shared(content, key)
@@ -391,7 +391,12 @@ class EditTracker:
         if not old_version:
             # A first change also shares the edits that its author has loaded. They replace earlier ones.
             untouched -= {part for part, each in written.items() if each.fingerprints == new.get(part)}
-        for dates in (self._file.loaded.get(key, {}), written):
+        at_start = now = self.shadowed(key, current)
+        line = self._file.written.get(DEFAULT_USER, {}).get(Part.PASSWORDS)
+        if line is not None and line.fingerprints != new.get(Part.PASSWORDS):
+            # The password in force lasts until the line applies, since the author may have none.
+            now = [each for each in at_start if each.fingerprints != current.get(Part.PASSWORDS)]
+        for dates, shadowed in ((self._file.loaded.get(key, {}), now), (written, at_start)):
             for part, each in dates.items():
                 if each.version != old_version:
                     continue

@@ -174,9 +174,15 @@ class Precedence:
                 value = self._merged(content, key, only_certain=False)
                 if value != entry.value:
                     found[key] = value
-        if self._replaces_passwords(content, found.get(DEFAULT_USER), only_certain=False):
+        is_edit = self._replaces_passwords(content, found.get(DEFAULT_USER), only_certain=False)
+        if is_edit and not self._requirepass_ends_at_start():
             found[REQUIREPASS] = self.own[REQUIREPASS]
         return found
+
+    def _requirepass_ends_at_start(self) -> bool:
+        loaded = self.file.loaded[REQUIREPASS][Part.PASSWORDS]
+        written = self.file.written.get(REQUIREPASS, {}).get(Part.PASSWORDS, loaded)
+        return written.fingerprints == loaded.fingerprints and written.version != loaded.version
 
     def undated(self, content: Content) -> Iterator[tuple[Key, bytes]]:
         """Yields the values that might be edits, if the node had been able to date their parts."""

@@ -178,3 +178,17 @@ def test_the_first_shared_change_retires_no_requirepass_that_the_line_has_too():
     cluster.edit("user default ", "on >B +@all", ACL)
     cluster.roll("blank")
     assert cluster.valid() == ["B"] * 3
+
+
+@pytest.mark.parametrize(("lines", "how"), [([], "clean"), (["requirepass A"], "blank")])
+def test_the_first_shared_change_keeps_a_new_requirepass_until_the_line_is_loaded(lines, how):
+    cluster = Configured(*lines)
+    cluster.do("CONFIG SET hz 12")
+    cluster.edit("requirepass ", "C")
+    cluster.restart_with(cluster.hosts[1])
+    cluster.edit("user default ", "on >B ~* +@all")
+    cluster.do("CLUSTER SHARED ACL SETUSER default -flushall", cluster.hosts[0])
+    cluster.run(2000)
+    assert cluster.valid()[1] == "C"
+    cluster.roll(how)
+    assert cluster.valid() == ["B"] * 3
