@@ -93,7 +93,7 @@ class JoinPasswords:
         return list(dict.fromkeys((*hashes, *self._next_hashes()))) if hashes else []
 
     def _next_hashes(self) -> Iterator[bytes]:
-        """Yields the new passwords that this member's files have for the privileged users.
+        """Yields the new passwords in this member's files, for users that remain able to copy all data.
 
         Nodes without disks return blank with them. A rolling restart must leave a copy of the data.
         """
@@ -103,24 +103,18 @@ class JoinPasswords:
             return
         options, acl_text = precedence.tracker.configuration
         stated = parsed_users(options.user, acl_text, all_channels=precedence.file.all_channels)
-        users = _privileged(self._server.users)
-        will_any_copy = any(_can_copy(stated.get(user.name) or user) for user in users) or any(
-            _can_copy(line) for line in _privileged(stated)
-        )
-        for user in users:
-            key = Kind.USER, user.name
-            line = stated.get(user.name)
-            is_next_best = not _can_copy(user) or (key == DEFAULT_USER and not will_any_copy)
-            stays_privileged = line is not None and line.enabled and (_can_copy(line) or is_next_best)
-            if line is not None and stays_privileged:
-                yield from self._unloaded(user, key, line.passwords)
+        for user in filter(_can_copy, self._server.users):
+            key, line = (Kind.USER, user.name), stated.get(user.name)
+            if line is None or not _can_copy(line):
+                continue
+            yield from self._unloaded(user, key, line.passwords)
             if key == DEFAULT_USER and options.requirepass:
                 # The line overrides requirepass, unless the shared user has replaced the line.
                 is_replaced = version_of(content, key) and not precedence.tracker.is_edited(key)
                 is_local = directive_value(self._server.options, "requirepass") != precedence.wanted(
                     content, REQUIREPASS
                 )
-                if (is_replaced or (stays_privileged and not stated.default.passwords)) and not is_local:
+                if (is_replaced or not line.passwords) and not is_local:
                     yield from self._unloaded(user, REQUIREPASS, password_hashes(options)[-1:])
 
     def _unloaded(self, user: User, source: Key, hashes: Iterable[bytes]) -> list[bytes]:

@@ -151,7 +151,7 @@ def test_the_first_shared_change_outdates_a_requirepass_that_an_unloaded_line_ov
 
 
 @pytest.mark.parametrize("has_ops", [True, False])
-def test_the_new_password_of_a_restricted_default_user_admits_a_node_only_as_the_next_best(has_ops):
+def test_the_new_password_of_a_restricted_default_user_admits_no_node(has_ops):
     acl = ["user ops on >B +@all"] * has_ops
     cluster = Configured("requirepass-file pw", files={"pw": "A"}, acl=acl, cluster_secret="")
     cluster.do("CONFIG SET hz 12")
@@ -161,7 +161,7 @@ def test_the_new_password_of_a_restricted_default_user_admits_a_node_only_as_the
     cluster.edit("user ops ", None, ACL, [host])
     host.start()
     cluster.run(5000)
-    assert bool(host.node.core.members.others) != has_ops
+    assert not host.node.core.members.others
 
 
 def test_the_first_shared_change_keeps_a_new_line_beside_a_requirepass_without_effect():
