@@ -253,18 +253,19 @@ class EditTracker:
             found = found | loaded.get(REQUIREPASS, {})
         return {part for part, each in found.items() if each.fingerprints != current.get(part)}
 
-    def shadowed(self, key: Key, current: Fingerprints) -> list[Dated]:
-        """Returns the passwords in one source of the unshared default user that the other one overrides."""
+    def shadowed(self, key: Key, current: Fingerprints, new: Fingerprints) -> list[Dated]:
+        """Returns the passwords in one source of the unshared default user that the other one overrides:
+        on this node, or in the `new` shared user.
+        """
         if rival(key) != DEFAULT_USER or version_of(self._content, key):
             return []
         found, line = [self._file.loaded.get(key, {})], self._file.written.get(DEFAULT_USER, {})
-        has_line = self.configuration is None or DEFAULT_USER in self._stated
-        valid = [current.get(Part.PASSWORDS)]
-        if key == REQUIREPASS and has_line and _has_passwords(line):
+        has_line = (self.configuration is None or DEFAULT_USER in self._stated) and _has_passwords(line)
+        if key == REQUIREPASS and has_line and line[Part.PASSWORDS].fingerprints == new.get(Part.PASSWORDS):
             found.append(self._file.written.get(key, {}))
-            valid = [line[Part.PASSWORDS].fingerprints]
+            current = new
         dates = (each[Part.PASSWORDS] for each in found if Part.PASSWORDS in each)
-        return [each for each in dates if each.fingerprints not in valid]
+        return [each for each in dates if each.fingerprints != current.get(Part.PASSWORDS)]
 
     def _has_read(self, _error: Exception | None) -> None:
         self._wait = None
@@ -368,7 +369,9 @@ class EditTracker:
                 exempt = self._later_edits(key, old, current, _shared(content, key)) if is_own else []
                 untouched = untouched_parts(before, content, rival(key), old)
                 untouched -= self.overridden(rival(key), current)
-                self._outdate(key, content, untouched, exempt, current)
+                self._outdate(
+                    key, content, untouched, exempt, self.shadowed(key, current, _shared(content, key))
+                )
         self._content = content
         self._note_version()
 
@@ -383,7 +386,7 @@ class EditTracker:
         ]
 
     def _outdate(
-        self, key: Key, content: Content, untouched: set[Part], exempt: list[Dated], current: Fingerprints
+        self, key: Key, content: Content, untouched: set[Part], exempt: list[Dated], shadowed: list[Dated]
     ) -> None:
         old_version = version_of(self._content, key)
         version, new = version_of(content, key), _shared(content, key)
@@ -391,12 +394,7 @@ class EditTracker:
         if not old_version:
             # A first change also shares the edits that its author has loaded. They replace earlier ones.
             untouched -= {part for part, each in written.items() if each.fingerprints == new.get(part)}
-        at_start = now = self.shadowed(key, current)
-        line = self._file.written.get(DEFAULT_USER, {}).get(Part.PASSWORDS)
-        if line is not None and line.fingerprints != new.get(Part.PASSWORDS):
-            # The password in force lasts until the line applies, since the author may have none.
-            now = [each for each in at_start if each.fingerprints != current.get(Part.PASSWORDS)]
-        for dates, shadowed in ((self._file.loaded.get(key, {}), now), (written, at_start)):
+        for dates in (self._file.loaded.get(key, {}), written):
             for part, each in dates.items():
                 if each.version != old_version:
                     continue

@@ -42,6 +42,11 @@ from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import ServerOptions
 
 
+def _has_new_password(content: Content, rules: bytes | None) -> bool:
+    """Whether these rules of the default user add a password, and so override requirepass, as in Redis."""
+    return not {*credentials(rules)} <= {b"nopass", *credentials(content.get(*DEFAULT_USER).value)}
+
+
 class Precedence:
     """`own` has the values that the node has loaded, defaults included."""
 
@@ -156,7 +161,12 @@ class Precedence:
         """During a rotation, a node that restarts with the new requirepass must still accept the old one."""
         rule, shared = password_rule(self.own[REQUIREPASS]), content.get(*DEFAULT_USER).value
         is_later = Part.PASSWORDS in self._later(content, REQUIREPASS, only_certain=only_certain)
-        return bool(shared) and is_later and rule not in credentials(rules) + credentials(shared)
+        return (
+            bool(shared)
+            and is_later
+            and rule not in credentials(shared)
+            and not _has_new_password(content, rules)
+        )
 
     def wanted(self, content: Content, key: Key) -> bytes | None:
         """Returns the value that the node should use, or None for a user that should not exist."""
@@ -174,21 +184,19 @@ class Precedence:
                 value = self._merged(content, key, only_certain=False)
                 if value != entry.value:
                     found[key] = value
-        is_edit = self._replaces_passwords(content, found.get(DEFAULT_USER), only_certain=False)
-        if is_edit and not self._requirepass_ends_at_start():
+        if self._replaces_passwords(content, found.get(DEFAULT_USER), only_certain=False):
             found[REQUIREPASS] = self.own[REQUIREPASS]
         return found
-
-    def _requirepass_ends_at_start(self) -> bool:
-        loaded = self.file.loaded[REQUIREPASS][Part.PASSWORDS]
-        written = self.file.written.get(REQUIREPASS, {}).get(Part.PASSWORDS, loaded)
-        return written.fingerprints == loaded.fingerprints and written.version != loaded.version
 
     def undated(self, content: Content) -> Iterator[tuple[Key, bytes]]:
         """Yields the values that might be edits, if the node had been able to date their parts."""
         for key, dates in self.file.loaded.items():
             unsure = [part for part, each in dates.items() if not each.is_certain]
             if not unsure or (own := self.own.get(key)) is None or not version_of(content, key):
+                continue
+            if key == REQUIREPASS and _has_new_password(
+                content, self._merged(content, DEFAULT_USER, only_certain=False)
+            ):
                 continue
             if key[0] != Kind.USER:
                 yield key, own
@@ -241,7 +249,7 @@ class Precedence:
             later = self.tracker.written_after(each, new) if ADOPTED in draft.written else []
             own += [pair for pair in self.file.written.get(each, {}).items() if pair[1] not in later]
             own += self.file.loaded.get(each, {}).items()
-            shadowed = self.tracker.shadowed(each, fingerprints(key, in_force))
+            shadowed = self.tracker.shadowed(each, fingerprints(key, in_force), new)
             own += [(Part.PASSWORDS, Dated(one.fingerprints)) for one in shadowed]
         is_configured = key == DEFAULT_USER or (key in self.file.written and key in self.own)
         overridden = self.tracker.overridden(key, fingerprints(key, in_force))

@@ -217,7 +217,7 @@ def test_a_rewrite_does_not_hide_a_later_requirepass_that_was_never_shared(line)
 
 
 @pytest.mark.parametrize("how", ["crash", "blank"])
-@pytest.mark.parametrize("edited", ["CB", "BC", "CD"])
+@pytest.mark.parametrize("edited", ["CB", "BC", "DC"])
 def test_requirepass_and_the_default_user_do_not_replace_each_other_in_turn(edited, how):
     cluster = Configured("requirepass A", "user default on >A +@all")
     cluster.rotate("B")

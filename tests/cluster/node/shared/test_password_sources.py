@@ -192,3 +192,30 @@ def test_the_first_shared_change_keeps_a_new_requirepass_until_the_line_is_loade
     assert cluster.valid()[1] == "C"
     cluster.roll(how)
     assert cluster.valid() == ["B"] * 3
+
+
+@pytest.mark.parametrize("written", "BC")
+def test_loading_a_later_line_ends_the_requirepass_in_force(written):
+    cluster = with_two_files()
+    cluster.edit("", "C", "pw")
+    cluster.restart_with(cluster.hosts[1])
+    cluster.edit("", written, "pw")
+    cluster.edit("user default ", "on >B ~* +@all", ACL)
+    cluster.do("CLUSTER SHARED ACL SETUSER default -flushall", cluster.hosts[0])
+    load_default(cluster, ">B")
+    cluster.run(3000)
+    assert cluster.valid() == ["B"] * 3
+
+
+@pytest.mark.parametrize(("lines", "is_loaded"), [([], False), (["requirepass A"], True)])
+def test_a_requirepass_applies_if_the_unloaded_line_is_withdrawn(lines, is_loaded):
+    cluster = Configured(*lines)
+    cluster.do("CONFIG SET hz 12")
+    cluster.edit("requirepass ", "C")
+    if is_loaded:
+        cluster.restart_with(cluster.hosts[1])
+    cluster.edit("user default ", "on >B ~* +@all")
+    cluster.do("CLUSTER SHARED ACL SETUSER default -flushall", cluster.hosts[0])
+    cluster.edit("user default ", None)
+    cluster.roll()
+    assert cluster.valid() == ["C"] * 3
