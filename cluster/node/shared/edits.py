@@ -261,7 +261,9 @@ class EditTracker:
             return []
         found, line = [self._file.loaded.get(key, {})], self._file.written.get(DEFAULT_USER, {})
         has_line = (self.configuration is None or DEFAULT_USER in self._stated) and _has_passwords(line)
-        if key == REQUIREPASS and has_line and line[Part.PASSWORDS].fingerprints == new.get(Part.PASSWORDS):
+        lines = filter(_has_passwords, (line, self._file.loaded.get(DEFAULT_USER, {})))
+        is_shared = any(each[Part.PASSWORDS].fingerprints == new.get(Part.PASSWORDS) for each in lines)
+        if key == REQUIREPASS and has_line and is_shared:
             found.append(self._file.written.get(key, {}))
             current = new
         dates = (each[Part.PASSWORDS] for each in found if Part.PASSWORDS in each)

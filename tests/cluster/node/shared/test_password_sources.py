@@ -219,3 +219,14 @@ def test_a_requirepass_applies_if_the_unloaded_line_is_withdrawn(lines, is_loade
     cluster.edit("user default ", None)
     cluster.roll()
     assert cluster.valid() == ["C"] * 3
+
+
+def test_a_line_that_drops_a_password_restores_no_unloaded_requirepass():
+    cluster = with_two_files()
+    cluster.edit("", "B", "pw")
+    for rule in (">B", ">C", ">C >D"):
+        load_default(cluster, rule)
+    cluster.edit("user default ", "on >D ~* +@all", ACL)
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.roll()
+    assert cluster.valid() == ["D"] * 3
