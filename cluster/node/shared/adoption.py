@@ -11,8 +11,10 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.data.shared_content import Key, Kind
 from starling.cluster.node.shared.edits import version_of
 from starling.cluster.node.shared.history import ADOPTED, EDITS_PREFIX, edit_token, edits_key, listed_edits
+from starling.cluster.node.shared.own_values import Part
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.server.shared.draft import Draft
+from starling.cluster.server.shared.entries import DEFAULT_USER, REQUIREPASS
 from starling.cluster.session.acl.rules import as_text
 from starling.cluster.spec.options import why_not_shared
 
@@ -35,7 +37,8 @@ def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draf
         token = edit_token(key, edits[key], version_of(content, key))
         name, value = as_text(key[1]), edits[key]
         # A member that returns with the next edit would take this one for the later change.
-        must_wait = is_member_down and precedence.tracker.unloaded(key)
+        is_next = key == REQUIREPASS and Part.PASSWORDS in precedence.tracker.unloaded(DEFAULT_USER)
+        must_wait = is_member_down and (is_next or precedence.tracker.unloaded(key))
         if must_wait or not all(token in each for each in lists):
             remaining.append(token)
         elif key[0] == Kind.USER or value is None:

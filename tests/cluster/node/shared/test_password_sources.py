@@ -230,3 +230,17 @@ def test_a_line_that_drops_a_password_restores_no_unloaded_requirepass():
     cluster.do("ACL SETUSER default -flushall")
     cluster.roll()
     assert cluster.valid() == ["D"] * 3
+
+
+def test_a_requirepass_is_not_shared_while_a_member_restarts_with_a_later_line():
+    cluster = with_two_files()
+    cluster.edit("", "C", "pw")
+    for host in cluster.hosts[1:]:
+        cluster.restart_with(host)
+    cluster.edit("user default ", "on >B ~* +@all", ACL)
+    cluster.do("CLUSTER SHARED ACL SETUSER default -flushall", cluster.hosts[0])
+    cluster.stop(cluster.hosts[0], "clean")
+    cluster.run(5000)
+    cluster.restart_with(cluster.hosts[0])
+    cluster.roll()
+    assert cluster.valid() == ["B"] * 3
