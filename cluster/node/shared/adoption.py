@@ -31,7 +31,11 @@ def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draf
         if any(edit_token(key, own, version_of(content, key)) in each for each in lists):
             edits[key] = own
     is_member_down = len(peers) < len(core.members.others)
-    if edits and is_member_down:
+    if REQUIREPASS not in edits and precedence.has_new_requirepass(content):
+        # This node's line overrides it, which must not stop members without that line from sharing it.
+        version = version_of(content, REQUIREPASS)
+        remaining.append(b"~" + edit_token(REQUIREPASS, precedence.own[REQUIREPASS], version))
+    if REQUIREPASS in edits or (edits and is_member_down):
         precedence.tracker.read_files()
     for key in sorted(edits, reverse=True):  # Users come first, because requirepass changes one.
         token = edit_token(key, edits[key], version_of(content, key))
@@ -39,7 +43,7 @@ def plan_adoption(core: Core, precedence: Precedence, local: Iterable[Key], draf
         # A member that returns with the next edit would take this one for the later change.
         is_next = key == REQUIREPASS and Part.PASSWORDS in precedence.tracker.unloaded(DEFAULT_USER)
         must_wait = is_member_down and (is_next or precedence.tracker.unloaded(key))
-        if must_wait or not all(token in each for each in lists):
+        if must_wait or not all(token in each or (b"~" + token in each and not is_next) for each in lists):
             remaining.append(token)
         elif key[0] == Kind.USER or value is None:
             draft.written[key] = value

@@ -188,6 +188,10 @@ class Precedence:
             found[REQUIREPASS] = self.own[REQUIREPASS]
         return found
 
+    def has_new_requirepass(self, content: Content) -> bool:
+        """Whether requirepass would be an edit without the user's line."""
+        return self._replaces_passwords(content, None, only_certain=False)
+
     def undated(self, content: Content) -> Iterator[tuple[Key, bytes]]:
         """Yields the values that might be edits, if the node had been able to date their parts."""
         for key, dates in self.file.loaded.items():

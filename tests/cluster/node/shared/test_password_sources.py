@@ -244,3 +244,14 @@ def test_a_requirepass_is_not_shared_while_a_member_restarts_with_a_later_line()
     cluster.restart_with(cluster.hosts[0])
     cluster.roll()
     assert cluster.valid() == ["B"] * 3
+
+
+def test_a_line_on_one_node_leaves_no_blank_node_without_the_new_requirepass():
+    cluster = Configured()
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.edit("requirepass ", "C")
+    cluster.edit("user default ", "on >B ~* +@all", hosts=cluster.hosts[:1])
+    cluster.roll()
+    cluster.stop(cluster.hosts[2], "blank")
+    cluster.restart_with(cluster.hosts[2])
+    assert cluster.valid()[1:] == ["C"] * 2
