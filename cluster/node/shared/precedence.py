@@ -254,7 +254,10 @@ class Precedence:
             own += [pair for pair in self.file.written.get(each, {}).items() if pair[1] not in later]
             own += self.file.loaded.get(each, {}).items()
             shadowed = self.tracker.shadowed(each, fingerprints(key, in_force), new)
-            own += [(Part.PASSWORDS, Dated(one.fingerprints)) for one in shadowed]
+            # A password that the edited line has too is the next one, not a replaced one.
+            line = self.tracker.unloaded(DEFAULT_USER).get(Part.PASSWORDS, Dated([]))
+            replaced = (one for one in shadowed if not {*one.fingerprints} <= {*line.fingerprints})
+            own += [(Part.PASSWORDS, Dated(one.fingerprints)) for one in replaced]
         is_configured = key == DEFAULT_USER or (key in self.file.written and key in self.own)
         overridden = self.tracker.overridden(key, fingerprints(key, in_force))
         record_former(draft, key, in_force, own, overridden, is_stated=is_configured)

@@ -255,3 +255,13 @@ def test_a_line_on_one_node_leaves_no_blank_node_without_the_new_requirepass():
     cluster.stop(cluster.hosts[2], "blank")
     cluster.restart_with(cluster.hosts[2])
     assert cluster.valid()[1:] == ["C"] * 2
+
+
+def test_the_first_shared_change_retires_no_new_password_that_both_sources_have():
+    cluster = Configured("requirepass A", "user default on >A ~* +@all")
+    cluster.do("CONFIG SET hz 12")
+    cluster.edit("requirepass ", "B")
+    cluster.edit("user default ", "on >B ~* +@all")
+    cluster.do("ACL SETUSER default -flushall")
+    cluster.roll("blank")
+    assert cluster.valid() == ["B"] * 3
