@@ -385,12 +385,20 @@ class Candidate:
         """Returns, for each voter that has voted for us, the primaries that it has voted to replace.
 
         When every vote is needed, our primary votes too, and reports that it has voted to replace itself.
-        Such reports are ignored: they guard against a second majority, which cannot exist here.
+        Such reports are ignored: they guard against a second majority, which cannot exist here. Nor
+        does a vote for us keep our primary's own vote from counting, since we have not replaced it yet.
         """
-        is_unanimous = self._is_unanimous()
-        return {
-            voter: () if is_unanimous else vote.voted_out for voter, vote in self._request.answers.items()
-        }
+        answers, primary_id = self._request.answers, self._election.primary_id
+        if self._is_unanimous():
+            return dict.fromkeys(answers, ())
+        found = {}
+        for voter, vote in answers.items():
+            successors = {each.candidate_id for each in vote.open_votes if each.primary_id == primary_id}
+            is_only_for_us = successors - {primary_id} == {self._me.node_id}
+            found[voter] = tuple(
+                each for each in vote.voted_out if not (is_only_for_us and each == primary_id)
+            )
+        return found
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         epoch = message.election_epoch

@@ -9,7 +9,7 @@ import pytest
 from starling.cluster.core.data.migration_records import Phase
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import ChangeKind, Shape
-from tests.cluster.node.autopilot.managed import Managed
+from tests.cluster.node.autopilot.managed import KEYS, Managed
 from tests.cluster.node.simulated import crash_all, start_all
 
 pytestmark = pytest.mark.slow
@@ -102,3 +102,12 @@ def test_the_spare_in_the_dead_members_zone_replaces_it(victim):
     cluster.until(lambda: "complete again" in spares[0].node.core.autopilot.reason, 30_000)
     joined = [each for each in spares if each.node.core.me.is_replica or each.node.core.me.owned]
     assert [each.settings for each in joined] == [dead.settings]
+
+
+def test_a_primary_can_vote_for_its_successor_while_one_of_three_is_down():
+    cluster = Managed(cluster_write_acks="0")
+    cluster.hosts[2].crash()
+    cluster.hosts[3].call("CLUSTER", "FAILOVER", "FORCE")
+    cluster.until(lambda: cluster.hosts[3].core.me.owned, 500)
+    cluster.until(lambda: cluster.hosts[5].core.me.owned and all(map(cluster.is_ok, cluster.alive())), 20_000)
+    assert cluster.get(KEYS[0]) == KEYS[0].encode()
