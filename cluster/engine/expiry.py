@@ -7,6 +7,9 @@ from functools import partial
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.server.server import Server
 
+HDEL_FIELDS_MAX = 1024
+"""A replica parses a command that spans many socket reads far more slowly than short ones."""
+
 
 def install_expiry_callbacks(server: Server, propagation: Propagation) -> None:
     """Makes every database report expired keys and fields, and propagate them as DEL, UNLINK or HDEL."""
@@ -32,4 +35,5 @@ def _fields_expired(
     server.key_changed(database, key, b"hexpired")
     if emptied:
         server.events.notify(database, b"del", key)
-    propagation.add(database, [b"HDEL", key, *fields])
+    for start in range(0, len(fields), HDEL_FIELDS_MAX):
+        propagation.add(database, [b"HDEL", key, *fields[start : start + HDEL_FIELDS_MAX]])

@@ -24,4 +24,4 @@ cdef class ExpiringTables(SlotTables):
     cdef bint _may_expire(self, bytes key) except -1
     @cython.locals(began_ns=cython.longlong, spent_ns=cython.longlong)
     cpdef _remove_expired(self, bytes key)
-    cdef object _without_expired_fields(self, bytes key, object value, bint writes)
+    cpdef object without_expired_fields(self, bytes key, object value, list fields, bint writes)

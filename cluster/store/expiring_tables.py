@@ -107,8 +107,13 @@ class ExpiringTables(SlotTables):
         self.expired += 1
         self.on_expired(key)
 
-    def _without_expired_fields(self, key: bytes, value: ExpiringHash, writes: bool) -> Hash | None:
+    def without_expired_fields(
+        self, key: bytes, value: ExpiringHash, fields: list[bytes] | None, writes: bool
+    ) -> Hash | None:
         """Returns the hash without its expired fields, or None if no fields remain.
+
+        Unless `fields` is None, the work is bounded, and the result is right only for those fields. With an
+        empty list, it has all live fields, and the caller must skip the expired ones of a large hash.
 
         As with keys, a replica hides expired fields from its clients but does not delete them. While the
         replication stream is applied, every field that the primary has not deleted is visible.
@@ -116,22 +121,31 @@ class ExpiringTables(SlotTables):
         now_ms = self.clock.now_ms
         if not self.hides_expired or not value.is_due(now_ms):
             return value
+        table = value.table()
         if self._may_expire(key):
-            self._purge(key, value)
+            has_few = table is None or table.count_expired(now_ms, FIELDS_PER_VISIT) < FIELDS_PER_VISIT
+            self._purge(key, value, -1, None if has_few else fields)
             return value if len(value) else None
         if writes:
             return value
-        remaining = value.copy()
+        if table is None or fields is None:
+            remaining = value.copy()
+        elif fields:
+            remaining = value.copy_named(fields)
+        else:
+            return value
         remaining.purge(now_ms)
         return remaining if len(remaining) else None
 
-    def _purge(self, key: bytes, value: ExpiringHash, limit: int = -1) -> None:
+    def _purge(self, key: bytes, value: ExpiringHash, limit: int, fields: list[bytes] | None = None) -> None:
         if self.ledger is not None:
             self.ledger.report(self.slots, key)
-        expired_fields = value.purge(self.clock.now_ms, limit)
+        now_ms = self.clock.now_ms
+        expired_fields = value.purge(now_ms, limit) if fields is None else value.purge_named(now_ms, fields)
         emptied = not len(value) and self.delete(key)
         self.track_field_expiry(key, value)
-        self.on_fields_expired(key, expired_fields, emptied)
+        if expired_fields:
+            self.on_fields_expired(key, expired_fields, emptied)
 
     def has_expired(self) -> bool:
         """Returns whether active expiry may have keys or hash fields to delete now.

@@ -29,6 +29,8 @@ cdef class Keyspace(ExpiringTables):
     cpdef object typed_or_new(self, bytes key, object kind)
     @cython.locals(entry=KeyEntry)
     cpdef object typed_for_write(self, bytes key, object kind)
+    @cython.locals(entry=KeyEntry)
+    cpdef object hash_for(self, bytes key, list fields, bint writes)
     cdef object _narrowed(self, bytes key, object value, object kind, bint writes)
     @cython.locals(slot=Slot, entry=KeyEntry, number=int, change=int, earliest_ms=cython.longlong)
     cpdef put(self, bytes key, object value, long long expire_ms=*)

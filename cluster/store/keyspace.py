@@ -158,6 +158,25 @@ class Keyspace(ExpiringTables):
             return value
         return self._narrowed(key, value, kind, writes=True)
 
+    def hash_for(self, key: bytes, fields: list[bytes], writes: bool) -> Hash | None:
+        """Like typed() or typed_for_write(), for a command that uses only `fields` of a hash.
+
+        The time does not depend on how many other fields have expired; see without_expired_fields(). Extra
+        names do no harm, so a handler can pass its whole request before it has parsed that.
+        """
+        if writes:
+            entry = self.lookup_for_write(key)
+            value = None if entry is None else value_in(entry)
+        else:
+            if self.ledger is not None:
+                self.ledger.report(self.slots, key)
+            value = self.get(key)
+        if value is None or type(value) is Hash:
+            return value
+        if type(value) is ExpiringHash:
+            return self.without_expired_fields(key, value, fields, writes)
+        raise CommandError(WRONG_TYPE)
+
     def _narrowed(self, key: bytes, value: Value, kind: type[_V], writes: bool) -> _V | None:
         """Handles a lookup that expected a value of class `kind` but found another class.
 
@@ -165,7 +184,7 @@ class Keyspace(ExpiringTables):
         that case it returns the hash without its expired fields, or None if no fields remain.
         """
         if type(value) is ExpiringHash and (kind is Hash or isinstance(value, kind)):
-            return self._without_expired_fields(key, value, writes)
+            return self.without_expired_fields(key, value, None, writes)
         raise CommandError(WRONG_TYPE)
 
     # Writing

@@ -182,6 +182,7 @@ _INTERCEPTED: Final[dict[str, Callable[..., Any]]] = {
     **dict.fromkeys(("put", "load", "replace_value"), Recorder._put),
     **dict.fromkeys(("delete", "discard", "delete_stored"), Recorder._delete),
     **dict.fromkeys(("clear", "detach_all"), Recorder._clear),
+    "hash_for": Recorder._look_up,
     "typed_or_new": Recorder._look_up_or_create,
     **dict.fromkeys(("sample", "sample_expiring"), Recorder._sample),
     "set_expire": Recorder._set_expire,

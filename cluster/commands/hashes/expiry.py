@@ -72,7 +72,7 @@ def hpexpireat(ctx: Context, key: bytes, time: bytes, *_args: bytes) -> Reply:
 
 
 def _expire(ctx: Context, key: bytes, time: bytes, name: str, unit_ms: int, relative: bool) -> Reply:
-    value = ctx.db.typed_for_write(key, Hash)
+    value = ctx.db.hash_for(key, ctx.argv, writes=True)
     at_ms = parse_field_expiry(ctx, time, name, unit_ms, relative)
     argv = fields_last(ctx.argv, 3, 1)
     condition = condition_bit(argv[3])
@@ -116,7 +116,7 @@ def hpexpiretime(ctx: Context, key: bytes, *_args: bytes) -> Reply:
 
 
 def _expiries(ctx: Context, key: bytes, unit_ms: int, relative: bool) -> Reply:
-    value = ctx.db.typed(key, Hash)
+    value = ctx.db.hash_for(key, ctx.argv, writes=False)
     fields = parse_fields(ctx.argv, 2)
     if value is None:
         return [NO_FIELD] * len(fields)
@@ -141,7 +141,7 @@ def hpersist(ctx: Context, key: bytes, *_args: bytes) -> Reply:
 
 
 def _persist(ctx: Context, key: bytes) -> Reply:
-    value = ctx.db.typed_for_write(key, Hash)
+    value = ctx.db.hash_for(key, ctx.argv, writes=True)
     fields = parse_fields(ctx.argv, 2)
     if value is None:
         return [NO_FIELD] * len(fields)

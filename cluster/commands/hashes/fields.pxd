@@ -5,23 +5,35 @@ from starling.cluster.commands.collections cimport random_count, report_removed
 from starling.cluster.commands.float_sums cimport float_sum, is_finite_float
 from starling.cluster.commands.tokens cimport int64, is_option
 from starling.cluster.server.context cimport Context
+from starling.cluster.store.values.field_table cimport FieldTable
 from starling.cluster.store.values.hash cimport Hash
 from starling.cluster.store.values.integers cimport integer_text
 from starling.cluster.store.values.sampling cimport random_indexes
 from starling.protocol.resp.builder cimport ReplyBuilder
 
 cdef long long _INT64_MAX
+cdef list _NO_FIELDS
 
 
 cpdef list expiry_commands(bytes key, Hash value, bytes field)
 cdef Hash _for_read(Context ctx, bytes key)
+@cython.locals(value=Hash)
+cdef Hash _for_write(Context ctx, bytes key)
+cdef Hash _whole(Context ctx, bytes key)
+@cython.locals(table=FieldTable)
+cdef FieldTable _table_with_expired(Context ctx, Hash value)
+@cython.locals(table=FieldTable, found=list, index=Py_ssize_t, now_ms=cython.longlong, at_ms=cython.longlong)
+cdef list _live_indexes(Context ctx, Hash value, Py_ssize_t start, Py_ssize_t stop)
+@cython.locals(value=Hash, table=FieldTable)
+cdef object _length(Context ctx, bytes key)
+cpdef list _draw(Hash value, list live, bint with_values, object random, long long count)
 @cython.locals(value=Hash, pos=Py_ssize_t, added=Py_ssize_t)
 cdef object _set_fields(Context ctx, bytes key, tuple args, object name)
 @cython.locals(value=Hash)
 cdef object _set_if_missing(Context ctx, bytes key, bytes field, bytes text)
 @cython.locals(value=Hash, out=ReplyBuilder)
 cdef object _get_fields(Context ctx, bytes key, tuple fields)
-@cython.locals(value=Hash, out=ReplyBuilder, size=Py_ssize_t)
+@cython.locals(value=Hash, out=ReplyBuilder, size=Py_ssize_t, live=list, index=Py_ssize_t)
 cdef object _get_all(Context ctx, bytes key, bint with_fields, bint with_values)
 @cython.locals(value=Hash, count=Py_ssize_t)
 cdef object _delete_fields(Context ctx, bytes key, tuple fields)

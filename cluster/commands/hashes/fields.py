@@ -15,6 +15,7 @@ from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.cluster.store.values.field_table import FieldTable
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.integers import integer_text
 from starling.cluster.store.values.sampling import random_indexes
@@ -22,6 +23,7 @@ from starling.protocol.glob import matcher
 from starling.protocol.resp.types import OK, Reply
 
 _INT64_MAX = (1 << 63) - 1
+_NO_FIELDS: list[bytes] = []
 
 
 def expiry_commands(key: bytes, value: Hash, field: bytes) -> list[list[bytes]]:
@@ -34,7 +36,40 @@ def expiry_commands(key: bytes, value: Hash, field: bytes) -> list[list[bytes]]:
 
 
 def _for_read(ctx: Context, key: bytes) -> Hash | None:
-    return ctx.db.typed(key, Hash)
+    return ctx.db.hash_for(key, ctx.argv, writes=False)
+
+
+def _for_write(ctx: Context, key: bytes) -> Hash:
+    value = ctx.db.hash_for(key, ctx.argv, writes=True)
+    if value is None:
+        value = Hash()
+        ctx.db.put(key, value)
+    return value
+
+
+def _whole(ctx: Context, key: bytes) -> Hash | None:
+    """Returns a hash for reading. It may have expired fields, which the caller must skip."""
+    return ctx.db.hash_for(key, _NO_FIELDS, writes=False)
+
+
+def _table_with_expired(ctx: Context, value: Hash) -> FieldTable | None:
+    table = value.table()
+    if table is not None and 0 < table.next_ms() <= ctx.clock.now_ms and ctx.db.hides_expired:
+        return table
+    return None
+
+
+def _live_indexes(ctx: Context, value: Hash, start: int, stop: int) -> list[int] | None:
+    """Returns the indexes in [start, stop) of the fields that have not expired, or None if no field has."""
+    table = _table_with_expired(ctx, value)
+    if table is None:
+        return None
+    now_ms, found = ctx.clock.now_ms, []
+    for index in range(start, stop):
+        at_ms = table.expiry_at(index)
+        if not at_ms or at_ms > now_ms:
+            found.append(index)
+    return found
 
 
 @command("HSET", "key field_value={field value}+", group="hash", since="2.0.0", flags="WRITE DENYOOM FAST",
@@ -57,7 +92,7 @@ def hmset(ctx: Context, key: bytes, *args: bytes) -> Reply:
 def _set_fields(ctx: Context, key: bytes, args: tuple[bytes, ...], name: str) -> int:
     if len(args) % 2:
         raise wrong_arity(name)
-    value = ctx.db.typed_or_new(key, Hash)
+    value = _for_write(ctx, key)
     limits, added = ctx.server.options, 0
     for pos in range(0, len(args), 2):
         added += value.set(args[pos], args[pos + 1], limits)
@@ -73,7 +108,7 @@ def hsetnx(ctx: Context, key: bytes, field: bytes, text: bytes) -> Reply:
 
 
 def _set_if_missing(ctx: Context, key: bytes, field: bytes, text: bytes) -> int:
-    value = ctx.db.typed_or_new(key, Hash)
+    value = _for_write(ctx, key)
     if value.locate(field) >= 0:
         return 0
     value.store(field, text, ctx.server.options)
@@ -128,22 +163,36 @@ def hvals(ctx: Context, key: bytes) -> Reply:
 
 
 def _get_all(ctx: Context, key: bytes, with_fields: bool, with_values: bool) -> Reply:
-    value, out = _for_read(ctx, key), ctx.reply()
+    value, out = _whole(ctx, key), ctx.reply()
     size = 0 if value is None else value.size()
+    live = None if value is None else _live_indexes(ctx, value, 0, size)
+    if live is not None:
+        size = len(live)
     if with_fields and with_values:
         out.map(size)
     else:
         out.array(size)
     if value is not None:
-        value.write_range(out, 0, size, with_fields, with_values)
+        if live is None:
+            value.write_range(out, 0, size, with_fields, with_values)
+        else:
+            for index in live:
+                value.write_range(out, index, index + 1, with_fields, with_values)
     return out.finish()
 
 
 @command("HLEN", "key", group="hash", since="2.0.0", flags="READONLY FAST", keys="RO")
 def hlen(ctx: Context, key: bytes) -> Reply:
     """Counts the fields of a hash."""
-    value = _for_read(ctx, key)
-    return 0 if value is None else value.size()
+    return _length(ctx, key)
+
+
+def _length(ctx: Context, key: bytes) -> int:
+    value = _whole(ctx, key)
+    if value is None:
+        return 0
+    table = _table_with_expired(ctx, value)
+    return value.size() if table is None else table.count - table.count_expired(ctx.clock.now_ms, table.count)
 
 
 @command("HSTRLEN", "key field", group="hash", since="3.2.0", flags="READONLY FAST", keys="RO")
@@ -172,7 +221,7 @@ def hdel(ctx: Context, key: bytes, *fields: bytes) -> Reply:
 
 
 def _delete_fields(ctx: Context, key: bytes, fields: tuple[bytes, ...]) -> int:
-    value = ctx.db.typed_for_write(key, Hash)
+    value = ctx.db.hash_for(key, ctx.argv, writes=True)
     if value is None:
         return 0
     count = 0
@@ -191,7 +240,7 @@ def hincrby(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Reply:
 
 
 def _increment(ctx: Context, key: bytes, field: bytes, step: int) -> int:
-    value = ctx.db.typed_or_new(key, Hash)
+    value = _for_write(ctx, key)
     old = value.get(field)
     start = 0 if old is None else int64(old, "ERR hash value is not an integer")
     if (step > 0 and start > _INT64_MAX - step) or (step < 0 and start < -_INT64_MAX - 1 - step):
@@ -212,7 +261,7 @@ def hincrbyfloat(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Re
 def _increment_float(ctx: Context, key: bytes, field: bytes, increment: bytes) -> bytes:
     if not is_finite_float(increment):
         raise CommandError("ERR value is NaN or Infinity")
-    value = ctx.db.typed_for_write(key, Hash)
+    value = ctx.db.hash_for(key, ctx.argv, writes=True)
     old = None if value is None else value.get(field)
     text = float_sum(b"0" if old is None else old, increment, "ERR hash value is not a float")
     if text is None:
@@ -243,12 +292,13 @@ def _random_fields(ctx: Context, key: bytes, options: tuple[bytes, ...]) -> Repl
         raise CommandError(SYNTAX)
     if with_values:
         count = random_count(options[0], doubled=True)
-    value = _for_read(ctx, key)
-    if value is None:
+    value = _whole(ctx, key)
+    live = None if value is None else _live_indexes(ctx, value, 0, value.size())
+    if value is None or (live is not None and not live):
         return [] if options else None
-    if count < -1 and (excess := excess_repeats(ctx, count, partial(_draw, value, with_values))):
+    if count < -1 and (excess := excess_repeats(ctx, count, partial(_draw, value, live, with_values))):
         return excess
-    found = value.items_at(random_indexes(ctx.server.random, value.size(), count), with_values)
+    found = _draw(value, live, with_values, ctx.server.random, count)
     if not options:
         return found[0]
     out = ctx.reply()
@@ -264,8 +314,10 @@ def _random_fields(ctx: Context, key: bytes, options: tuple[bytes, ...]) -> Repl
     return out.finish()
 
 
-def _draw(value: Hash, with_values: bool, random: Random, count: int) -> list[bytes]:
-    return value.items_at(random_indexes(random, value.size(), count), with_values)
+def _draw(value: Hash, live: list[int] | None, with_values: bool, random: Random, count: int) -> list[bytes]:
+    if live is None:
+        return value.items_at(random_indexes(random, value.size(), count), with_values)
+    return value.items_at([live[each] for each in random_indexes(random, len(live), count)], with_values)
 
 
 @command("HSCAN", "key cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [NOVALUES]", group="hash",
@@ -278,7 +330,7 @@ def hscan(ctx: Context, key: bytes, cursor: bytes, *options: bytes) -> Reply:
 
 
 def _scan(ctx: Context, key: bytes, cursor: int, args: tuple[bytes, ...]) -> Reply:
-    value = _for_read(ctx, key)
+    value = _whole(ctx, key)
     if value is None:
         return [b"0", []]
     options = scan_options(args, takes_type=False, names_option=b"novalues")
@@ -286,12 +338,17 @@ def _scan(ctx: Context, key: bytes, cursor: int, args: tuple[bytes, ...]) -> Rep
     width, out = 1 if options.names_only else 2, ctx.reply()
     out.array(2)
     out.bulk_integer(start)
-    if options.pattern is None:
+    indexes = _live_indexes(ctx, value, start, stop)
+    if options.pattern is not None:
+        matches, fields = matcher(options.pattern), value.field_range(start, stop)
+        if indexes is None:
+            indexes = [start + index for index in range(len(fields)) if matches(fields[index])]
+        else:
+            indexes = [index for index in indexes if matches(fields[index - start])]
+    elif indexes is None:
         out.array(width * (stop - start))
         value.write_range(out, start, stop, with_fields=True, with_values=width == 2)
         return out.finish()
-    matches, fields = matcher(options.pattern), value.field_range(start, stop)
-    indexes = [start + index for index in range(len(fields)) if matches(fields[index])]
     out.array(width * len(indexes))
     out.bulks(value.items_at(indexes, width == 2))
     return out.finish()

@@ -41,7 +41,7 @@ def hgetdel(ctx: Context, key: bytes, *_args: bytes) -> Reply:
 
 
 def _get_and_delete(ctx: Context, key: bytes) -> Reply:
-    value = ctx.db.typed_for_write(key, Hash)
+    value = ctx.db.hash_for(key, ctx.argv, writes=True)
     fields = parse_fields(ctx.argv, 2)
     if value is None:
         return [None] * len(fields)
@@ -71,7 +71,7 @@ def hgetex(ctx: Context, key: bytes, *_args: bytes) -> Reply:
 
 
 def _get_and_expire(ctx: Context, key: bytes) -> Reply:
-    value = ctx.db.typed_for_write(key, Hash)
+    value = ctx.db.hash_for(key, ctx.argv, writes=True)
     argv = fields_last(ctx.argv, 2, 1)
     expires, persists = _is_time_unit(argv[2]), is_option(argv[2], b"persist")
     at_ms = _parse_expiry(ctx, argv[2], argv[3], "hgetex") if expires else 0
@@ -114,7 +114,7 @@ def hsetex(ctx: Context, key: bytes, *_args: bytes) -> Reply:
 
 
 def _set_and_expire(ctx: Context, key: bytes, options: _SetOptions) -> int:
-    value = ctx.db.typed_for_write(key, Hash)
+    value = ctx.db.hash_for(key, ctx.argv, writes=True)
     if options.needs_key if value is None else options.needs_no_key:
         return 0
     data = options.data

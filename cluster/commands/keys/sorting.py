@@ -17,6 +17,7 @@ from starling.cluster.session.session import SEVERAL_SLOTS, Kind
 from starling.cluster.spec.command import COMMANDS, command
 from starling.cluster.spec.errors import SYNTAX, WRONG_TYPE, CommandError
 from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.scored_list import ScoredList
@@ -56,8 +57,11 @@ class _Pattern:
         self._lookups += 1
         if not self._lookups % _SIGNAL_LOOKUPS:
             handle_signals()
-        value = self._database.get(self._before + element + self._after)
+        key = self._before + element + self._after
+        value = self._database.get(key)
         if self._field:
+            if type(value) is ExpiringHash:
+                value = self._database.without_expired_fields(key, value, [self._field], writes=False)
             return value.get(self._field) if isinstance(value, Hash) else None
         return bytes(value) if isinstance(value, (bytes, bytearray)) else None
 

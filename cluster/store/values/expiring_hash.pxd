@@ -34,6 +34,10 @@ cdef class ExpiringHash(Hash):
     cpdef bint is_due(self, long long now_ms) except -1
     @cython.locals(table=FieldTable, expired=list, index=Py_ssize_t, times=list, fields=list, due=list)
     cpdef list purge(self, long long now_ms, Py_ssize_t limit=*)
+    @cython.locals(expired=list, position=Py_ssize_t)
+    cpdef list purge_named(self, long long now_ms, list fields)
+    @cython.locals(result=ExpiringHash, position=Py_ssize_t, stored=Py_ssize_t)
+    cpdef ExpiringHash copy_named(self, list fields)
 
     @cython.locals(plain=Hash)
     cpdef bytes listpack(self)

@@ -173,6 +173,26 @@ class ExpiringHash(Hash):
             self.delete(field)
         return [field for _, field in sorted(due)]
 
+    def purge_named(self, now_ms: int, fields: list[bytes]) -> list[bytes]:
+        """Deletes those of `fields` that have expired, and returns them."""
+        expired = []
+        for field in fields:
+            position = self.locate(field)
+            if position >= 0 and 0 < self.expiry_at(position) <= now_ms:
+                self.delete_at(position)
+                expired.append(field)
+        return expired
+
+    def copy_named(self, fields: list[bytes]) -> ExpiringHash:
+        """Returns a hash with only those of `fields` that exist, and their TTLs."""
+        result = ExpiringHash()
+        for field in fields:
+            position = self.locate(field)
+            if position >= 0:
+                stored = result.store(field, self.value_at(position), DEFAULT_LIMITS)
+                result.expire_at(stored, self.expiry_at(position))
+        return result
+
     # DUMP payloads and RDB files
 
     def rdb_type(self, version: int) -> int:

@@ -24,3 +24,4 @@ cdef class FieldTable(MemberTable):
     cpdef int set_expiry(self, Py_ssize_t index, long long at_ms) except -1
     cpdef long long next_ms(self) noexcept
     cpdef Py_ssize_t next_to_expire(self) noexcept
+    cpdef Py_ssize_t count_expired(self, long long now_ms, Py_ssize_t limit) noexcept

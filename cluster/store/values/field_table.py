@@ -88,6 +88,22 @@ class FieldTable(MemberTable):
         """Returns the index of the field with the earliest expiry and then the lowest name, or -1."""
         return self.find(self._heap[0][1]) if self.next_ms() else -1
 
+    def count_expired(self, now_ms: int, limit: int) -> int:
+        """Returns the number of expired fields, but at most `limit`."""
+        heap, expiries = self._heap, self._expiries
+        if limit >= len(expiries):
+            return sum(map(now_ms.__ge__, expiries.values()))
+        found: set[bytes] = set()
+        positions = [0]
+        while positions and len(found) < limit:
+            position = positions.pop()
+            if position < len(heap) and heap[position][0] <= now_ms:
+                at_ms, field = heap[position]
+                if expiries.get(field) == at_ms:
+                    found.add(field)
+                positions += 2 * position + 1, 2 * position + 2
+        return len(found)
+
     def remove_at(self, index: int) -> None:
         if self._expiries:
             self.set_expiry(index, 0)

@@ -88,6 +88,15 @@ cdef void sift(FieldTable table, Py_ssize_t position, Deadline item) noexcept:
     place(heap, position, item)
 
 
+cdef Py_ssize_t count_below(FieldTable table, Py_ssize_t position, long long now_ms, Py_ssize_t limit) noexcept:
+    """Counts up to `limit` expired items in the heap's subtree at `position`."""
+    cdef Py_ssize_t count = 1
+    if limit <= 0 or position >= table._heap_count or table._heap[position].at_ms > now_ms:
+        return 0
+    count += count_below(table, 2 * position + 1, now_ms, limit - count)
+    return count + count_below(table, 2 * position + 2, now_ms, limit - count)
+
+
 cdef int resize_heap(FieldTable table, Py_ssize_t capacity) except -1:
     table._heap = <Deadline*>table.reallocate(
         table._heap, table._heap_capacity * sizeof(Deadline), capacity * sizeof(Deadline)
@@ -199,6 +208,9 @@ cdef class FieldTable(MemberTable):
 
     cpdef Py_ssize_t next_to_expire(self) noexcept:
         return self.index_of(self._heap[0].record) if self._heap_count else -1
+
+    cpdef Py_ssize_t count_expired(self, long long now_ms, Py_ssize_t limit) noexcept:
+        return count_below(self, 0, now_ms, limit)
 
     cpdef int remove_at(self, Py_ssize_t index) except -1:
         self.set_expiry(index, 0)
