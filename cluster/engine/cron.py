@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 
 from starling.cluster.engine.eviction import Eviction
+from starling.cluster.engine.expiry import expire_batch, has_expired
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.unblocking import Unblocker
@@ -134,12 +135,5 @@ class EngineCron:
 
     def _expire_batch(self) -> bool:
         """Deletes one batch of expired keys and hash fields. Returns whether more have expired."""
-        server, has_more = self._server, False
-        for database in filter(Keyspace.may_have_keys, server.databases):
-            self._expired_keys += database.expire_some(STEP_KEYS)
-            database.expire_fields(STEP_KEYS)
-            if server.replication.primary is not None:
-                database.expire_local(STEP_KEYS)
-            has_more = has_more or database.has_expired()
-        self._propagation.flush(together=False)
-        return has_more
+        self._expired_keys += expire_batch(self._server, self._propagation, STEP_KEYS)
+        return has_expired(self._server)

@@ -15,9 +15,9 @@ cdef class Eviction:
     cdef Propagation _propagation
     cdef Evictor _evictor
     cdef Py_ssize_t _headroom_bytes
-    cdef long long _headroom_until_ns, _evicting_until_ns, _full_at_dirty
+    cdef long long _headroom_until_ns, _evicting_until_ns, _full_at_dirty, _expired_until_ms
     cdef object _headroom_maxmemory
-    cdef bint _had_room
+    cdef bint _had_room, _must_recount
     cdef public bint has_more
 
     cpdef bint run(self) except -1

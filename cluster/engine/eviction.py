@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from functools import cache
 
+from starling.cluster.engine.expiry import expire_batch, has_expired
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.replication.backlog import BLOCK_BYTES
 from starling.cluster.server.memory_accounting import ESTIMATED_BYTES_MIN
@@ -86,6 +87,9 @@ class Eviction:
         measured before a key is evicted. A node that stays at the limit does not pay for that measurement.
         """
         self._evicting_until_ns = 0
+        self._expired_until_ms = 0
+        """The time at which no expired data was left. Nothing more expires within that millisecond."""
+        self._must_recount = False
         self.has_more = False
         """True if run() stopped at its work limit with memory still over `maxmemory`."""
 
@@ -172,6 +176,24 @@ class Eviction:
             server.record_latency("eviction-lazyfree", spent_ns)
         return over
 
+    def _expire(self, over: int, limit: int) -> int:
+        """Deletes a batch of expired data, which must all be gone before a live key is evicted or a write is
+        refused. Returns the bytes still over `maxmemory`.
+        """
+        server = self._server
+        if server.active_expiry and has_expired(server):
+            expire_batch(server, self._propagation, min(limit, WRITTEN_KEYS_MAX))
+            self._must_recount = True
+            self.has_more = has_expired(server)
+            if self.has_more:
+                return over
+        self._expired_until_ms = server.clock.now_ms
+        if not self._must_recount:
+            return over
+        self._must_recount = False
+        server.memory.recount()
+        return min(over, server.memory.limited_bytes() - server.options.maxmemory)
+
     def _free(self, over: int, written_bytes: int, is_timed: bool) -> int:
         """Evicts keys to free the `over` bytes by which memory use exceeds `maxmemory`, within the
         per-request work limit. Returns the estimated bytes still over the limit.
@@ -179,14 +201,18 @@ class Eviction:
         server = self._server
         assert not (self._propagation.depth or server.scripting.is_suspended), "Eviction inside a request"
         options = server.options
+        limit = evictions_max(options.maxmemory_eviction_tenacity)
+        limit = max(limit, min(written_bytes // WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX))
+        if server.clock.now_ms != self._expired_until_ms:
+            over = self._expire(over, limit)
+            if over <= 0 or self.has_more:
+                return over
         # Values queued for lazy freeing still count as used memory, so free them before evicting any key.
         if server.lazy_free:
             self.has_more = True
             for _ in range(LAZY_FREE_STEPS):
                 server.lazy_free.step()
             return over
-        limit = evictions_max(options.maxmemory_eviction_tenacity)
-        limit = max(limit, min(written_bytes // WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX))
         wanted = over + min(AHEAD_BYTES, options.maxmemory // AHEAD_SHARE)
         command = b"UNLINK" if options.lazyfree_lazy_eviction else b"DEL"
         propagates = server.propagates()

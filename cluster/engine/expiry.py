@@ -1,4 +1,4 @@
-"""Reports expired keys and hash fields to clients, replicas and the AOF."""
+"""Deletes expired keys and hash fields in batches, and reports them to clients, replicas and the AOF."""
 
 from __future__ import annotations
 
@@ -6,9 +6,27 @@ from functools import partial
 
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.server.server import Server
+from starling.cluster.store.keyspace import Keyspace
 
 HDEL_FIELDS_MAX = 1024
 """A replica parses a command that spans many socket reads far more slowly than short ones."""
+
+
+def has_expired(server: Server) -> bool:
+    """Returns whether expire_batch() may have anything to delete."""
+    return any(map(Keyspace.has_expired, filter(Keyspace.may_have_keys, server.databases)))
+
+
+def expire_batch(server: Server, propagation: Propagation, budget: int) -> int:
+    """Deletes up to `budget` expired keys per database, and some hash fields. Returns the number of keys."""
+    deleted = 0
+    for database in filter(Keyspace.may_have_keys, server.databases):
+        deleted += database.expire_some(budget)
+        database.expire_fields(budget)
+        if server.replication.primary is not None:
+            database.expire_local(budget)
+    propagation.flush(together=False)
+    return deleted
 
 
 def install_expiry_callbacks(server: Server, propagation: Propagation) -> None:

@@ -102,6 +102,7 @@ class DataSet:
         host = self._host
         position = self._aof_loader.position if self._aof_loader.has_loaded else self._rdb_position()
         self._allow_partial_resync()
+        host.rdb.expired_keys.clear()
         host.replication.inherit(position, host.world.now_ms())
         if host.server.core is not None and not self._starts_as_replica():
             host.replication.pinned = position
@@ -200,6 +201,7 @@ class DataSet:
         )
         if failure is None and flushes:
             self._propagate_expired()
+        host.rdb.expired_keys.clear()
         return failure
 
     def _load_blocking(self, work: Work, *, flushes: bool = True) -> str | None:

@@ -78,7 +78,7 @@ class RdbPersistence:
         self.on_failed: Callable[[], None] = lambda: None
         self.on_ended: Callable[[], None] = lambda: None
         """Called when a background save has ended."""
-        self.keys_loaded = 0
+        self.keys_loaded = self.keys_expired = 0
         self.expired_keys: list[tuple[int, bytes]] = []
         self.aux: dict[bytes, bytes] = {}
         self.is_scheduled = False
@@ -105,15 +105,16 @@ class RdbPersistence:
     def load(self, *, alive_at_ms: int, may_be_missing: bool = True, name: str = "") -> Work:
         """Loads the RDB file in steps, if it exists, and stores its auxiliary fields in `aux`.
 
-        Keys that expired before the Unix time `alive_at_ms` are skipped and listed in `expired_keys`. On
-        LoadError the databases are left empty.
+        Keys that expired before the Unix time `alive_at_ms` are skipped and listed in `expired_keys`, which
+        the caller must clear. On LoadError the databases are left empty.
         """
         name = name or self._options.dbfilename
         started_ms = self._world.now_ms()
         self.expired_keys = []
+        expired: list[tuple[int, bytes]] = []
         loader = dump.Loader(
             self._server.databases,
-            self.expired_keys,
+            expired,
             limits=self._options,
             alive_at_ms=alive_at_ms,
             checksum=self._server.verifies_checksums,
@@ -137,7 +138,8 @@ class RdbPersistence:
             self.aux = {}
             raise LoadError(f"{name}: {error_text(error)}") from error
         finish_rdb(self._server, self._log, loader)
-        self.keys_loaded = loader.keys_loaded
+        self.keys_loaded, self.keys_expired = loader.keys_loaded, len(expired)
+        self.expired_keys = expired
         self._log_loaded(loader, started_ms)
 
     def _steps(self, loader: dump.Loader) -> Work:
@@ -152,7 +154,7 @@ class RdbPersistence:
             self._log("notice", f"RDB age {age_s} seconds")
         self._log(
             "notice",
-            f"Done loading RDB, keys loaded: {loader.keys_loaded}, keys expired: {len(self.expired_keys)}.",
+            f"Done loading RDB, keys loaded: {loader.keys_loaded}, keys expired: {self.keys_expired}.",
         )
         seconds = (self._world.now_ms() - started_ms) / 1000
         self._log("notice", f"DB loaded from disk: {seconds:.3f} seconds")
@@ -456,6 +458,6 @@ class RdbPersistence:
             "rdb_current_bgsave_time_sec": current_s,
             "rdb_saves": self.saves,
             **self.children.info_fields(),
-            "rdb_last_load_keys_expired": len(self.expired_keys),
+            "rdb_last_load_keys_expired": self.keys_expired,
             "rdb_last_load_keys_loaded": self.keys_loaded,
         }

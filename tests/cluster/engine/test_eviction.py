@@ -260,3 +260,20 @@ def test_memory_is_checked_before_a_transaction_and_not_inside(policy: str, over
     assert local.call("EXEC")[-1] == 2
     assert local.server.statistics.evicted_keys == 0
     assert (local.written[0], local.written[-1]) == ([b"MULTI"], [b"EXEC"])
+
+
+@pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lru", "noeviction"])
+@pytest.mark.parametrize("write", ["SET {} v PX 10", "HSETEX {} PX 10 FIELDS 1 f v"])
+def test_expired_data_is_deleted_before_a_key_is_evicted_or_a_write_refused(policy: str, write: str) -> None:
+    local = limited(policy, 1000)
+    for number in range(10):
+        local.call("SET", f"live{number}", VALUE, "EX", 1000)
+    local.now_ms += 5000
+    for number in range(300):
+        local.call(*write.format(number).split())
+    local.now_ms += 11
+    local.call("CONFIG", "SET", "maxmemory", 12 * KEY_BYTES)
+    for _ in range(20):
+        assert local.call("SET", "new", "v") == OK
+    assert local.server.statistics.evicted_keys == 0
+    assert local.call("DBSIZE") <= 12

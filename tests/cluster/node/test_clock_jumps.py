@@ -15,7 +15,8 @@ WALL_CLOCK = re.compile(r"(clock|ctx)\.now_ms|unix_[mu]s\(\)|time\.time(_ns)?\("
 WALL_CLOCK_READERS = (
     # Expiry, and the times that streams store and replicate
     *("store/", "commands/expirations", "commands/hashes/", "commands/keys/", "commands/streams/"),
-    *("engine/cron", "server/context", "server/ttl_samples", "node/migration/keys/migrate"),
+    *("engine/cron", "engine/eviction", "server/context", "server/ttl_samples"),
+    "node/migration/keys/migrate",
     # Timestamps in replies, logs and files
     *("commands/server/", "engine/executor", "server/acl_errors", "server/aof_buffer", "server/server"),
     *("node/core/host", "node/migration/atomic/", "node/persistence/", "node/shared/"),
