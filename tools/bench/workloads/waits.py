@@ -33,6 +33,10 @@ _CLIENTS = 900
 _DURATION_FACTOR = 25
 """Repeated requests go on for this many times as long as a command is measured."""
 _PAUSE_S = 0.01
+_EXPIRING_FIELDS = b"""for field = 1, tonumber(ARGV[1]) do
+    redis.call('HSET', KEYS[1], field, 'v')
+    redis.call('HPEXPIRE', KEYS[1], 1, 'FIELDS', 1, field)
+end"""
 
 
 def wait_ids() -> list[str]:
@@ -126,6 +130,18 @@ def _expiry(target: Target, plan: Plan) -> list[float]:
     return _until_zero(target, (b"DEBUG", b"SET-ACTIVE-EXPIRE", 1), "keyspace", "db0")
 
 
+def _field_expiry(target: Target, plan: Plan) -> list[float]:
+    call = partial(target.client.call, timeout_s=TIMEOUT_S)
+    call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    # The clock stands still in a script, so all fields get the same expiry.
+    target.send(list(pipelines([[(b"EVAL", _EXPIRING_FIELDS, 1, b"hash", plan.keys * 6 // 10)]])))
+    with probed(target.server.port) as waits_ms:
+        call("HGET", "hash", 1)
+        call("DEBUG", "SET-ACTIVE-EXPIRE", 1)
+        wait_until(f"{target.name}'s expiry", lambda: "fields remain" * call("EXISTS", "hash"), TIMEOUT_S)
+    return waits_ms
+
+
 def _defrag(target: Target, plan: Plan) -> list[float]:
     _age(target, plan.keys // 2, DELETE)
     target.client.call("CONFIG", "RESETSTAT")
@@ -144,6 +160,7 @@ _WORK: dict[str, Callable[[Target, Plan], list[float]]] = {
     "bgsave": _bgsave,
     "defrag": _defrag,
     "expiry": _expiry,
+    "field-expiry": _field_expiry,
     "flush": _flush,
 }
 """Each function prepares a server, makes it work, and returns the figures of probed()."""
