@@ -21,6 +21,9 @@ READ_TIMEOUT_ERROR = (
     b"-NOREPLICAS What this node holds could not be confirmed by the others in time. Nothing was changed.\r\n"
 )
 
+REPLY_OVERHEAD_BYTES = 448
+"""The approximate memory of a held reply beyond its bytes. It is nearly all that a +OK takes."""
+
 
 @dataclass(slots=True)
 class AckRequirement:
@@ -44,7 +47,7 @@ class AckRequirement:
 
 class HeldReplies:
     """A FIFO queue of one client's RESP-encoded replies that wait for replica acknowledgements
-    (`cluster-write-acks`). `size_bytes` is their total size, and is 0 when the queue is empty.
+    (`cluster-write-acks`). `size_bytes` is their memory, and is 0 when the queue is empty.
     """
 
     __slots__ = ("_queue", "size_bytes")
@@ -63,7 +66,7 @@ class HeldReplies:
         if self._queue is None:
             self._queue = deque()
         self._queue.append((data, requirement, references))
-        self.size_bytes += len(data) + references.size_bytes
+        self.size_bytes += REPLY_OVERHEAD_BYTES + len(data) + references.size_bytes
 
     def take(
         self, acknowledged: int, confirmed: int, read_lease_ends_ms: int, now_ms: int, references: References
@@ -100,5 +103,5 @@ class HeldReplies:
             else:
                 break
             queue.popleft()
-            self.size_bytes -= len(data) + large.size_bytes
+            self.size_bytes -= REPLY_OVERHEAD_BYTES + len(data) + large.size_bytes
         return out

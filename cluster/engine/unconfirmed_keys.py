@@ -13,6 +13,7 @@ from starling.cluster.spec.command import CommandSpec
 from starling.protocol.resp.reader import Limits, RequestReader
 
 KEYS_MAX = 100_000
+_KEY_OVERHEAD_BYTES = 96
 _READS_UNNAMED_KEYS = frozenset(
     ("eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "exec", "sort", "sort_ro")
 )
@@ -41,6 +42,10 @@ class UnconfirmedKeys:
         self._server = server
         self._reader = RequestReader(_NO_LIMITS)
         self._keys: set[bytes] | None = set()
+        self._size_bytes = 0
+
+    def size_bytes(self) -> int:
+        return 0 if self._keys is None else self._size_bytes
 
     def parse_up_to(self, written: int) -> None:
         backlog = self._server.replication.backlog
@@ -59,7 +64,10 @@ class UnconfirmedKeys:
         while (argv := self._reader.next()) is not None:
             spec = self._server.runner.lookup_propagated(argv)
             found = spec.keys(argv) if spec is not None else []
-            keys.update(found)
+            for key in found:
+                if key not in keys:
+                    keys.add(key)
+                    self._size_bytes += _KEY_OVERHEAD_BYTES + len(key)
             if spec is None or (spec.writes and not found) or len(keys) > KEYS_MAX:
                 self._keys = None
                 return

@@ -75,6 +75,8 @@ class WaitingConnection(Protocol):
     def release(self, *, abort: bool = False) -> None:
         """Sends the delayed replies that are acknowledged. With `abort`, the rest become errors."""
 
+    def held_bytes(self) -> int: ...
+
 
 class WriteAcks:
     """Tracks replica acknowledgements on a primary, and decides when the replies delayed by
@@ -90,6 +92,7 @@ class WriteAcks:
         self._server = server
         self._replication = server.replication
         self._core = server.core
+        server.buffers.write_ack_bytes = self._size_bytes
         self.is_on = False
         self.acknowledged = self.confirmed = -1
         self._written = self._start_offset = 0
@@ -354,6 +357,11 @@ class WriteAcks:
         self._must_report_writable = False
         event = ClusterEvent("debug", "The in-sync replicas are agreed", "writable", core.me.node_id)
         server.cluster_events.add(server.clock.refresh(), core.current_epoch, event)
+
+    def _size_bytes(self) -> int:
+        """Returns the memory of the held replies and of the list of unconfirmed keys."""
+        keys_bytes = 0 if self._unconfirmed is None else self._unconfirmed.size_bytes()
+        return keys_bytes + sum([each.held_bytes() for each in self._waiting])
 
     def _list_unconfirmed_keys(self, members: set[str]) -> None:
         if self._progress.late.isdisjoint(members) or self.confirmed < self._start_offset:

@@ -363,6 +363,7 @@ class ServerNode:
                 "Redis port number too high for cluster mode. Cluster bus port number, which is usually "
                 "computed by adding 10000 to the Redis port, exceeds 65535."
             )
+        self.server.buffers.bus_link_bytes = bus.unsent_bytes
         bus.sendbuf_limit = self.options.cluster_link_sendbuf_limit
         bus.set_secrets(self.options.cluster_secret, by_tls=self.options.tls_cluster)
         try:

@@ -38,6 +38,8 @@ class SocketState(NamedTuple):
     unsent_writes: int = 0
     """The number of queued writes that wait for the peer to read."""
     is_reading: bool = False
+    retained_bytes: int = 0
+    """The part of the first queued buffer that is in memory, but does not wait for the peer to read."""
 
 
 @value

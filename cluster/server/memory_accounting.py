@@ -12,9 +12,9 @@ per-slot tables (a quarter of a megabyte), which would cause all keys to be evic
 The C libraries of macOS and Alpine report nothing to the pure-Python build. Their part is then added up from
 the buffers and from each database's ledger of key sizes (store/ledger.py).
 
-Buffers for replicas and the AOF are part of `used_memory` but do not count toward `maxmemory`. Otherwise a
-slow replica would cause evictions, and each eviction would add another write to its buffer. Pending TLS
-handshakes do not count either, so that unauthenticated clients cannot cause eviction.
+Buffers for peers, clients and the AOF are part of `used_memory` but do not count toward `maxmemory`.
+Otherwise a slow replica would cause evictions, and each eviction would add another write to its buffer.
+Pending TLS handshakes do not count either, so that unauthenticated clients cannot cause eviction.
 
 In the pure-Python build a measurement takes milliseconds with a million keys, and even the compiled build's
 costs more than a write. The process therefore caches it, and estimates for writes and evictions are added in
@@ -113,7 +113,7 @@ class MemoryAccounting:
     """Computes a node's `used_memory` from periodic allocator measurements, plus estimates for the writes in
     between.
 
-    The `waiting_bytes` callback returns the size of the replica and AOF buffers, and `lua_bytes` the size of
+    The `waiting_bytes` callback returns the size of the buffers that do not count, and `lua_bytes` that of
     the Lua heap. `buffer_bytes` returns the size of all buffers, for systems that cannot measure malloc.
     """
 
@@ -184,7 +184,11 @@ class MemoryAccounting:
             return
         self._counted, self.cached_until_ns = counted, counted.cached_until_ns
         self._estimated_bytes = 0
+        start_ns = self._clock.stopwatch_ns()
         self._excluded_bytes = self._waiting_bytes() + counted.handshake_bytes_max
+        if self.cached_until_ns:  # Thousands of slow clients take milliseconds to measure.
+            took_ns = min(self._clock.stopwatch_ns() - start_ns, LEDGER_CHARGED_NS_MAX)
+            self.cached_until_ns = max(self.cached_until_ns, start_ns + CACHE_TIME_FACTOR * took_ns)
         tables = sum([each.fixed_bytes() for each in self._databases])
         if counted.has_large_bytes:
             lua = self._lua_bytes() if counted.includes_native_libraries else 0
@@ -213,7 +217,7 @@ class MemoryAccounting:
     def limited_bytes(self) -> int:
         """Returns the part of used memory that counts toward `maxmemory`.
 
-        Replica buffers, AOF buffers and pending TLS handshakes are subtracted. Used memory is based on the
+        The buffers and pending TLS handshakes are subtracted. Used memory is based on the
         last measurement, so the sizes subtracted are those at that measurement, even if the buffers have
         drained since.
         """

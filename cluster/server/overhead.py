@@ -30,6 +30,8 @@ class Overhead(NamedTuple):
     cluster_links: int
     scripts: int
     functions: int
+    tracking: int
+    write_acks: int
 
     @property
     def total(self) -> int:
@@ -37,9 +39,7 @@ class Overhead(NamedTuple):
 
 
 def overhead(server: Server) -> Overhead:
-    """Returns the memory that the server uses for things other than data: the backlog, replicas, clients, the
-    AOF buffer, hash tables, cluster bus links and the code of scripts and functions.
-    """
+    """Returns the memory that the server uses for things other than data."""
     entries = sum(map(len, server.databases)) + sum(map(len, map(_EXPIRY, server.databases)))
     return Overhead(
         backlog=min(server.replication.stream_bytes(), server.options.repl_backlog_size),
@@ -47,9 +47,11 @@ def overhead(server: Server) -> Overhead:
         clients=_client_bytes(server),
         append_only=len(server.aof_buffer.pending),
         tables=TABLE_SHARE_BYTES * entries,
-        cluster_links=sum([SESSION_BYTES + link.unsent_bytes for link in server.host.bus_links()]),
+        cluster_links=SESSION_BYTES * len(server.host.bus_links()) + server.bus_bytes(),
         scripts=server.scripting.scripts.text_bytes,
         functions=sum(map(len, server.scripting.libraries.codes())),
+        tracking=server.tracking.size_bytes(),
+        write_acks=server.buffers.write_ack_bytes(),
     )
 
 

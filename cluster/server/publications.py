@@ -34,7 +34,7 @@ class Publications:
         """The arguments for send() from a transaction or script, whose writes have no offset yet."""
         self.held: deque[tuple[Deliver, int]] = deque()
         """The messages that wait for replication, with their times of arrival."""
-        self._held_bytes = 0
+        self.held_bytes = 0
 
     # Sending
 
@@ -92,18 +92,18 @@ class Publications:
             self._deliver(delivery)
             return
         self.held.append((delivery, now_ms))
-        self._held_bytes += _size_bytes(delivery)
+        self.held_bytes += _size_bytes(delivery)
         self.release(now_ms)
 
     def release(self, now_ms: int) -> None:
         """Delivers the held messages that are due, in order, and those that exceed the memory limit."""
         while self.held:
             delivery, arrived_ms = self.held[0]
-            is_full = self._held_bytes > self._replication.sync_buffer_limit_bytes
+            is_full = self.held_bytes > self._replication.sync_buffer_limit_bytes
             if not is_full and not self._is_due(delivery, now_ms - arrived_ms):
                 return
             self.held.popleft()
-            self._held_bytes -= _size_bytes(delivery)
+            self.held_bytes -= _size_bytes(delivery)
             self._deliver(delivery)
 
     def _is_due(self, delivery: Deliver, waited_ms: int) -> bool:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Protocol
 from starling.cluster.core.core import Core
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
+from starling.cluster.server.buffers import Buffers, allowance_bytes, with_slack
 from starling.cluster.server.cluster_events import ClusterEvents
 from starling.cluster.server.host import Host
 from starling.cluster.server.import_stage import ImportStage
@@ -166,6 +167,7 @@ class Server:
         "aof_buffer",
         "async_loading",
         "awaits_in_sync_replicas",
+        "buffers",
         "clock",
         "cluster_events",
         "command_entries",
@@ -288,6 +290,7 @@ class Server:
 
     def _build_client_state(self) -> None:
         """Creates the tables of what clients watch, wait for, subscribe to and may do."""
+        self.buffers = Buffers()
         self.watches = Watches()
         self.waiters = Waiters()
         self.pubsub = PubSub()
@@ -526,16 +529,30 @@ class Server:
         return any(writes or everything for everything, _ in self._pauses.values())
 
     def waiting_bytes(self) -> int:
-        """Returns the bytes buffered for replicas and the AOF, which do not count toward `maxmemory`."""
-        replication = self.replication
-        return replication.surplus_bytes() + replication.sync_buffer_bytes + len(self.aof_buffer.pending)
+        """Returns the bytes held for peers, clients and the AOF that do not count toward `maxmemory`.
+
+        Nothing limits the clients' total by default, so beyond an allowance it counts, as in Redis.
+        """
+        replication, buffers = self.replication, self.buffers
+        clients = buffers.output_bytes() + self.tracking.size_bytes()
+        queued = self.bus_bytes() + buffers.write_ack_bytes() + len(self.aof_buffer.pending)
+        queued += min(clients, allowance_bytes(self.options.maxmemory))
+        return replication.surplus_bytes() + replication.sync_buffer_bytes + with_slack(queued)
+
+    def bus_bytes(self) -> int:
+        """Returns the memory of the bus messages that wait to be sent, acknowledged or delivered."""
+        if self.core is None:
+            return 0
+        return self.buffers.bus_link_bytes() + self.core.publication_bytes() + self.publications.held_bytes
 
     def buffer_bytes(self) -> int:
-        """Returns the bytes buffered for clients, replicas and the AOF, and those of the cached scripts."""
+        """Returns the bytes buffered for clients, peers and the AOF, and those of the cached scripts."""
         total = (
             self.replication.stream_bytes()
             + self.replication.sync_buffer_bytes
             + len(self.aof_buffer.pending)
+            + self.bus_bytes()
+            + self.buffers.write_ack_bytes()
         )
         for session in self.sessions.values():
             if session.kind is not Kind.REPLICA:

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import islice
+from sys import getsizeof
 
 from starling.cluster.session.session import Kind, Session, TrackingMode
 from starling.cluster.session.sparse_dicts import shrink_sparse
@@ -30,6 +31,9 @@ INVALIDATED_KEYS_MAX = 20_000
 
 _BATCHES = 256
 """A full table's oldest keys are fetched for eviction in this many parts."""
+
+_ITEM_BYTES = 88
+"""The approximate memory of a key's object headers and first reader, or of each further reader."""
 
 CHANNEL = b"__redis__:invalidate"
 
@@ -59,7 +63,13 @@ class TrackingTable:
         self._prefix_clients: dict[bytes, dict[int, Session]] = {}
         self._changed: dict[bytes, dict[bytes, Session | None]] = {}
         self._deferred: list[tuple[Session, TrackingMode, Reply]] = []
-        self._effort_keys = 0
+        self._effort_keys = self._name_bytes = 0
+
+    def size_bytes(self) -> int:
+        """Estimates the memory of the tracked keys."""
+        if not self._readers:
+            return 0
+        return getsizeof(self._readers) + self._name_bytes + _ITEM_BYTES * self.item_count
 
     @property
     def key_count(self) -> int:
@@ -112,6 +122,7 @@ class TrackingTable:
             readers = self._readers.get(key)
             if readers is None:
                 self._readers[key] = (session.id,)
+                self._name_bytes += len(key)
             elif session.id in readers:
                 continue
             elif isinstance(readers, set):
@@ -162,6 +173,8 @@ class TrackingTable:
         """Invalidates a key for the clients that have read it, but not for those in BCAST mode."""
         readers = self._readers.pop(key, ())
         self.item_count -= len(readers)
+        if readers:
+            self._name_bytes -= len(key)
         for number in sorted(readers):
             session = self.clients.get(number)
             if session is None or session.tracking is None or session.tracking.broadcasts:
@@ -180,7 +193,7 @@ class TrackingTable:
         """Sends every tracking client the null invalidation that follows FLUSHALL or FLUSHDB."""
         self._readers.clear()
         self._oldest.clear()
-        self.item_count = 0
+        self.item_count = self._name_bytes = 0
         for session in list(self.clients.values()):
             if session is self.served() and session.tracking is not None:
                 self._defer(session, session.tracking, None)

@@ -189,6 +189,8 @@ def _memory(ctx: Context, usage: Usage | None = None) -> Fields:
         "mem_clients_normal": overheads.clients,
         "mem_cluster_links": overheads.cluster_links,
         "mem_aof_buffer": overheads.append_only,
+        "mem_tracking_table": overheads.tracking,
+        "mem_write_acks": overheads.write_acks,
         "mem_allocator": "libc",
         "mem_overhead_db_hashtable_rehashing": 0,
         "active_defrag_running": 0,

@@ -38,6 +38,8 @@ HELD_BYTES_MIN = 3 * WINDOW_BYTES
 A lower limit is raised to this value, because this much can arrive during a normal retransmission.
 """
 
+ITEM_OVERHEAD_BYTES = 224
+
 
 class _Item(NamedTuple):
     publication: Publication
@@ -93,12 +95,19 @@ class Inbox:
                 stream.held[number] = item
                 stream.held_bytes += memory_bytes(publication)
         self._deliver_held(stream)
-        limit = settings.link_sendbuf_limit
+        limit = settings.link_sendbuf_limit or settings.publish_lag_bytes
         while limit and stream.held_bytes > max(limit, HELD_BYTES_MIN):
             self._skip_to(stream, min(stream.held))
         is_retransmitted = stream.has_begun and source.supports(Capability.RELIABLE_PUBLISH)
         stream.wait_ms = max(GAP_MS, settings.node_timeout_ms) if is_retransmitted else GAP_MS
         self._update_wait(key, stream, has_advanced=stream.next != before)
+
+    def size_bytes(self) -> int:
+        """Returns the memory of the messages that follow a gap, and of incomplete ones."""
+        return sum(
+            each.held_bytes + ITEM_OVERHEAD_BYTES * len(each.held) + sum(map(memory_bytes, each.fragments))
+            for each in self._waiting.values()
+        )
 
     def deadline_ms(self) -> int | None:
         return min((stream.wait_ends_ms for stream in self._waiting.values()), default=None)

@@ -15,7 +15,7 @@ from starling.protocol.gossip.messages import Publication, PublishAck, Published
 
 WINDOW_BYTES = 4 << 20
 FRAME_OVERHEAD_BYTES = 512
-PUBLICATION_OVERHEAD_BYTES = 128
+PUBLICATION_OVERHEAD_BYTES = 160
 """The approximate memory that a queued Pub/Sub message uses beyond its payload. It is counted so that buffer
 limits also apply to empty messages.
 """
@@ -33,8 +33,28 @@ def memory_bytes(publication: Publication) -> int:
 class Frame:
     message: Published
     size: int
+    queued_ms: int
     sent_ms: int = 0
     is_retransmitted: bool = False
+
+
+class QueuedBytes:
+    """The memory of all members' queues. A message that several of them share counts once."""
+
+    def __init__(self) -> None:
+        self.total = 0
+        self._holders: dict[tuple[object, ...], int] = {}
+
+    def count(self, frame: Frame, change: int) -> None:
+        """Records that a queue has added (1) or removed (-1) a frame."""
+        message = frame.message
+        key = type(message), message.origin, message.life, message.first, frame.size
+        before = self._holders.pop(key, 0)
+        if after := before + change:
+            self._holders[key] = after
+        elif not self._holders:
+            self._holders.clear()  # frees the table
+        self.total += change * (FRAME_OVERHEAD_BYTES if before and after else frame.size)
 
 
 class PublishOutbox:
@@ -42,7 +62,8 @@ class PublishOutbox:
     its methods return the frames that the caller must send now.
     """
 
-    def __init__(self, first_number: int) -> None:
+    def __init__(self, first_number: int, queued: QueuedBytes) -> None:
+        self._queued = queued
         self.next_number = first_number
         self.in_flight: dict[int, Frame] = {}
         self.backlog: deque[Frame] = deque()
@@ -56,10 +77,11 @@ class PublishOutbox:
         self._in_flight_bytes = 0
         self._timed_out_ms = 0
 
-    def add(self, message: Published) -> None:
+    def add(self, now_ms: int, message: Published) -> None:
         """Queues a frame for sending. The caller must have numbered it with `next_number`."""
         self.next_number += 1
-        frame = Frame(message, FRAME_OVERHEAD_BYTES + sum(map(memory_bytes, message.publications)))
+        frame = Frame(message, FRAME_OVERHEAD_BYTES + sum(map(memory_bytes, message.publications)), now_ms)
+        self._queued.count(frame, 1)
         self.backlog.append(frame)
         self.backlog_bytes += frame.size
 
@@ -90,6 +112,7 @@ class PublishOutbox:
                 break
             if number >= ack.first:
                 del self.in_flight[number]
+                self._queued.count(frame, -1)
                 self._in_flight_bytes -= frame.size
                 if position == 0:
                     self.progress_ms = now_ms
@@ -121,6 +144,8 @@ class PublishOutbox:
 
     def clear(self) -> list[Frame]:
         frames = self.frames()
+        for frame in frames:
+            self._queued.count(frame, -1)
         self.in_flight.clear()
         self.backlog.clear()
         self.backlog_bytes = self._in_flight_bytes = 0

@@ -11,7 +11,7 @@ so that a paused or dead node delays only its own subscribers.
 
 Messages for a member are dropped, and counted, when:
 - it is marked FAIL, or acknowledges nothing for twice the node timeout;
-- its backlog exceeds cluster-link-sendbuf-limit;
+- its backlog exceeds cluster-link-sendbuf-limit or, without one, what maxmemory allows a lagging member;
 - it runs release 0.2 and the message needs more than one frame.
 A forwarder that dies loses what it had acknowledged but not forwarded. The receivers count that as a gap.
 """
@@ -29,7 +29,7 @@ from starling.cluster.core.gossip.delegation import Arc, split
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.inbox import Inbox
-from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, PublishOutbox
+from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, PublishOutbox, QueuedBytes
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import Capability
@@ -44,6 +44,9 @@ ACK_DELAY_MS = 20
 
 WAIT_MIN_MS = 300
 """The shortest retransmission timeout. TCP has resent a lost segment by then."""
+
+LAG_MS = 1000
+"""A member lags once a frame has waited this long to be sent. A burst for a healthy one drains sooner."""
 
 ROUND_TRIPS = 4
 TIMEOUTS_BEFORE_BYPASS = 2
@@ -100,6 +103,11 @@ class Publishing:
         self._runs: dict[str, tuple[int, int]] = {}
         self._acks_due: dict[str, int] = {}
         self._next_log_ms = 0
+        self._queued = QueuedBytes()
+
+    def size_bytes(self) -> int:
+        """Returns the memory of the messages that wait to be acknowledged or delivered."""
+        return self._queued.total + self._inbox.size_bytes()
 
     # Messages from our own clients
 
@@ -193,7 +201,8 @@ class Publishing:
         receiver = self._receivers.get(node_id)
         if receiver is None:
             # A random start, so that a restarted sender does not reuse numbers.
-            receiver = self._receivers[node_id] = _Receiver(PublishOutbox(self._env.rng.getrandbits(48)))
+            outbox = PublishOutbox(self._env.rng.getrandbits(48), self._queued)
+            receiver = self._receivers[node_id] = _Receiver(outbox)
         return receiver
 
     def _enqueue(self, peer: Peer, message: bus.Published, until: str) -> None:
@@ -202,12 +211,13 @@ class Publishing:
             *self._outbox.header(), message.origin, message.life, message.first, message.publications,
             outbox.next_number, until, 0, message.part, message.parts, message.replication_id, message.offset,
         )  # fmt: skip
-        outbox.add(numbered)
+        outbox.add(self._env.now_ms, numbered)
         self._fill_window(peer, outbox)
-        if 0 < self._settings.link_sendbuf_limit < outbox.backlog_bytes:
-            self._warn(
-                f"Dropping published messages for {peer.node_id}: cluster-link-sendbuf-limit is exceeded."
-            )
+        limit, name = self._settings.link_sendbuf_limit, "cluster-link-sendbuf-limit"
+        if not limit and outbox.backlog and self._env.now_ms - outbox.backlog[0].queued_ms >= LAG_MS:
+            limit, name = self._settings.publish_lag_bytes, f"the default {name} for this maxmemory"
+        if 0 < limit < outbox.backlog_bytes:
+            self._warn(f"Dropping published messages for {peer.node_id}: {name} is exceeded.")
             self._stats.sendbuf_overflows += 1
             self._stats.overflowed_frames += len(outbox.in_flight) + len(outbox.backlog)
             self._give_up(peer.node_id, outbox)

@@ -135,6 +135,10 @@ class Bus:
             if link.source is not None
         ]
 
+    def unsent_bytes(self) -> int:
+        """Returns the size of all links' send buffers."""
+        return sum([link.state()[1] for link in self._outgoing.values()])
+
     def identify(self, node_id: str) -> None:
         """Sets the id that this node gives in handshakes. Links and keys of a former id are discarded."""
         if node_id != self._node_id:

@@ -39,7 +39,7 @@ cdef class ClientConnection:
     cdef bytearray _out
     cdef References _references
     cdef list _awaiting_stream
-    cdef Py_ssize_t _awaiting_bytes
+    cdef Py_ssize_t _awaiting_bytes, _referenced_bytes
     cdef object _origin, _link_write, _link_unsent_bytes
     cdef bint _is_limited, _was_connected, _waiting, _resumed
     cdef long long _bytes_unread, _began_offset, _slice_ends_ns, _unsent_before_bytes, _replied_bytes

@@ -41,6 +41,9 @@ from starling.protocol.resp.reader import Limits, ProtocolError, QueryBufferExce
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
 
+WRITE_OVERHEAD_BYTES = 80
+"""The memory of a queued write beyond its bytes."""
+
 HELD_BYTES_PAUSE = 8 << 20
 """With cluster-write-acks, a reply is held back until replicas have acknowledged the write. A client's
 requests are paused while this many bytes of its replies are held.
@@ -92,6 +95,7 @@ class ClientConnection:
         "_out",
         "_output_limit",
         "_reader",
+        "_referenced_bytes",
         "_references",
         "_replied_bytes",
         "_resumed",
@@ -135,6 +139,8 @@ class ClientConnection:
         self._unsent_before_bytes = 0
         self._held = HeldReplies()
         self._awaiting_bytes = 0
+        self._referenced_bytes = 0
+        """How much of the unsent output may be stored values, which take no extra memory."""
         self._awaiting_stream: list[bytes | bytearray] = []
         """Encoded replies that are held back until all writes executed so far have been sent to the
         replicas.
@@ -243,6 +249,7 @@ class ClientConnection:
         self._link = None
         self._link_write = self._link_unsent_bytes = _no_link
         self._clients.connections.pop(self.session.id, None)
+        self._clients.server.buffers.slow_clients.pop(self.session.id, None)
         self._acks.forget(self)
         if self._is_limited:
             self._clients.unauthenticated.forget(self)
@@ -311,6 +318,8 @@ class ClientConnection:
         if self._out is not None:
             self._out += data
         elif self._link is not None and data:
+            if is_large(len(data)):
+                self._measure_output()
             if len(data) >= self._clients.reply_bytes_max and not self.check_output(len(data)):
                 return
             if self._clients.is_stream_due and self.session.kind is not _REPLICA:
@@ -329,8 +338,10 @@ class ClientConnection:
         if not references.size_bytes:
             self.write(out)
         elif self.check_output(len(out) + references.size_bytes):
+            size = 0 if self.session.kind is Kind.PUBSUB else references.size_bytes
             for piece in references.take_pieces(out):
                 self.write(piece)
+            self._referenced_bytes += size
         else:
             references.clear()
 
@@ -373,6 +384,20 @@ class ClientConnection:
         """Returns the size of the output buffer, as client-output-buffer-limit counts it."""
         return self.unsent_bytes() if self.pending_stream_bytes is None else self.pending_stream_bytes()
 
+    def _measure_output(self) -> None:
+        """Keeps the unsent output from counting toward maxmemory, until it has been sent."""
+        self._clients.server.buffers.slow_clients[self.session.id] = self._output_memory_bytes
+
+    def _output_memory_bytes(self) -> int:
+        if self.session.kind is _REPLICA:  # The replication state counts these.
+            return 0
+        state, own_bytes = self.socket_state(), max(0, self.unsent_bytes() - self._referenced_bytes)
+        return own_bytes + state.retained_bytes + WRITE_OVERHEAD_BYTES * state.unsent_writes
+
+    def held_bytes(self) -> int:
+        """Returns the memory of the replies that wait for replica acks."""
+        return self._held.size_bytes
+
     def buffers(self) -> tuple[int, int]:
         """Returns the sizes of the unprocessed input and the unsent output."""
         return max(self._reader.pending_bytes, self._bytes_unread), self.output_bytes()
@@ -385,6 +410,10 @@ class ClientConnection:
             return False
         unsent = self.output_bytes()
         if self.pending_stream_bytes is None:
+            if unsent:
+                self._measure_output()
+            else:
+                self._referenced_bytes = 0
             unsent = max(counted_reply_bytes(unsent + unwritten_bytes), counted_bytes_min)
         if self._output_limit.is_exceeded(
             self._clients.host.options, self.session, unsent, self._clock.monotonic_ms()
@@ -553,6 +582,8 @@ class ClientConnection:
             if self._engine.executor.ended_ns > self._slice_ends_ns:
                 self._yield()
                 return
+        if self._held.size_bytes >= HELD_BYTES_PAUSE and self._link is not None:
+            self._link.pause_reading()
 
     def _wait(self) -> None:
         """Marks the connection as blocked on its current command. If that is a CLUSTER SETSLOT waiting for
@@ -605,13 +636,13 @@ class ClientConnection:
         if data:
             self._clients.host.before_reply()
             self._write_replies(data, references)
+        if was_full and self._held.size_bytes < HELD_BYTES_PAUSE and not self.session.close_after_reply:
+            self._clients.host.world.call_at(now_ms, self._resume)
         if self._held.size_bytes:
             return
         acks.forget(self)
         if self.session.close_after_reply:
             self.close()
-        elif was_full:
-            self._clients.host.world.call_at(now_ms, self._process_from_timer)
 
     def _refuse_protocol(self, error: ProtocolError, out: bytearray) -> None:
         """Reports a protocol error and closes the connection, because the rest of the input cannot be

@@ -44,6 +44,7 @@ _CORE_DIRECTIVES = frozenset(
         "tls-replication",
         "appendonly",
         "appendfsync",
+        "maxmemory",
         "availability-zone",
         "replica-priority",
     )

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 from starling.cluster.engine.held_replies import (
     READ_TIMEOUT_ERROR,
+    REPLY_OVERHEAD_BYTES,
     WRITE_TIMEOUT_ERROR,
     AckRequirement,
     HeldReplies,
@@ -23,7 +24,7 @@ def test_replies_are_released_in_order() -> None:
     held.add(b"2", None, References())
     held.add(b"3", write(20), References())
     assert held.take(9, 9, 0, 0, References()) == b""
-    assert held.size_bytes == 3
+    assert held.size_bytes == 3 + 3 * REPLY_OVERHEAD_BYTES
     assert held.take(10, 10, 0, 0, References()) == b"12"
     assert held.take(20, 20, 0, 0, References()) == b"3"
     assert held.size_bytes == 0
@@ -59,7 +60,7 @@ def test_large_strings_are_released_or_dropped_with_their_replies() -> None:
         references = References()
         references.add(1, value)
         held.add(b"<>", requirement, references)
-    assert held.size_bytes == 12
+    assert held.size_bytes == 12 + 2 * REPLY_OVERHEAD_BYTES
     out = held.take(0, 0, 0, 100, released)
     assert b"".join(released.take_pieces(out)) == WRITE_TIMEOUT_ERROR + b"<sent>"
     assert held.size_bytes == 0

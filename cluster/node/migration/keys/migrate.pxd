@@ -16,7 +16,7 @@ cdef class Transfer:
     cdef list _awaited, _moved, _unclear, _token_args, _probe_replies
     cdef int _slot
     cdef bint _is_reused, _setup_failed, _awaits_fsync, _has_received, _is_over
-    cdef long long _progress_ms, _demotions
+    cdef long long _progress_ms, _demotions, _payload_bytes
 
     cdef _restore(self, bytes key, bint is_in_doubt)
     cpdef replied(self, object reply)

@@ -125,6 +125,7 @@ class Transfer:
         self._database = self._host.server.databases[session.database]
         self._target: TargetConnection
         self._is_reused = False
+        self._payload_bytes = 0
         self._awaited: list[bytes | None] = []
         self._probe_replies: list[str] | None = None
         self._moved: list[bytes] = []
@@ -232,6 +233,7 @@ class Transfer:
         self._awaits_fsync = bool(self._awaited) and self._needs_fsync()
         if self._awaits_fsync:
             out += encode_command([b"WAITAOF", b"1", b"0", b"0"])
+        self._payload_bytes = len(out)
         link.write(out)
         if not self._awaited:
             # No key is left to send. Finish from a timer, because the MIGRATE command has not returned yet.
@@ -340,6 +342,11 @@ class Transfer:
             # connecting.
             refused = reason == REFUSED
             self._fail("writing to target instance" if refused else "connecting to the client")
+
+    def buffered_bytes(self) -> int:
+        """Returns the size of the RESTORE commands, which stay in memory until all of them are sent."""
+        link = self._target.link if self._payload_bytes else None
+        return self._payload_bytes if link is not None and link.unsent_bytes() else 0
 
     def _waits_for(self) -> str:
         link = self._target.link
@@ -460,6 +467,10 @@ class Transfers:
         self._cached: list[TargetConnection] = []
         self._timer: Timer | None = None
         self._wakes_ms = 0
+        host.replication.migration_buffers.add(self._buffered_bytes)
+
+    def _buffered_bytes(self) -> int:
+        return sum([each.buffered_bytes() for each in self.running])
 
     @property
     def cached_count(self) -> int:

@@ -1,0 +1,27 @@
+"""Tests that the replies that wait for a hung replica are bounded, and do not count toward maxmemory."""
+
+import pytest
+
+from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.standalone.test_port import Client, unsharded
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_pipeline_pauses_at_the_memory_of_its_held_replies_and_resumes():
+    cluster = unsharded()
+    cluster.until(lambda: len(cluster.primary.node.core.agreed_in_sync) == 2, 10_000)
+    server, client = cluster.primary.node.server, Client(cluster, cluster.primary, PORT)
+    links = [host.node.replicas._primary_connection._link for host in cluster.replicas]
+    for link in links:
+        link.pause_reading()
+    client.send_all(("SET", "first", 1), *[("PING",)] * 20_000, ("SET", "last", 1))
+    cluster.simulation.run_for(50)
+    assert not server.databases[0].exists(b"last")
+    assert 8 << 20 <= server.buffers.write_ack_bytes() <= server.waiting_bytes()
+    client.send("PING")
+    for link in links:
+        link.resume_reading()
+    cluster.until(lambda: len(client.replies) == 20_003, 10_000)
+    assert set(client.replies) == {b"OK", b"PONG"}
+    assert server.buffers.write_ack_bytes() == 0

@@ -1,0 +1,107 @@
+"""Tests on real processes that neither expired keys nor queues for a hung peer or client evict live keys."""
+
+from __future__ import annotations
+
+import socket
+
+import pytest
+
+from starling.tools.admin.client import info
+from starling.tools.up.ports import free_port
+from tests.e2e.cluster import RunningCluster
+from tests.support.waiting import until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+
+SLOT_0 = "{06S}"
+MESSAGE = bytes(100_000)
+UNSHARDED = {"cluster-unsharded": "yes", "cluster-replicas": "2", "cluster-settle-ms": "200"}
+CACHE = ("--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru")
+
+
+@pytest.mark.parametrize("appendonly", ["no", "yes"])
+def test_expired_keys_in_the_files_evict_nothing(launch, appendonly):
+    server = launch("starling", "--appendonly", appendonly)
+    server.run("DEBUG SET-ACTIVE-EXPIRE 0")
+    server.client.pipeline([b"SET", b"live%d" % number, b"v"] for number in range(1000))
+    server.client.pipeline([b"SET", b"%02000d" % number, b"v", b"PX", b"1"] for number in range(4000))
+    server.shutdown()
+    server.start(*CACHE)
+    server.ok("SET", "new", "v")
+    until("expiry", lambda: int(server.do("DBSIZE")[1:]) <= 1001)
+    server.ok("SET", "new", "v")
+    assert server.info("stats", "evicted_keys") == "0"
+    assert server.info("persistence", "rdb_last_load_keys_expired") == ("4000" if appendonly == "no" else "0")
+
+
+@pytest.mark.parametrize(("unsharded", "shape"), [(False, (3, 0)), (True, (1, 2))])
+def test_messages_for_hung_peers_evict_nothing_and_are_reported_once(tmp_path, unsharded, shape):
+    first, options = free_port(3), {"cluster-write-acks": "0", "shutdown-on-sigterm": "now"}
+    if unsharded:
+        options |= UNSHARDED | {"cluster-seeds": " ".join(f"127.0.0.1:{first + each}" for each in range(3))}
+    with RunningCluster(tmp_path, *shape, port=first, **options) as cluster:
+        for port in cluster.ports:
+            cluster.client(port).call("CONFIG", "SET", "cluster-node-timeout", 60_000)
+        port = next(each for each in cluster.primaries() if 0 in each.slots).address[1]
+        primary, (one, other) = cluster.client(port), set(cluster.ports) - {port}
+        primary.call("CONFIG", "SET", "maxmemory", "20mb", "maxmemory-policy", "allkeys-lru")
+        for number in range(100):
+            primary.call("SET", f"{SLOT_0}{number}", MESSAGE)
+        with cluster.paused(one), cluster.paused(other):
+            for _ in range(250):
+                primary.call("PUBLISH", "news", MESSAGE)
+            primary.call("SET", SLOT_0, "v")
+            assert info(primary, "stats")["evicted_keys"] == "0"
+            assert 25e6 < int(info(primary, "memory")["mem_cluster_links"]) < 50e6
+        until("the queue to drain", lambda: int(info(primary, "memory")["mem_cluster_links"]) < 1e6)
+
+
+def test_output_for_a_hung_client_evicts_nothing(launch):
+    server = launch("starling", *CACHE)
+    server.run("DEBUG POPULATE 1000")
+    server.connect().raw("SUBSCRIBE", "news")
+    for _ in range(200):
+        server.do("PUBLISH", "news", MESSAGE)
+    server.ok("SET", "new", "v")
+    assert server.info("stats", "evicted_keys") == "0"
+    assert int(server.info("memory", "mem_not_counted_for_evict")) > 4 << 20
+
+
+def test_tracked_keys_evict_nothing(launch):
+    server = launch("starling", *CACHE)
+    server.run("DEBUG POPULATE 1000", "CLIENT TRACKING ON")
+    for first in range(0, 40_000, 500):
+        server.do("EXISTS", *[f"{number:050}" for number in range(first, first + 500)])
+    server.ok("SET", "new", "v")
+    assert server.info("stats", "evicted_keys") == "0"
+    assert int(server.info("memory", "mem_tracking_table")) > 4 << 20
+    server.ok("FLUSHALL")
+    assert server.info("memory", "mem_tracking_table") == "0"
+
+
+def test_a_migrate_to_a_hung_target_evicts_nothing(launch):
+    server = launch("starling", *CACHE, "--maxmemory", "30mb", "--rdbcompression", "no")
+    server.run("DEBUG POPULATE 200 key 100000")
+    with socket.create_server(("127.0.0.1", 0)) as target:
+        keys = [f"key:{number}" for number in range(200)]
+        server.connect().send("MIGRATE", *target.getsockname(), "", 0, 60_000, "KEYS", *keys)
+        until("the payload", lambda: int(server.info("memory", "used_memory_peak")) > 35e6)
+        server.ok("SET", "new", "v")
+        assert server.info("stats", "evicted_keys") == "0"
+
+
+def test_a_large_unread_reply_evicts_nothing(launch):
+    server = launch("starling", *CACHE)
+    server.run("DEBUG POPULATE 20 key 100000")
+    server.connect().send("MGET", *["key:0"] * 200)
+    until("the reply", lambda: server.info("stats", "keyspace_hits") == "200")
+    server.ok("SET", "new", "v")
+    assert server.info("stats", "evicted_keys") == "0"
+
+
+def test_a_stored_value_counts_while_a_reply_refers_to_it(launch):
+    server = launch("starling")
+    server.ok("SET", "large", bytes(20 << 20))
+    server.connect().send("GET", "large")
+    until("the reply", lambda: int(server.info("memory", "mem_clients_normal")) > 1 << 20)
+    assert int(server.info("memory", "mem_not_counted_for_evict")) < 1 << 20
