@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from starling.protocol.large_bytes import LargeBytes
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import read_ahead
 from starling.protocol.values import value
@@ -18,6 +19,7 @@ ARGUMENTS_MAX: Final = 2**31 - 1
 ARGUMENT_BYTES_MAX: Final = 2**40
 _TIMESTAMP: Final = b"#TS:"
 _POSITION: Final = b"#REPL:"
+_BUFFERED_ARGUMENT_BYTES_MAX: Final = 1 << 20
 _END: Final = b"\r\n"
 
 
@@ -74,15 +76,18 @@ class AofReader:
         self._args: list[bytes] = []
         self._args_bytes = 0
         """How many bytes of an incomplete command are already parsed, so that they are not parsed again."""
+        self._large: LargeBytes | None = None
+        self._moved_bytes = 0
+        """How many bytes of the current command's large arguments have been moved out of the buffer."""
 
     def feed(self, data: bytes) -> None:
         """Appends the next bytes of the file."""
         del self._buffer[: self._at]
         self._at = 0
         self._buffer += data
-        self._parsed = read_ahead(self._buffer, len(data))
+        self._parsed = [] if self._moved_bytes else read_ahead(self._buffer, len(data))
         if self._parsed:
-            self._args, self._wanted_bytes = [], 0
+            self._args, self._wanted_bytes, self._large = [], 0, None
 
     def next(self) -> AofRecord | None:
         """Returns the next command or `#` annotation, or None if it is incomplete. Raises CorruptAof."""
@@ -97,7 +102,8 @@ class AofReader:
         self._wanted_bytes = 0
         record = self._annotation() if buffer[start] == 0x23 else self._command()
         if record is not None:
-            self.position += self._at - start
+            self.position += self._at - start + self._moved_bytes
+            self._moved_bytes = 0
         return record
 
     def _annotation(self) -> Annotation | None:
@@ -130,6 +136,10 @@ class AofReader:
                 return None
             size, begin = header
             end = begin + size
+            if size > _BUFFERED_ARGUMENT_BYTES_MAX:
+                if not self._move_out(begin, size):
+                    return None
+                end = begin
             if end + 2 > len(buffer):
                 self._wanted_bytes = end + 2 - start
                 if len(buffer) > end and buffer[end] != 0x0D:
@@ -137,11 +147,20 @@ class AofReader:
                 return None
             if buffer[end : end + 2] != _END:
                 raise self._corrupt(end, "Expected a line end after an argument")
-            argv.append(bytes(buffer[begin:end]))
-            at = end + 2
+            argv.append(bytes(buffer[begin:end]) if self._large is None else self._large.result())
+            at, self._large = end + 2, None
             self._args_bytes = at - start
         self._at, self._args = at, []
         return argv
+
+    def _move_out(self, begin: int, size: int) -> bool:
+        """Takes what has arrived of a large argument out of the buffer. Returns whether it is complete."""
+        large = self._large = self._large or LargeBytes(size)
+        part = self._buffer[begin : begin + large.missing]
+        del self._buffer[begin : begin + len(part)]
+        large.add(part)
+        self._moved_bytes += len(part)
+        return not large.missing
 
     def _line(self, at: int, bytes_max: int) -> bytes | None:
         """Returns the line that starts at `at`, without its CRLF, or None if it is incomplete."""
@@ -168,4 +187,4 @@ class AofReader:
         return int(digits), at + len(header_text) + 2
 
     def _corrupt(self, at: int, reason: str) -> CorruptAof:
-        return CorruptAof(self.position + at - self._at, reason)
+        return CorruptAof(self.position + at - self._at + self._moved_bytes, reason)

@@ -20,6 +20,7 @@ from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.sparse_registers import CorruptSketch
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.types import Value
+from starling.cluster.store.values.views import in_small_batches
 from starling.protocol.data_check import (
     BUCKET,
     BUCKETS,
@@ -89,10 +90,11 @@ def _value_digest(value: Value, now_ms: int) -> int:
     if isinstance(value, List):
         return _ordered(b"list", value)
     if isinstance(value, Set):
-        return _unordered(b"set", value)
+        return _unordered(b"set", in_small_batches(value, value.member_range))
     if isinstance(value, SortedSet):
+        pairs = in_small_batches(value, value.slice)
         # Adding zero turns -0 into 0, as the listpack encoding does.
-        return _ordered(b"zset", (b"%a %b" % (score + 0.0, member) for member, score in value))
+        return _ordered(b"zset", (b"%a %b" % (score + 0.0, member) for member, score in pairs))
     if isinstance(value, Hash):
         return _unordered(b"hash", _live_fields(value, now_ms))
     return _ordered(b"stream", _stream_parts(value))
@@ -100,7 +102,8 @@ def _value_digest(value: Value, now_ms: int) -> int:
 
 def _live_fields(value: Hash, now_ms: int) -> Iterator[bytes]:
     expiries = value.expiries if isinstance(value, ExpiringHash) else {}
-    for field, content in value.items():
+    flat = in_small_batches(value, value.flat_range)
+    for field, content in zip(flat, flat, strict=True):
         expire_ms = expiries.get(field, 0)
         if not 0 < expire_ms <= now_ms:
             yield b"%d %d %b%b" % (expire_ms, len(field), field, content)

@@ -52,7 +52,8 @@ def _with_value(digest: int, entry: KeyEntry) -> int:
     if isinstance(value, (bytes, bytearray)):
         digest = _mixed(digest, value)
     elif isinstance(value, List):
-        digest = _mixed(digest, *value)
+        for element in value:
+            digest = _mixed(digest, element)
     elif isinstance(value, Set):
         for member in value:
             digest ^= _hashed(member)

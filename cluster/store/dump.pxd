@@ -2,6 +2,7 @@ cimport cython
 
 from starling.cluster.store.key_entry cimport KeyEntry, expiry_of, value_in
 from starling.cluster.store.keyspace cimport Keyspace
+from starling.cluster.store.large_writes cimport is_large
 from starling.cluster.store.values.packed cimport Packed
 from starling.protocol.rdb.encode cimport payload_version, write_key_metadata
 from starling.protocol.rdb.file_records cimport KeyRecord
@@ -32,5 +33,5 @@ cdef _write_value(Writer writer, object value, int kind)
 @cython.locals(source=Source, kind=int)
 cpdef object restore(bytes payload, object limits=*, bint checksum=*, bint repairs=*)
 cpdef object _read_directly(object limits, Source source, int kind)
-@cython.locals(kind=int)
-cdef bint _write_entry(Writer writer, bytes key, KeyEntry entry, object uses) except -1
+@cython.locals(kind=int, in_steps=bint)
+cdef object _write_entry(Writer writer, bytes key, KeyEntry entry, object uses)

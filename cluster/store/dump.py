@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import chain
 from typing import Any
 
 from starling.cluster.store.frequency import frequency, is_lfu_policy
 from starling.cluster.store.key_entry import KeyEntry, expiry_of, value_in
 from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.large_reads import read_large
+from starling.cluster.store.large_writes import is_large, write_large
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
@@ -17,6 +20,7 @@ from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.types import Value
+from starling.cluster.store.values.views import in_small_batches
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.decode import has_producers, payload_record
 from starling.protocol.rdb.encode import (
@@ -118,12 +122,12 @@ def has_ambiguous_element(value: Value) -> bool:
     if isinstance(value, SortedSet):
         return has_ambiguous_size(member for member, _ in value)
     if isinstance(value, Hash):
-        return has_ambiguous_size(value.flat())
+        return has_ambiguous_size(in_small_batches(value, value.flat_range))
     return isinstance(value, (List, Set)) and has_ambiguous_size(value)
 
 
 def _record(value: Any) -> Record:
-    """Returns the record of a value for which _direct_type() is -1."""
+    """Returns the record of a stream, or of a value for which _direct_type() is -1."""
     if isinstance(value, Stream):
         return value.record()
     return HashRecord(value.fields) if isinstance(value, Hash) else SortedSetRecord([*value])
@@ -207,7 +211,7 @@ def snapshot(
     version: int = RDB_VERSION,
     count: Callable[[int], None] = lambda _: None,
 ) -> Iterator[bytes]:
-    """Yields the databases as an RDB file, in chunks of 64 kB plus at most one value.
+    """Yields the databases as an RDB file, in chunks of 64 kB plus at most one small value or element.
 
     `libraries` is the source code of the function libraries. `compress` and `checksum` are rdbcompression and
     rdbchecksum. `count` is called periodically with the number of keys written since its last call. The
@@ -267,6 +271,7 @@ class Loader:
             checksum=checksum,
             keeps_importing=not alive_at_ms,
             read_value=partial(_read_directly, limits),
+            read_large=partial(read_large, limits),
         )
         self.feed = self._reader.feed
         self.end = self._reader.end
@@ -363,24 +368,29 @@ def _write_databases(
             write_database_header(writer, database.index, keys, len(database.expiry))
         for slot in filter(None, database.slots) if keys else ():
             for key, entry in slot.read_items():
-                if _write_entry(writer, key, entry, uses):
-                    yield
+                steps = _write_entry(writer, key, entry, uses)
+                if steps is not None:
+                    for _ in chain(steps, (None,)):
+                        if len(writer.out) >= CHUNK_BYTES:
+                            yield
             count(len(slot))
 
 
-def _write_entry(writer: Writer, key: bytes, entry: KeyEntry, uses: Uses | None) -> bool:
-    """Writes one key. Returns whether the chunk is full."""
+def _write_entry(writer: Writer, key: bytes, entry: KeyEntry, uses: Uses | None) -> Iterable[None] | None:
+    """Starts writing a key, and returns the remaining steps, or None if it is done and fits the chunk."""
     value = value_in(entry)
     idle_s, counter = (None, None) if uses is None else uses(entry)
     kind = _direct_type(value, writer.version)
-    if kind < 0:
-        write_key(writer, KeyRecord(0, key, _record(value), expiry_of(entry), idle_s, counter))
-    else:
-        write_key_metadata(writer, expiry_of(entry), idle_s, counter)
-        writer.byte(kind)
-        writer.string(key)
-        _write_value(writer, value, kind)
-    return len(writer.out) >= CHUNK_BYTES
+    in_steps = is_large(value)
+    if kind < 0 or (in_steps and type(value) is Stream):
+        return write_key(writer, KeyRecord(0, key, _record(value), expiry_of(entry), idle_s, counter))
+    write_key_metadata(writer, expiry_of(entry), idle_s, counter)
+    writer.byte(kind)
+    writer.string(key)
+    if in_steps:
+        return write_large(writer, value, kind)
+    _write_value(writer, value, kind)
+    return () if len(writer.out) >= CHUNK_BYTES else None
 
 
 def _value(record: Record, limits: Limits) -> Value:

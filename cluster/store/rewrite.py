@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import chain, islice
+from itertools import chain
 
 from starling.cluster.store import dump
 from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.large_streams import can_split, stream_commands
+from starling.cluster.store.large_writes import is_large
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
-from starling.cluster.store.values.types import Value
+from starling.cluster.store.values.stream import Stream
+from starling.cluster.store.values.views import in_small_batches
 from starling.protocol.doubles import format_shortest
 from starling.protocol.rdb.records import RDB_VERSION
 from starling.protocol.resp.primitives import encode_command
 
 ITEMS_PER_COMMAND = 64
 _CHUNK_BYTES = 64 * 1024
+_COMMAND_BYTES = 128 * 1024
 
 
 def rewrite(
@@ -34,52 +38,72 @@ def rewrite(
     the RDB version of the payloads for RESTORE.
     """
     out = bytearray()
-    for argv in chain(
-        ([b"FUNCTION", b"LOAD", code] for code in libraries), _commands(databases, count, version)
-    ):
-        out += encode_command(argv)
+    functions = (encode_command([b"FUNCTION", b"LOAD", code]) for code in libraries)
+    for part in chain(functions, _encoded(databases, count, version)):
+        out += part
         if len(out) >= _CHUNK_BYTES:
             yield bytes(out)
             out.clear()
     yield bytes(out)
 
 
-def _commands(
-    databases: Iterable[Keyspace], count: Callable[[int], None], version: int
-) -> Iterator[list[bytes]]:
+def _encoded(databases: Iterable[Keyspace], count: Callable[[int], None], version: int) -> Iterator[bytes]:
     for database in databases:
         if database.stored_count():
-            yield [b"SELECT", b"%d" % database.index]
+            yield encode_command([b"SELECT", b"%d" % database.index])
         for slot in database.slots:
             for key, entry in slot.read_items():
-                yield from commands_for(key, entry.value, version)
+                value = entry.value
+                if not isinstance(value, (bytes, bytearray)):
+                    yield from map(encode_command, commands_for(key, value, version))
+                elif len(value) <= _CHUNK_BYTES:
+                    yield encode_command([b"SET", key, bytes(value)])
+                else:
+                    yield from _large_set(key, value)
                 if entry.expire_ms:
-                    yield [b"PEXPIREAT", key, b"%d" % entry.expire_ms]
+                    yield encode_command([b"PEXPIREAT", key, b"%d" % entry.expire_ms])
             if slot:
                 count(len(slot))
 
 
-def commands_for(key: bytes, value: Value, version: int) -> Iterator[list[bytes]]:
-    """Yields the commands that recreate one value, without the key's TTL."""
-    if isinstance(value, (bytes, bytearray)):
-        yield [b"SET", key, bytes(value)]
-    elif isinstance(value, List):
-        yield from _batches([b"RPUSH", key], ((each,) for each in value))
+def _large_set(key: bytes, value: bytes | bytearray) -> Iterator[bytes]:
+    yield b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n" % (len(key), key, len(value))
+    for start in range(0, len(value), _CHUNK_BYTES):
+        yield bytes(value[start : start + _CHUNK_BYTES])
+    yield b"\r\n"
+
+
+def commands_for(
+    key: bytes, value: List | Set | SortedSet | Hash | Stream, version: int
+) -> Iterator[list[bytes]]:
+    """Yields the commands that recreate a collection, without the key's TTL."""
+    if isinstance(value, List):
+        yield from _batches([b"RPUSH", key], zip(value))
     elif isinstance(value, Set):
-        yield from _batches([b"SADD", key], ((each,) for each in value))
+        yield from _batches([b"SADD", key], zip(in_small_batches(value, value.member_range)))
     elif isinstance(value, SortedSet):
-        yield from _batches([b"ZADD", key], ((format_shortest(score), member) for member, score in value))
+        pairs = in_small_batches(value, value.slice)
+        yield from _batches([b"ZADD", key], ((format_shortest(score), member) for member, score in pairs))
     elif isinstance(value, Hash):
-        yield from _batches([b"HMSET", key], value.items())
+        flat = in_small_batches(value, value.flat_range)
+        yield from _batches([b"HMSET", key], zip(flat, flat, strict=True))
         if isinstance(value, ExpiringHash):
             for field, at_ms in value.expiries.items():
                 yield [b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"1", field]
+    elif is_large(value) and can_split(value):
+        yield from stream_commands(key, value, version)
     else:
         # Only RESTORE can recreate a stream's group counters and the ids of its deleted entries.
         yield [b"RESTORE", key, b"0", dump.dump(value, version=version)]
 
 
 def _batches(head: list[bytes], items: Iterable[Sequence[bytes]]) -> Iterator[list[bytes]]:
-    rest = iter(items)
-    while batch := list(islice(rest, ITEMS_PER_COMMAND)):
-        yield [*head, *(arg for item in batch for arg in item)]
+    argv, count, size = head.copy(), 0, 0
+    for item in items:
+        argv += item
+        count, size = count + 1, size + len(item[0]) + len(item[-1])
+        if count == ITEMS_PER_COMMAND or size >= _COMMAND_BYTES:
+            yield argv
+            argv, count, size = head.copy(), 0, 0
+    if count:
+        yield argv

@@ -34,7 +34,7 @@ from starling.protocol.rdb.records import (
     SortedSetRecord,
     StreamRecord,
 )
-from starling.protocol.rdb.streams import detach_producers, stream_kind, write_stream
+from starling.protocol.rdb.streams import detach_producers, stream_kind, write_stream, write_stream_in_steps
 from starling.protocol.rdb.writer import Writer
 
 _U64: Final = Struct("<Q")
@@ -114,16 +114,22 @@ def write_database_header(writer: Writer, index: int, keys: int, expires: int) -
     writer.length(expires)
 
 
-def write_key(writer: Writer, key: KeyRecord) -> None:
+def write_key(writer: Writer, key: KeyRecord) -> Iterator[None]:
+    """Writes a key, and yields between the parts of a stream and at the end."""
     record = key.record
     if type(record) is StreamRecord:
         record, aux_value = detach_producers(record, writer.version)
         if aux_value:
             write_aux(writer, producers.AUX_FIELD, aux_value)
     write_key_metadata(writer, key.expire_ms, key.idle_s, key.frequency)
-    writer.byte(record_type(record, writer.version))
+    kind = record_type(record, writer.version)
+    writer.byte(kind)
     writer.string(key.key)
-    write_record(writer, record)
+    if type(record) is StreamRecord:
+        yield from write_stream_in_steps(writer, record, kind)
+    else:
+        write_record(writer, record)
+    yield
 
 
 def write_key_metadata(writer: Writer, expire_ms: int, idle_s: int | None, frequency: int | None) -> None:
@@ -250,27 +256,30 @@ def _sorted_set(writer: Writer, members: Sequence[tuple[bytes, float]], *, is_li
 
 
 def quicklist_nodes(record: ListRecord) -> list[tuple[int, bytes]]:
+    """Returns the container type and the content of each node."""
+    return [*each_quicklist_node(record)]
+
+
+def each_quicklist_node(record: ListRecord) -> Iterator[tuple[int, bytes]]:
     """Splits a list into quicklist nodes as RPUSH would fill them.
 
     Listpack nodes hold up to 8 kB by a conservative estimate. Large elements become plain nodes, and so do
     those on whose listpack servers disagree.
     """
-    nodes: list[tuple[int, bytes]] = []
     packed: list[bytes] = []
     size = LISTPACK_EMPTY_BYTES
     for item in record.items:
         is_plain = len(item) >= record.plain_bytes or len(item) in AMBIGUOUS_SIZES
         if packed and (is_plain or size + len(item) + _NODE_ITEM_OVERHEAD > _NODE_BYTES_MAX):
-            nodes.append((codes.NODE_PACKED, join_listpack(packed)))
+            yield codes.NODE_PACKED, join_listpack(packed)
             packed, size = [], LISTPACK_EMPTY_BYTES
         if is_plain:
-            nodes.append((codes.NODE_PLAIN, item))
+            yield codes.NODE_PLAIN, item
         else:
             packed.append(listpack_item(item))
             size += len(packed[-1])
     if packed:
-        nodes.append((codes.NODE_PACKED, join_listpack(packed)))
-    return nodes
+        yield codes.NODE_PACKED, join_listpack(packed)
 
 
 def score_text(score: float) -> bytes:

@@ -8,7 +8,7 @@ cdef int _STRING, _EXPIRE_MS, _IDLE, _FREQUENCY
 
 cdef class FileReader:
     cdef public bint is_done, has_checksum
-    cdef bint _checksum, _is_last, _skips_values, _keeps_importing
+    cdef bint _checksum, _is_last, _skips_values, _keeps_importing, _is_next_large
     cdef Source _source
     cdef list _chunks
     cdef long long _databases, _base, _mark, _unjoined_bytes, _wanted_bytes
@@ -17,7 +17,7 @@ cdef class FileReader:
     cdef public list skipped_modules
     cdef public dict template_sizes
     cdef public set importing_slots
-    cdef object _crc, _on_unsupported, _read_value
+    cdef object _crc, _on_unsupported, _read_value, _read_large, _large
 
     @cython.locals(code=int, expire_ms=cython.longlong, metadata=str)
     cdef object _next(self, Source source)

@@ -1,7 +1,7 @@
 """Parses an RDB file incrementally, as it arrives from disk or from a primary.
 
-Only the latest chunk and the current incomplete value are buffered. Every length is checked against the
-available bytes before anything is allocated, so a corrupt input cannot use more memory than its own size.
+Only the latest chunk and the current incomplete value, or element of a large value, are buffered. Lengths are
+checked against the input before anything is allocated, so corrupt input takes memory in line with its size.
 
 Source: https://github.com/sripathikrishnan/redis-rdb-tools/wiki/Redis-RDB-Dump-File-Format
 """
@@ -26,9 +26,13 @@ from starling.protocol.rdb.errors import (
     UnsupportedPayload,
 )
 from starling.protocol.rdb.file_records import AuxField, FilePart, FunctionLibrary, KeyRecord
+from starling.protocol.rdb.partial_reads import Reading, can_be_large, skip_large
 from starling.protocol.rdb.records import StreamRecord
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.streams import attach_producers
+
+BUFFERED_BYTES_MAX = 500_000
+"""A value that is still incomplete after this many bytes is read as it arrives, which is slower."""
 
 _U64: Final = Struct("<Q")
 _CHECKSUM_SINCE: Final = 5
@@ -61,6 +65,8 @@ class FileReader:
 
     `read_value(source, type)` may read a value in a form of its own, which then takes the place of the key's
     record. It returns None, without reading anything, for a type that it leaves to this class.
+    `read_large(source, type, pending_producers)` reads a large value as it arrives (see partial_reads.py). It
+    returns None for an empty collection.
     """
 
     def __init__(
@@ -72,6 +78,7 @@ class FileReader:
         keeps_importing: bool = False,
         skips_values: bool = False,
         read_value: Callable[[Source, int], Any] | None = None,
+        read_large: Callable[[Source, int, bytes], Reading[Any]] | None = None,
     ) -> None:
         self.is_done = self.has_checksum = False
         self.version = 0
@@ -82,6 +89,9 @@ class FileReader:
         self._keeps_importing = keeps_importing
         self._skips_values = skips_values
         self._read_value = read_value
+        self._read_large = (lambda source, kind, _: skip_large(source, kind)) if skips_values else read_large
+        self._large: tuple[KeyRecord, Reading[Any]] | None = None
+        self._is_next_large = False
         self._checksum = checksum
         self._databases = databases
         self.database = 0
@@ -97,7 +107,7 @@ class FileReader:
 
     @property
     def offset(self) -> int:
-        """The file offset at which the next record starts."""
+        """The file offset at which the next record, or the rest of a large value, starts."""
         return self._base + self._source.position
 
     def feed(self, data: bytes) -> None:
@@ -126,21 +136,40 @@ class FileReader:
             if not self.version:
                 self._read_version(source)
             while not self.is_done:
-                start = self._mark = source.position
-                part = self._next(source)
+                start = source.position
+                part = self._next(source) if self._large is None else self._continue_large()
+                self._is_next_large = False
                 if part is not None and not (self.importing_slots and self._is_importing(part)):
                     yield part
         except UnexpectedEnd as short:
             # feed() and end() may have been called while this generator was suspended.
             if self._is_last and not self._chunks:
                 raise CorruptFile(self._base + self._mark, str(short)) from None
-            source.position = start
+            if self._large is None:
+                source.position = start
             # Retry an incomplete value only when its buffered size has doubled, which keeps parsing linear.
-            self._wanted_bytes = source.end - start
+            self._wanted_bytes = source.end - source.position
+            self._is_next_large = self._read_large is not None and self._wanted_bytes > BUFFERED_BYTES_MAX
         except UnsupportedPayload as refusal:
             raise UnsupportedFile(self._base + self._mark, str(refusal)) from None
         except CorruptPayload as corruption:
             raise CorruptFile(self._base + self._mark, str(corruption)) from None
+
+    def _start_large(self, kind: int, part: KeyRecord) -> None:
+        assert self._read_large is not None
+        self._large = part, self._read_large(self._source, kind, self.pending_producers)
+        self.pending_producers = b""
+
+    def _continue_large(self) -> KeyRecord | None:
+        """Reads what has arrived of a large value. Raises UnexpectedEnd if that is not all."""
+        assert self._large is not None
+        part, reading = self._large
+        try:
+            next(reading)
+        except StopIteration as end:
+            self._large, part.record = None, end.value
+            return None if end.value is None else part
+        raise UnexpectedEnd
 
     def _is_importing(self, part: FilePart) -> bool:
         if self._keeps_importing or not isinstance(part, KeyRecord):
@@ -155,6 +184,7 @@ class FileReader:
         if used and not self.is_done:
             self._crc = crc64(source.data[:used], self._crc)
         self._base += used
+        self._mark -= used
         data = b"".join((source.data[used:], *self._chunks))
         self._chunks.clear()
         self._unjoined_bytes = self._wanted_bytes = 0
@@ -179,6 +209,9 @@ class FileReader:
         while True:
             self._mark = source.position
             code = source.byte()
+            if self._is_next_large and not metadata and can_be_large(code, self.version):
+                self._start_large(code, self._key(source.string(), None, expire_ms, idle_s, frequency))
+                return None
             if code == _STRING and not metadata and not self._skips_values:
                 key = source.string()
                 return self._key(key, source.string(), expire_ms, idle_s, frequency)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from itertools import chain, islice
 from struct import Struct
@@ -28,6 +28,11 @@ _READS_UNKNOWN: Final = HALF_MAX
 _GROUP_BYTES_MIN: Final = 5
 _CONSUMER_BYTES_MIN: Final = 10
 _PENDING_BYTES_MIN: Final = 16
+_IDS_PER_STEP: Final = 1024
+
+DUPLICATE_GROUP: Final = "Duplicated consumer group name"
+DUPLICATE_CONSUMER: Final = "Duplicate stream consumer detected"
+WRONG_OWNERS: Final = "Consumer entry not found in group global PEL, or global PEL entry without a consumer"
 
 
 class Writer(Protocol):
@@ -186,6 +191,12 @@ def _released(group: StreamGroupRecord) -> list[int]:
 
 def write_stream(writer: Writer, record: StreamRecord, kind: int = codes.STREAM_LISTPACKS_2) -> None:
     """Writes a stream in the RDB type that stream_kind() has chosen."""
+    for _ in write_stream_in_steps(writer, record, kind):
+        pass
+
+
+def write_stream_in_steps(writer: Writer, record: StreamRecord, kind: int) -> Iterator[None]:
+    """Like write_stream(), but yields after every few kilobytes."""
     state = _producers(record) if kind >= codes.STREAM_LISTPACKS_4 else None
     hidden = 0 if state is None else 1
     # Redis 8.8 refuses a node without live entries. The one with the id 0 is written for Starling only.
@@ -194,26 +205,29 @@ def write_stream(writer: Writer, record: StreamRecord, kind: int = codes.STREAM_
     for node in nodes:
         writer.string(raw_id(node.first_id))
         writer.string(pack_node(node, writer.version))
+        yield
     writer.length(record.length)
     for id_ in (record.last_id, record.first_id, record.max_deleted_id):
         _write_id(writer, id_)
     writer.length(record.entries_added)
     writer.length(len(record.groups))
     for group in record.groups:
-        _write_group(writer, group, kind)
+        yield from _write_group(writer, group, kind)
     if kind >= codes.STREAM_LISTPACKS_4:
         _write_producers(writer, state or ProducersRecord())
 
 
-def _write_group(writer: Writer, group: StreamGroupRecord, kind: int) -> None:
+def _write_group(writer: Writer, group: StreamGroupRecord, kind: int) -> Iterator[None]:
     writer.string(group.name)
     _write_id(writer, group.last_id)
     writer.length(_READS_UNKNOWN if group.entries_read is None else group.entries_read & HALF_MAX)
     writer.length(len(group.pending))
-    for id_, delivered_ms, deliveries in group.pending:
+    for index, (id_, delivered_ms, deliveries) in enumerate(group.pending):
         writer.out += raw_id(id_)
         writer.out += _I64.pack(delivered_ms)
         writer.length(deliveries)
+        if not index % _IDS_PER_STEP:
+            yield
     released = _released(group) if kind == codes.STREAM_LISTPACKS_5 else []
     consumers = _without_released(group.consumers, set(released)) if released else group.consumers
     writer.length(len(consumers))
@@ -222,16 +236,19 @@ def _write_group(writer: Writer, group: StreamGroupRecord, kind: int) -> None:
         writer.out += _I64.pack(consumer.seen_ms)
         if kind >= codes.STREAM_LISTPACKS_3:
             writer.out += _I64.pack(consumer.seen_ms if consumer.active_ms is None else consumer.active_ms)
-        _write_raw_ids(writer, consumer.pending)
+        yield from _write_raw_ids(writer, consumer.pending)
     if kind == codes.STREAM_LISTPACKS_5:
-        _write_raw_ids(writer, released)
+        yield from _write_raw_ids(writer, released)
 
 
 def _without_released(
     consumers: Collection[StreamConsumerRecord], released: set[int]
 ) -> list[StreamConsumerRecord]:
     """Returns the consumers without the released entries, and without the placeholder that owns those."""
-    kept = [replace(each, pending=[id_ for id_ in each.pending if id_ not in released]) for each in consumers]
+    kept = [
+        each if each.name else replace(each, pending=[id_ for id_ in each.pending if id_ not in released])
+        for each in consumers
+    ]
     return [each for each in kept if each.name or each.seen_ms or each.pending]
 
 
@@ -249,10 +266,13 @@ def _write_producers(writer: Writer, state: ProducersRecord) -> None:
     writer.length(state.duplicates)
 
 
-def _write_raw_ids(writer: Writer, ids: Collection[int]) -> None:
+def _write_raw_ids(writer: Writer, ids: Collection[int]) -> Iterator[None]:
     writer.length(len(ids))
-    for id_ in ids:
+    for index, id_ in enumerate(ids, 1):
         writer.out += raw_id(id_)
+        if not index % _IDS_PER_STEP:
+            yield
+    yield
 
 
 def _write_id(writer: Writer, id_: int) -> None:
@@ -262,7 +282,20 @@ def _write_id(writer: Writer, id_: int) -> None:
 
 def read_stream(source: Source, kind: int) -> StreamRecord:
     """Reads a stream value whose RDB type byte is `kind`. Raises CorruptPayload."""
-    nodes = _read_nodes(source)
+    nodes: dict[int, StreamNode] = {}
+    for _ in range(source.length()):
+        add_node(nodes, source)
+    record = read_counters(source, kind, nodes)
+    record.groups = [_read_group(source, kind) for _ in range(source.count(_GROUP_BYTES_MIN))]
+    if len({group.name for group in record.groups}) != len(record.groups):
+        raise CorruptPayload(DUPLICATE_GROUP)
+    finish_stream(source, kind, record)
+    return record
+
+
+def read_counters(source: Source, kind: int, by_id: dict[int, StreamNode]) -> StreamRecord:
+    """Reads what lies between the nodes and the groups, and returns the stream without groups."""
+    nodes = [by_id[first_id] for first_id in sorted(by_id)]
     live_count = sum(node.live_count for node in nodes)
     length, last_id = source.length(), _read_id(source)
     if length != live_count:
@@ -271,27 +304,20 @@ def read_stream(source: Source, kind: int) -> StreamRecord:
         first_id, max_deleted_id, entries_added = _first_live_id(nodes), 0, length
     else:
         first_id, max_deleted_id, entries_added = _read_id(source), _read_id(source), source.length()
-    groups = [_read_group(source, kind) for _ in range(source.count(_GROUP_BYTES_MIN))]
-    if len({group.name for group in groups}) != len(groups):
-        raise CorruptPayload("Duplicated consumer group name")
-    if kind >= codes.STREAM_LISTPACKS_4 and (state := _read_producers(source)) != ProducersRecord():
+    counts_reads = kind != codes.STREAM_LISTPACKS
+    return StreamRecord(nodes, length, last_id, first_id, max_deleted_id, entries_added, [], counts_reads)
+
+
+def finish_stream(source: Source, kind: int, record: StreamRecord) -> None:
+    """Reads what follows the groups, and repairs the order of the ids."""
+    if kind >= codes.STREAM_LISTPACKS_4 and (state := read_producers(source)) != ProducersRecord():
         # A hidden node may have passed through Redis as well, and is outdated if Redis has its own state.
-        nodes = [producers.to_node(state), *(node for node in nodes if producers.from_node(node) is None)]
-    record = StreamRecord(
-        nodes,
-        length,
-        last_id,
-        first_id,
-        max_deleted_id,
-        entries_added,
-        groups,
-        kind != codes.STREAM_LISTPACKS,
-    )
+        visible = (node for node in record.nodes if producers.from_node(node) is None)
+        record.nodes = [producers.to_node(state), *visible]
     repair(record)
-    return record
 
 
-def _read_producers(source: Source) -> ProducersRecord:
+def read_producers(source: Source) -> ProducersRecord:
     state = ProducersRecord(source.length(), source.length())
     if not (1 <= state.duration_s <= producers.DURATION_MAX_S and 1 <= state.size_max <= producers.SIZE_MAX):
         raise CorruptPayload("Stream IDMP settings out of range")
@@ -304,33 +330,36 @@ def _read_producers(source: Source) -> ProducersRecord:
     return state
 
 
-def _read_nodes(source: Source) -> list[StreamNode]:
-    nodes: dict[int, StreamNode] = {}
-    for _ in range(source.length()):
-        raw = source.string()
-        if len(raw) != _ID_BYTES:
-            raise CorruptPayload("Stream node key entry is not the size of a stream ID")
-        first_id = from_raw_id(raw)
-        if first_id in nodes:
-            raise CorruptPayload("Listpack re-added with existing key")
-        nodes[first_id] = unpack_node(first_id, source.string())
-    return [nodes[first_id] for first_id in sorted(nodes)]
+def add_node(nodes: dict[int, StreamNode], source: Source) -> None:
+    """Reads a node, and files it under its first id."""
+    raw = source.string()
+    if len(raw) != _ID_BYTES:
+        raise CorruptPayload("Stream node key entry is not the size of a stream ID")
+    first_id = from_raw_id(raw)
+    if first_id in nodes:
+        raise CorruptPayload("Listpack re-added with existing key")
+    nodes[first_id] = unpack_node(first_id, source.string())
 
 
 def _first_live_id(nodes: list[StreamNode]) -> int:
     return next((id_ for node in nodes for id_, _ in node.entries()), 0)
 
 
-def _read_group(source: Source, kind: int) -> StreamGroupRecord:
+def read_group_header(source: Source, kind: int) -> tuple[bytes, int, int | None]:
+    """Returns a group's name, its last id and, if known, its entries-read counter."""
     name, last_id = source.string(), _read_id(source)
-    entries_read: int | None = None
-    if kind != codes.STREAM_LISTPACKS:
-        counted = source.length()
-        entries_read = None if counted == _READS_UNKNOWN else counted
-    pending = [
-        (_read_raw_id(source), _I64.unpack(source.take(8))[0], source.length())
-        for _ in range(source.count(_PENDING_BYTES_MIN))
-    ]
+    counted = _READS_UNKNOWN if kind == codes.STREAM_LISTPACKS else source.length()
+    return name, last_id, None if counted == _READS_UNKNOWN else counted
+
+
+def read_pending(source: Source) -> tuple[int, int, int]:
+    """Returns a pending entry's id, last delivery and delivery count."""
+    return read_raw_id(source), _I64.unpack(source.take(8))[0], source.length()
+
+
+def _read_group(source: Source, kind: int) -> StreamGroupRecord:
+    name, last_id, entries_read = read_group_header(source, kind)
+    pending = [read_pending(source) for _ in range(source.count(_PENDING_BYTES_MIN))]
     consumers = [_read_consumer(source, kind) for _ in range(source.count(_CONSUMER_BYTES_MIN))]
     if kind == codes.STREAM_LISTPACKS_5 and (released := _read_raw_ids(source)):
         unnamed = next((each for each in consumers if not each.name), None)
@@ -352,29 +381,31 @@ def _check_group(pending: list[tuple[int, int, int]], consumers: list[StreamCons
     if len(ids) != len(pending):
         raise CorruptPayload("Duplicated global PEL entry loading stream consumer group")
     if len({consumer.name for consumer in consumers}) != len(consumers):
-        raise CorruptPayload("Duplicate stream consumer detected")
+        raise CorruptPayload(DUPLICATE_CONSUMER)
     if len(set(owned)) != len(owned):
         raise CorruptPayload("Duplicated consumer PEL entry loading a stream consumer group")
     if ids != set(owned):
-        raise CorruptPayload(
-            "Consumer entry not found in group global PEL, or global PEL entry without a consumer"
-        )
+        raise CorruptPayload(WRONG_OWNERS)
+
+
+def read_consumer_header(source: Source, kind: int) -> tuple[bytes, int, int | None]:
+    """Returns a consumer's name, its seen time and, if the type has one, its active time."""
+    name, seen_ms = source.string(), _I64.unpack(source.take(8))[0]
+    return name, seen_ms, _I64.unpack(source.take(8))[0] if kind >= codes.STREAM_LISTPACKS_3 else None
 
 
 def _read_consumer(source: Source, kind: int) -> StreamConsumerRecord:
-    name = source.string()
-    seen_ms: int = _I64.unpack(source.take(8))[0]
-    active_ms = _I64.unpack(source.take(8))[0] if kind >= codes.STREAM_LISTPACKS_3 else None
+    name, seen_ms, active_ms = read_consumer_header(source, kind)
     return StreamConsumerRecord(name, seen_ms, _read_raw_ids(source), active_ms)
 
 
 def _read_raw_ids(source: Source) -> list[int]:
-    return [_read_raw_id(source) for _ in range(source.count(_PENDING_BYTES_MIN))]
+    return [read_raw_id(source) for _ in range(source.count(_PENDING_BYTES_MIN))]
 
 
 def _read_id(source: Source) -> int:
     return make_id(source.length(), source.length())
 
 
-def _read_raw_id(source: Source) -> int:
+def read_raw_id(source: Source) -> int:
     return from_raw_id(source.take(_ID_BYTES))

@@ -8,13 +8,14 @@ from contextlib import suppress
 from functools import cache, partial
 from unittest.mock import patch
 
-from starling.cluster.node.migration.atomic import large_streams, snapshot
+from starling.cluster.node.migration.atomic import snapshot
 from starling.cluster.node.migration.atomic.exporting import ExportJob
 from starling.cluster.node.persistence.aof import ON
 from starling.cluster.node.server import ServerNode
 from starling.cluster.scripting import time_slices
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.migration.tasks import TaskState
+from starling.cluster.store import large_streams
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster, SimHost

@@ -59,6 +59,4 @@ def _write_databases(writer: Writer, databases: Iterable[DatabaseRecord]) -> Ite
         if database.keys:
             write_database_header(writer, database.index, database.keys, database.expires)
         for key in database.records:
-            write_key(writer, key)
-            if len(writer.out) >= CHUNK_BYTES:
-                yield
+            yield from (None for _ in write_key(writer, key) if len(writer.out) >= CHUNK_BYTES)

@@ -11,10 +11,10 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TypeVar
 
-from starling.protocol import lzf
 from starling.protocol.rdb import codes, versions
 from starling.protocol.rdb.decode import read_record
 from starling.protocol.rdb.errors import CorruptPayload, UnexpectedEnd
+from starling.protocol.rdb.large_strings import Decompressor
 from starling.protocol.rdb.records import Record, StreamRecord
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.stream_node import StreamNode
@@ -26,8 +26,6 @@ _T = TypeVar("_T")
 _WINDOW_BYTES = 64 << 10
 _PIECE_BYTES = 16 << 10
 _STRING_PIECE_BYTES = 256 << 10
-_LZF_DISTANCE_MAX = 8192
-_LZF_LITERALS_MAX = 32
 
 _COLLECTIONS = {
     *(codes.LIST, codes.SET, codes.ZSET, codes.ZSET_2, codes.HASH, codes.LIST_QUICKLIST),
@@ -211,44 +209,15 @@ def _string(cursor: _Cursor) -> Iterator[bytes]:
 
 
 def _decompress(cursor: _Cursor) -> Iterator[bytes]:
-    """Decompresses an LZF string block by block. Each block is preceded by the latest output, encoded as
-    literals, because it may refer back to that.
-    """
     packed_left, left = cursor.length(), cursor.length()
-    history = b""
+    decompressor = Decompressor()
     while packed_left:
-        data = cursor.peek(min(packed_left, _WINDOW_BYTES))
-        used, size = _whole_tokens(data)
+        used, block = decompressor.next_block(cursor.peek(min(packed_left, _WINDOW_BYTES)))
         if not used:
             raise UnexpectedEnd
-        runs = (history[at : at + _LZF_LITERALS_MAX] for at in range(0, len(history), _LZF_LITERALS_MAX))
-        literals = b"".join(bytes((len(run) - 1,)) + run for run in runs)
-        try:
-            output = lzf.decompress(literals + data[:used], len(history) + size)
-        except lzf.CorruptLzf as corruption:
-            raise CorruptPayload(str(corruption)) from None
-        yield output[len(history) :]
-        history = output[-_LZF_DISTANCE_MAX:]
+        yield block
         cursor.offset += used
         packed_left -= used
-        left -= size
+        left -= len(block)
     if left:
         raise CorruptPayload("LZF: not the declared size")
-
-
-def _whole_tokens(data: bytes) -> tuple[int, int]:
-    """Returns the size of the complete LZF tokens that make up one piece, and the size of their output."""
-    used = size = 0
-    while used + 1 < len(data) and size < _STRING_PIECE_BYTES:
-        control = data[used]
-        if control < _LZF_LITERALS_MAX:
-            token, output = control + 2, control + 1
-        elif control >> 5 == 7:
-            token, output = 3, 9 + data[used + 1]
-        else:
-            token, output = 2, (control >> 5) + 2
-        if used + token > len(data):
-            break
-        used += token
-        size += output
-    return used, size

@@ -15,7 +15,7 @@ from typing import Final
 from starling.cluster.store.values.packed import Packed
 from starling.cluster.store.values.scored_list import ScoredList
 from starling.cluster.store.values.storage import LargeStorage
-from starling.protocol.rdb.encode import quicklist_nodes
+from starling.protocol.rdb.encode import each_quicklist_node
 from starling.protocol.rdb.records import ListRecord
 from starling.protocol.rdb.writer import Writer
 from starling.protocol.resp.builder import ReplyBuilder
@@ -29,6 +29,7 @@ _REMOVED_IN_PLACE_MAX: Final = 64
 _SHRUNK_ELEMENTS_MAX: Final = 4096
 """Beside more elements, the up to 8 kB of spare blocks in a deque do not matter."""
 
+_ENCODED_ONCE_BYTES_MAX: Final = 2 << 20
 _POOLED_BYTES_MAX: Final = 512
 _BYTES_HEADER: Final = getsizeof(b"")
 
@@ -139,13 +140,19 @@ class Elements(LargeStorage):
             self.slice(first + 1 - count, first + 1)[::-1] if reverse else self.slice(first, first + count)
         )
 
-    def write_nodes(self, writer: Writer, plain_bytes: int) -> None:
-        """Writes the number of quicklist nodes and then the nodes, as RPUSH would fill them in Redis."""
-        nodes = quicklist_nodes(ListRecord(self._items, plain_bytes))
-        writer.length(len(nodes))
-        for kind, node in nodes:
+    def write_nodes(self, writer: Writer, plain_bytes: int) -> Iterator[None]:
+        """Writes the number of quicklist nodes and then the nodes, as RPUSH would fill them in Redis.
+
+        Yields after each node. A large list is encoded twice, so that its nodes need not be kept.
+        """
+        record = ListRecord(self._items, plain_bytes)
+        is_large = self._small_bytes + self._large_bytes > _ENCODED_ONCE_BYTES_MAX
+        nodes = [] if is_large else [*each_quicklist_node(record)]
+        writer.length(sum(1 for _ in nodes or each_quicklist_node(record)))
+        for kind, node in nodes or each_quicklist_node(record):
             writer.length(kind)
             writer.string(node)
+            yield
 
     def free_some(self, count: int) -> None:
         self.drop_end(count, left=False)

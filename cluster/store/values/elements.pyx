@@ -511,7 +511,7 @@ cdef class Elements(LargeStorage):
 
     def write_nodes(self, writer, Py_ssize_t plain_bytes):
         # The nodes do not follow the blocks, so that a payload depends only on the list's content.
-        cdef Py_ssize_t left = self._count, count, size
+        cdef Py_ssize_t left = self._count, changes = self._changes, count, size
         cdef Cursor cursor, start
         cdef list nodes = []
         if left:
@@ -529,6 +529,9 @@ cdef class Elements(LargeStorage):
             writer.string(take_listpack(&start, count, size) if count else entry_object(start.at))
             if not count:
                 advance(&start)
+            yield
+            if self._changes != changes:
+                raise RuntimeError("list changed during iteration")
 
     cdef void prefetch(self, bytes member, int step) noexcept:
         if self._count and step == 0:

@@ -46,3 +46,4 @@ cdef class List(Packed):
 
 @cython.locals(result=List)
 cdef List _read(Source source)
+cdef _read_node(List into, Source source)

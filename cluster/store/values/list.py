@@ -218,12 +218,17 @@ class List(Packed):
         if stored is None:
             stored = Elements()
             stored.append_packed(self)
-        stored.write_nodes(writer, writer.plain_bytes)
+        for _ in stored.write_nodes(writer, writer.plain_bytes):
+            pass
 
     @staticmethod
     def from_rdb(source: Source, _rdb_type: int, _limits: object) -> List:
         """Reads an untrusted value of type LIST_QUICKLIST_2. Raises CorruptPayload."""
         return _read(source)
+
+    def read_node(self, source: Source) -> None:
+        """Reads one quicklist node, and then appends its elements."""
+        _read_node(self, source)
 
     def _append_listpack(self, data: bytes) -> None:
         node = List()
@@ -242,14 +247,18 @@ class List(Packed):
 def _read(source: Source) -> List:
     result = List()
     for _ in range(source.length()):
-        container = source.length()
-        if container == codes.NODE_PACKED:
-            result._append_listpack(source.string())
-        elif container == codes.NODE_PLAIN:
-            result.push_one(source.string(), left=False)
-        else:
-            raise CorruptPayload("Quicklist integrity check failed")
+        _read_node(result, source)
     return result
+
+
+def _read_node(into: List, source: Source) -> None:
+    container = source.length()
+    if container == codes.NODE_PACKED:
+        into._append_listpack(source.string())
+    elif container == codes.NODE_PLAIN:
+        into.push_one(source.string(), left=False)
+    else:
+        raise CorruptPayload("Quicklist integrity check failed")
 
 
 register_packed_type(List)

@@ -7,7 +7,7 @@ from starling.protocol.stream_id cimport Id
 
 cdef Id ID_MAX
 cdef long long NODE_BYTES_MAX
-cdef Py_ssize_t _NODES_COUNTED_MAX, _NODES_PER_SIGNAL_CHECK
+cdef Py_ssize_t _NODES_COUNTED_MAX, _NODES_PER_SIGNAL_CHECK, _PENDING_BYTES, _SMALL_NODE_BYTES
 
 
 @cython.final
@@ -77,3 +77,7 @@ cdef class Stream:
 cdef object _wrapped(object count)
 @cython.locals(bytes_max=cython.longlong, entries_max=cython.longlong)
 cdef bint _is_full(StreamNode node, long long more_bytes, object limits) except -1
+
+
+@cython.locals(group=Group, node=StreamNode, bound=Py_ssize_t)
+cdef bint _exceeds(Stream stream, Py_ssize_t size) except -1

@@ -9,7 +9,8 @@ Source: https://redis.io/docs/latest/develop/data-types/streams/
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from operator import attrgetter
 from typing import Final, Protocol
 
 from starling.cluster.store.values.radix_tree import added_tree_nodes, radix_tree_nodes
@@ -26,6 +27,7 @@ from starling.cluster.store.values.stream_rdb import (
     write_nodes,
 )
 from starling.cluster.store.values.string import INT64_MAX, as_int64
+from starling.cluster.store.values.views import BATCH, Computed
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.decode import has_producers
 from starling.protocol.rdb.records import (
@@ -50,6 +52,9 @@ configuration.
 
 _NODES_COUNTED_MAX: Final = 32
 """After a trim of more nodes than this, XINFO STREAM counts the radix tree anew."""
+_PENDING_BYTES = 56
+_SMALL_NODE_BYTES = 5000
+_DELIVERY: Final = attrgetter("id_", "delivered_ms", "deliveries")
 _NODES_PER_SIGNAL_CHECK: Final = 512
 
 Items = tuple[bytes, ...]
@@ -480,6 +485,10 @@ class Stream:
         """Returns whether servers disagree on the listpack of any node (see protocol/rdb/packed.py)."""
         return any(map(is_ambiguous_node, self._nodes))
 
+    def exceeds(self, size: int) -> bool:
+        """Returns whether the entries and pending entries take more than about `size` bytes."""
+        return _exceeds(self, size)
+
     def write_rdb(self, writer: Writer) -> None:
         """Writes the stream in the format of rdb_type(), without the state of idempotent producers."""
         write_nodes(writer, self._nodes)
@@ -527,7 +536,7 @@ class Stream:
         return True
 
     def record(self) -> StreamRecord:
-        """Returns a StreamRecord for RDB encoding, which shares the stream's entries."""
+        """Returns a StreamRecord for RDB encoding, which is valid until the stream changes."""
         return StreamRecord(
             self._nodes if self.producers is None else [self.producers.node(), *self._nodes],
             self.length,
@@ -592,20 +601,41 @@ def _is_full(node: StreamNode, more_bytes: int, limits: NodeLimits) -> bool:
     return 0 < entries_max <= node.count or not node.fits(more_bytes, bytes_max)
 
 
+def _exceeds(stream: Stream, size: int) -> bool:
+    for group in stream.groups.values():
+        size -= (len(group.pending) + len(group.consumers)) * _PENDING_BYTES
+    for node in stream._nodes:
+        # The pure-Python build knows an upper bound of a node's size, and is slow to find the exact one.
+        bound = _SMALL_NODE_BYTES
+        while not node.fits(0, bound):
+            bound *= 2
+        size -= bound
+        if size < 0:
+            break
+    return size < 0
+
+
+def _owned_ids(group: Group, consumer: Consumer) -> Collection[int]:
+    if len(group.pending) <= BATCH:
+        return consumer.pending.ids()
+    return Computed(len(consumer.pending), lambda: map(attrgetter("id_"), group.listed(consumer)))
+
+
 def _group_record(name: bytes, group: Group) -> StreamGroupRecord:
     consumers, released = group.sorted_consumers(), list(group.released)
     if released and b"" not in group.consumers:
         consumers.insert(0, Consumer(b"", group.unowned.seen_ms))
+    pending = Computed(len(group.pending), lambda: map(_DELIVERY, group.listed()))
     return StreamGroupRecord(
         name,
         group.last_id,
         group.entries_read,
-        [(each.id_, each.delivered_ms, each.deliveries) for each in group.listed()],
+        pending if len(pending) > BATCH else [*pending],
         [
             StreamConsumerRecord(
                 consumer.name,
                 consumer.seen_ms,
-                ([] if consumer.name else released) + consumer.pending.ids(),
+                _owned_ids(group, consumer) if consumer.name else released + consumer.pending.ids(),
                 consumer.active_ms,
             )
             for consumer in consumers

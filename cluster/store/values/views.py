@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, ItemsView, Iterator, Mapping, Sized, ValuesView
+from collections.abc import Callable, Collection, ItemsView, Iterator, Mapping, Sized, ValuesView
 from itertools import chain, islice
 from typing import Any, Final, TypeVar
 
 BATCH: Final = 1024
 """How many members of a large collection become Python objects at a time."""
+
+_FEW_MEMBERS_MAX: Final = 16
+_FEW_BYTES: Final = 64 << 10
 
 _T = TypeVar("_T")
 
@@ -27,6 +30,38 @@ def in_batches(value: Sized, read: Callable[[int, int], list[_T]]) -> Iterator[_
         return read(start, min(start + BATCH, size))
 
     return chain.from_iterable(map(batch, range(0, size, BATCH)))
+
+
+def batch_size(value: Any) -> int:
+    """Returns how many members a job may copy at a time. Some may be far larger than the average."""
+    storage = value.storage()
+    size = 0 if storage is None else sum(storage.allocations()[1:])
+    return BATCH if size <= _FEW_BYTES else max(1, min(_FEW_MEMBERS_MAX, _FEW_BYTES * len(value) // size))
+
+
+def in_small_batches(value: Sized, read: Callable[[int, int], list[_T]]) -> Iterator[_T]:
+    """Like in_batches(), in little memory even if the members are large. The collection must not change."""
+    size, step = len(value), batch_size(value)
+    if size <= step:
+        return iter(read(0, size))
+    return chain.from_iterable(read(start, min(start + step, size)) for start in range(0, size, step))
+
+
+class Computed(Collection[_T]):
+    """A collection whose `size` items are produced anew for each iteration."""
+
+    def __init__(self, size: int, produce: Callable[[], Iterator[_T]]) -> None:
+        self._size = size
+        self._produce = produce
+
+    def __len__(self) -> int:
+        return self._size
+
+    def __iter__(self) -> Iterator[_T]:
+        return self._produce()
+
+    def __contains__(self, item: object) -> bool:
+        return any(each == item for each in self)
 
 
 class MembersView(Mapping[bytes, Any]):

@@ -10,10 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
-from starling.cluster.node.migration.atomic.large_streams import stream_commands
 from starling.cluster.store import dump
 from starling.cluster.store.footprint import estimated_bytes
 from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.large_streams import can_split, stream_commands
+from starling.cluster.store.large_writes import is_large
 from starling.cluster.store.rewrite import commands_for
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.types import Value
@@ -113,7 +114,7 @@ def _whole_command(key: bytes, value: Value, expire_ms: int) -> list[bytes] | No
     if isinstance(value, (bytes, bytearray)):
         expiry = (b"PXAT", b"%d" % expire_ms) if expire_ms else ()
         return [b"SET", key, bytes(value), *expiry] if len(value) <= WHOLE_BYTES_MAX else None
-    if len(value) > WHOLE_ELEMENTS_MAX:
+    if len(value) > WHOLE_ELEMENTS_MAX or is_large(value):
         return None
     payload = dump.dump(value, compress=False)
     if len(payload) > WHOLE_BYTES_MAX:
@@ -123,8 +124,9 @@ def _whole_command(key: bytes, value: Value, expire_ms: int) -> list[bytes] | No
 
 def _partial_commands(key: bytes, value: Value) -> Iterator[list[bytes]]:
     if isinstance(value, (bytes, bytearray)):
-        starts = range(0, len(value), WHOLE_BYTES_MAX)
-        return ([b"APPEND", key, bytes(value[start : start + WHOLE_BYTES_MAX])] for start in starts)
-    if isinstance(value, Stream):
-        return stream_commands(key, value)
+        step = WHOLE_BYTES_MAX // 8
+        starts = range(0, len(value), step)
+        return ([b"APPEND", key, bytes(value[start : start + step])] for start in starts)
+    if isinstance(value, Stream) and can_split(value):
+        return stream_commands(key, value, RDB_VERSION)
     return commands_for(key, value, RDB_VERSION)

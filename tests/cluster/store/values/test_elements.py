@@ -76,7 +76,7 @@ def test_quicklist_nodes_depend_only_on_the_content(sizes: tuple[int, ...], plai
     random, elements, written = Random(1), Elements(), list[int | bytes]()
     for _ in range(30_000 // max(sizes) + 100):
         elements.push(bytes([random.choice(b"1a")]) * random.choice(sizes), random.random() < 0.5)
-    elements.write_nodes(SimpleNamespace(length=written.append, string=written.append), plain_bytes)
+    list(elements.write_nodes(SimpleNamespace(length=written.append, string=written.append), plain_bytes))
     nodes = quicklist_nodes(ListRecord([*elements], plain_bytes))
     assert written == [len(nodes), *(part for node in nodes for part in node)]
 

@@ -2,7 +2,8 @@
 
 import pytest
 
-from starling.cluster.node.migration.atomic import large_streams, snapshot
+from starling.cluster.node.migration.atomic import snapshot
+from starling.cluster.store import large_streams
 from starling.protocol.resp.types import ErrorReply
 from tests.cluster.node.migration.moving import BANDWIDTH, OTHER_SLOT, TAG, Moving
 from tests.cluster.node.simulated import restart

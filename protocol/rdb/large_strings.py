@@ -1,0 +1,119 @@
+"""Writes and reads a large RDB string block by block, so that it is in memory only once."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+
+from starling.protocol import lzf
+from starling.protocol.large_bytes import LargeBytes
+from starling.protocol.rdb import codes
+from starling.protocol.rdb.errors import CorruptPayload
+from starling.protocol.rdb.partial_reads import arrived, string_header
+from starling.protocol.rdb.source import Source
+from starling.protocol.rdb.writer import Writer
+
+BLOCK_BYTES = 256 << 10
+_KEPT_BYTES_MIN = 2 << 20
+_DISTANCE_MAX = 8192
+_LITERALS_MAX = 32
+
+
+def write_string(writer: Writer, text: bytes | bytearray) -> Iterator[None]:
+    """Writes a string, and yields after each block.
+
+    Blocks that are compressed separately add up to valid LZF. Their total size comes first, so those that are
+    too many to keep are compressed twice.
+    """
+    starts = range(0, len(text), BLOCK_BYTES)
+    kept: dict[int, bytes] = {}
+    packed_bytes = 0
+    for start in starts if writer.compress else ():
+        block = bytes(text[start : start + BLOCK_BYTES])
+        packed = lzf.compress(block, len(block) - 4)
+        packed_bytes += len(packed) if packed else len(block) + len(range(0, len(block), _LITERALS_MAX))
+        if packed and packed_bytes <= max(_KEPT_BYTES_MIN, len(text) // 16):
+            kept[start] = packed
+    is_compressed = 0 < packed_bytes < len(text) - 4
+    if is_compressed:
+        writer.byte(codes.ENCODED_LZF)
+        writer.length(packed_bytes)
+    writer.length(len(text))
+    for start in starts:
+        block = bytes(text[start : start + BLOCK_BYTES])
+        if is_compressed:
+            block = kept.pop(start, b"") or lzf.compress(block, len(block) - 4) or _as_literals(block)
+        writer.raw(block)
+        yield
+
+
+def read_string(source: Source) -> Generator[None, None, bytes]:
+    """Reads a string, and yields whenever it needs more input. Raises CorruptPayload."""
+    start = yield from arrived(source, Source.byte)
+    source.position -= 1
+    if codes.ENCODED_INT8 <= start < codes.ENCODED_LZF:
+        return (yield from arrived(source, Source.string))
+    left, size = yield from arrived(source, string_header)
+    decompressor = Decompressor() if start == codes.ENCODED_LZF else None
+    text = LargeBytes(size)
+    while left:
+        block = source.data[source.position : source.position + min(left, BLOCK_BYTES)]
+        used, block = (len(block), block) if decompressor is None else decompressor.next_block(block)
+        if not used:
+            if source.end - source.position >= left:
+                raise CorruptPayload("LZF: cut short")
+            yield
+            continue
+        source.position += used
+        left -= used
+        if len(block) > text.missing:
+            raise CorruptPayload("LZF: longer than declared")
+        text.add(block)
+    if text.missing:
+        raise CorruptPayload("LZF: shorter than declared")
+    return text.result()
+
+
+class Decompressor:
+    """Decompresses one LZF string block by block."""
+
+    def __init__(self) -> None:
+        self._history = b""
+
+    def next_block(self, data: bytes) -> tuple[int, bytes]:
+        """Returns how many bytes of `data` make up the next block, and its output. Raises CorruptPayload."""
+        used, size = _whole_tokens(data, len(data), BLOCK_BYTES)
+        known = len(self._history)
+        try:
+            # The block may refer back to the latest output.
+            output = lzf.decompress(_as_literals(self._history) + data[:used], known + size)
+        except lzf.CorruptLzf as corruption:
+            raise CorruptPayload(str(corruption)) from None
+        self._history = output[-_DISTANCE_MAX:]
+        return used, output[known:]
+
+
+def _as_literals(data: bytes) -> bytes:
+    out = bytearray()
+    for start in range(0, len(data), _LITERALS_MAX):
+        run = data[start : start + _LITERALS_MAX]
+        out.append(len(run) - 1)
+        out += run
+    return bytes(out)
+
+
+def _whole_tokens(data: bytes, end: int, wanted: int) -> tuple[int, int]:
+    """Returns the size of the complete LZF tokens that give about `wanted` bytes, and of their output."""
+    used = size = 0
+    while used + 1 < end and size < wanted:
+        control = data[used]
+        if control < _LITERALS_MAX:
+            token, output = control + 2, control + 1
+        elif control >> 5 == 7:
+            token, output = 3, 9 + data[used + 1]
+        else:
+            token, output = 2, (control >> 5) + 2
+        if used + token > end:
+            break
+        used += token
+        size += output
+    return used, size
