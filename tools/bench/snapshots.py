@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from random import Random
 
 from starling.tools.admin.client import info
 from starling.tools.admin.members.form import link_is_up
-from starling.tools.bench.load import TIMEOUT_S
+from starling.tools.bench.load import TIMEOUT_S, fill
 from starling.tools.bench.memory import pss_bytes
 from starling.tools.bench.probe import probed
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
@@ -15,6 +16,7 @@ from starling.tools.bench.servers import Program, RunningServer, cpu_s, running
 from starling.tools.up.local import HOST
 
 VALUE_BYTES = 100
+ENTRY_BYTES = 1000
 POLL_S = 0.02
 
 
@@ -43,6 +45,16 @@ def run_snapshots(plan: Plan) -> Rows:
             return [*background_save(server), load(server), *full_sync(server, replica)]
 
     yield from run_rounds(plan, plan.programs, read)
+    yield from run_rounds(plan, plan.programs, lambda program: large_key(program, plan.keys * VALUE_BYTES))
+
+
+def large_key(program: Program, size_bytes: int) -> list[Reading]:
+    """Measures the peak memory of BGSAVE and of a full sync for one stream of incompressible entries."""
+    values = map(Random(0).randbytes, [ENTRY_BYTES] * (size_bytes // ENTRY_BYTES))
+    with running(program, core=None) as server, running(program, core=None) as replica:
+        fill(server.client, (("XADD", "key", "*", "field", value) for value in values))
+        peaks = background_save(server)[-1], full_sync(server, replica)[-1]
+    return [Reading(f"one large key, {each.title}", each.value, each.unit) for each in peaks]
 
 
 def background_save(server: RunningServer) -> list[Reading]:

@@ -23,6 +23,8 @@ def test_bgsave_rdb_load_and_full_sync_are_measured(plan: Plan) -> None:
         "full sync",
         "full sync: longest pause of the primary",
         "full sync: peak memory of both nodes",
+        "one large key, BGSAVE: peak memory",
+        "one large key, full sync: peak memory of both nodes",
     ]
     assert [row.id or row.title for row in rows] == [
         "BGSAVE",
@@ -32,6 +34,8 @@ def test_bgsave_rdb_load_and_full_sync_are_measured(plan: Plan) -> None:
         "full sync",
         "full sync: longest pause of the primary",
         "full sync: most memory of both",
+        "one large key, BGSAVE: peak memory",
+        "one large key, full sync: peak memory of both nodes",
     ]
     assert all((row.value(REFERENCE) or 0) > 0 for row in rows)
 
