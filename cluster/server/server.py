@@ -551,6 +551,7 @@ class Server:
             self.replication.stream_bytes()
             + self.replication.sync_buffer_bytes
             + len(self.aof_buffer.pending)
+            + sum([each() for each in self.replication.migration_buffers])
             + self.bus_bytes()
             + self.buffers.write_ack_bytes()
         )
