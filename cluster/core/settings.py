@@ -87,8 +87,6 @@ class Settings:
     node_timeout_ms: int = 15000
     gossip_fanout: int = 3
     link_sendbuf_limit: int = 0
-    publish_lag_bytes: int = 0
-    """Without `link_sendbuf_limit`, the limit for Pub/Sub messages that wait for a lagging member."""
     replica_validity_factor: int = 10
     allow_replica_migration: bool = True
     migration_barrier: int = 1

@@ -614,9 +614,7 @@ class Directives:
     cluster_allow_pubsubshard_when_down = Boolean(default=True)
     """Serve sharded Pub/Sub while the cluster is down."""
     cluster_link_sendbuf_limit = Memory(0, 0, 2**64 - 1, shared=False)
-    """Maximum bytes queued for one peer on the cluster bus. 0 means unlimited or, with `maxmemory`, a
-    quarter of that (at least 32 MB) for a peer that lags by a second.
-    """
+    """Maximum bytes queued for one peer on the cluster bus. 0 means unlimited."""
     cluster_announce_hostname = Text(check=_hostname, shared=False)
     """The hostname that the node announces. Peers also resolve it to find a node whose IP address has
     changed."""

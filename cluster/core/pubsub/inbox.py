@@ -95,7 +95,7 @@ class Inbox:
                 stream.held[number] = item
                 stream.held_bytes += memory_bytes(publication)
         self._deliver_held(stream)
-        limit = settings.link_sendbuf_limit or settings.publish_lag_bytes
+        limit = settings.link_sendbuf_limit
         while limit and stream.held_bytes > max(limit, HELD_BYTES_MIN):
             self._skip_to(stream, min(stream.held))
         is_retransmitted = stream.has_begun and source.supports(Capability.RELIABLE_PUBLISH)

@@ -33,7 +33,6 @@ def memory_bytes(publication: Publication) -> int:
 class Frame:
     message: Published
     size: int
-    queued_ms: int
     sent_ms: int = 0
     is_retransmitted: bool = False
 
@@ -77,10 +76,10 @@ class PublishOutbox:
         self._in_flight_bytes = 0
         self._timed_out_ms = 0
 
-    def add(self, now_ms: int, message: Published) -> None:
+    def add(self, message: Published) -> None:
         """Queues a frame for sending. The caller must have numbered it with `next_number`."""
         self.next_number += 1
-        frame = Frame(message, FRAME_OVERHEAD_BYTES + sum(map(memory_bytes, message.publications)), now_ms)
+        frame = Frame(message, FRAME_OVERHEAD_BYTES + sum(map(memory_bytes, message.publications)))
         self._queued.count(frame, 1)
         self.backlog.append(frame)
         self.backlog_bytes += frame.size

@@ -11,7 +11,7 @@ so that a paused or dead node delays only its own subscribers.
 
 Messages for a member are dropped, and counted, when:
 - it is marked FAIL, or acknowledges nothing for twice the node timeout;
-- its backlog exceeds cluster-link-sendbuf-limit or, without one, what maxmemory allows a lagging member;
+- its backlog exceeds cluster-link-sendbuf-limit;
 - it runs release 0.2 and the message needs more than one frame.
 A forwarder that dies loses what it had acknowledged but not forwarded. The receivers count that as a gap.
 """
@@ -44,9 +44,6 @@ ACK_DELAY_MS = 20
 
 WAIT_MIN_MS = 300
 """The shortest retransmission timeout. TCP has resent a lost segment by then."""
-
-LAG_MS = 1000
-"""A member lags once a frame has waited this long to be sent. A burst for a healthy one drains sooner."""
 
 ROUND_TRIPS = 4
 TIMEOUTS_BEFORE_BYPASS = 2
@@ -211,13 +208,12 @@ class Publishing:
             *self._outbox.header(), message.origin, message.life, message.first, message.publications,
             outbox.next_number, until, 0, message.part, message.parts, message.replication_id, message.offset,
         )  # fmt: skip
-        outbox.add(self._env.now_ms, numbered)
+        outbox.add(numbered)
         self._fill_window(peer, outbox)
-        limit, name = self._settings.link_sendbuf_limit, "cluster-link-sendbuf-limit"
-        if not limit and outbox.backlog and self._env.now_ms - outbox.backlog[0].queued_ms >= LAG_MS:
-            limit, name = self._settings.publish_lag_bytes, f"the default {name} for this maxmemory"
-        if 0 < limit < outbox.backlog_bytes:
-            self._warn(f"Dropping published messages for {peer.node_id}: {name} is exceeded.")
+        if 0 < self._settings.link_sendbuf_limit < outbox.backlog_bytes:
+            self._warn(
+                f"Dropping published messages for {peer.node_id}: cluster-link-sendbuf-limit is exceeded."
+            )
             self._stats.sendbuf_overflows += 1
             self._stats.overflowed_frames += len(outbox.in_flight) + len(outbox.backlog)
             self._give_up(peer.node_id, outbox)

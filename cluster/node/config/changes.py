@@ -44,7 +44,6 @@ _CORE_DIRECTIVES = frozenset(
         "tls-replication",
         "appendonly",
         "appendfsync",
-        "maxmemory",
         "availability-zone",
         "replica-priority",
     )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from starling.cluster.core.settings import ClientEndpoint, Settings, StandalonePorts
-from starling.cluster.server.buffers import allowance_bytes
 from starling.cluster.spec.options import ServerOptions
 
 
@@ -14,7 +13,6 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     settings.node_timeout_ms = options.cluster_node_timeout
     settings.gossip_fanout = options.cluster_gossip_fanout
     settings.link_sendbuf_limit = options.cluster_link_sendbuf_limit
-    settings.publish_lag_bytes = allowance_bytes(options.maxmemory) if options.maxmemory else 0
     settings.replica_validity_factor = options.cluster_replica_validity_factor
     settings.allow_replica_migration = options.cluster_allow_replica_migration
     settings.fast_failover = options.cluster_fast_failover

@@ -389,24 +389,3 @@ def test_a_node_of_41037ec_is_sent_only_what_it_can_parse():
     assert (type(plain), plain.floor, plain.parts) == (bus.Published, 0, 0)
     assert type(shard) is bus.ShardPublished
     assert core.stats.publish_dropped == 2
-
-
-@pytest.mark.slow
-def test_the_default_limit_spares_a_burst_and_bounds_the_queue_for_a_hung_member():
-    pubsub = PubSubCluster(3)
-    core, paused = pubsub.core("n1"), next_on_the_ring(pubsub, "n1")
-    core.settings.publish_lag_bytes = 1 << 20
-    messages = numbered(90, 100_000)
-    for text in messages:
-        pubsub.publish("n1", text)
-    pubsub.run(1000)
-    assert core.stats.publish_dropped == core.publication_bytes() == 0
-    resume = pause(pubsub, paused)
-    for text in messages:
-        pubsub.publish("n1", text)
-        pubsub.run(50)
-        assert core.publication_bytes() < 7_000_000
-    resume()
-    pubsub.run(3000)
-    assert core.stats.sendbuf_overflows > 0
-    assert core.publication_bytes() == 0
