@@ -35,6 +35,7 @@ def install_expiry_callbacks(server: Server, propagation: Propagation) -> None:
         database.on_expired = partial(_key_expired, server, propagation, database.index)
         database.on_slow_expiry = partial(server.record_latency, "expire-del")
         database.on_fields_expired = partial(_fields_expired, server, propagation, database.index)
+        database.on_hash_expired = partial(_hash_expired, server, propagation, database.index)
 
 
 def _key_expired(server: Server, propagation: Propagation, database: int, key: bytes) -> None:
@@ -55,3 +56,9 @@ def _fields_expired(
         server.events.notify(database, b"del", key)
     for start in range(0, len(fields), HDEL_FIELDS_MAX):
         propagation.add(database, [b"HDEL", key, *fields[start : start + HDEL_FIELDS_MAX]])
+
+
+def _hash_expired(server: Server, propagation: Propagation, database: int, key: bytes, count: int) -> None:
+    server.statistics.expired_fields += count
+    _fields_expired(server, propagation, database, key, [], emptied=True)
+    propagation.add(database, [b"UNLINK", key])

@@ -7,7 +7,7 @@ from starling.protocol.keyslot cimport key_slot
 
 
 cdef class ExpiringTables(SlotTables):
-    cdef public object on_expired, on_fields_expired, on_slow_expiry
+    cdef public object on_expired, on_fields_expired, on_hash_expired, on_slow_expiry
     cdef public bint deletes_expired, owns_expiry, hides_expired
     cdef public long long expired
 

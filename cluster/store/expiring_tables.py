@@ -12,6 +12,9 @@ from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.protocol.keyslot import key_slot
 
+SCANNED_PER_DELETED = 16
+"""Scanning this many hash fields takes no longer than deleting one."""
+
 
 class ExpiringTables(SlotTables):
     """A database's tables with the rules for when an expired key or field is hidden or deleted.
@@ -29,6 +32,7 @@ class ExpiringTables(SlotTables):
     - `on_expired(key)` runs for each key deleted by expiry, so that the engine can propagate a DEL.
     - `on_fields_expired(key, fields, emptied)` runs for expired hash fields. `emptied` is True if the key was
       deleted with its last field.
+    - `on_hash_expired(key, count)` runs instead if a large hash is deleted whole, with `count` fields.
     - `on_slow_expiry(spent_ns)` runs if deleting an expired key took a millisecond or more.
 
     `expired` counts the expired keys since startup or its last reset.
@@ -41,6 +45,7 @@ class ExpiringTables(SlotTables):
         self.hides_expired = True
         self.on_expired: Callable[[bytes], None] = lambda _key: None
         self.on_fields_expired: Callable[[bytes, list[bytes], bool], None] = lambda *_: None
+        self.on_hash_expired: Callable[[bytes, int], None] = lambda *_: None
         self.on_slow_expiry: Callable[[int], None] = lambda _spent_ns: None
         self.expired = 0
 
@@ -123,8 +128,14 @@ class ExpiringTables(SlotTables):
             return value
         table = value.table()
         if self._may_expire(key):
-            has_few = table is None or table.count_expired(now_ms, FIELDS_PER_VISIT) < FIELDS_PER_VISIT
-            self._purge(key, value, -1, None if has_few else fields)
+            if table is None or table.count_expired(now_ms, FIELDS_PER_VISIT) < FIELDS_PER_VISIT:
+                fields = None
+            elif not table.has_live(now_ms):
+                count = len(value)
+                self.delete(key)
+                self.on_hash_expired(key, count)
+                return None
+            self._purge(key, value, -1, fields)
             return value if len(value) else None
         if writes:
             return value
@@ -136,6 +147,11 @@ class ExpiringTables(SlotTables):
             return value
         remaining.purge(now_ms)
         return remaining if len(remaining) else None
+
+    def expire_before_scan(self, key: bytes, value: Hash) -> None:
+        """Deletes a share of a hash's expired fields, so that repeated scans take linear time in all."""
+        if type(value) is ExpiringHash and self._may_expire(key):
+            self._purge(key, value, len(value) // SCANNED_PER_DELETED)
 
     def _purge(self, key: bytes, value: ExpiringHash, limit: int, fields: list[bytes] | None = None) -> None:
         if self.ledger is not None:

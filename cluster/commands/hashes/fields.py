@@ -48,8 +48,11 @@ def _for_write(ctx: Context, key: bytes) -> Hash:
 
 
 def _whole(ctx: Context, key: bytes) -> Hash | None:
-    """Returns a hash for reading. It may have expired fields, which the caller must skip."""
-    return ctx.db.hash_for(key, _NO_FIELDS, writes=False)
+    """Returns a hash for a full scan. It may have expired fields, which the caller must skip."""
+    value = ctx.db.hash_for(key, _NO_FIELDS, writes=False)
+    if value is not None and _table_with_expired(ctx, value) is not None:
+        ctx.db.expire_before_scan(key, value)
+    return value
 
 
 def _table_with_expired(ctx: Context, value: Hash) -> FieldTable | None:
@@ -330,7 +333,7 @@ def hscan(ctx: Context, key: bytes, cursor: bytes, *options: bytes) -> Reply:
 
 
 def _scan(ctx: Context, key: bytes, cursor: int, args: tuple[bytes, ...]) -> Reply:
-    value = _whole(ctx, key)
+    value = ctx.db.hash_for(key, _NO_FIELDS, writes=False)
     if value is None:
         return [b"0", []]
     options = scan_options(args, takes_type=False, names_option=b"novalues")

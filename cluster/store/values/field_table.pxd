@@ -25,3 +25,4 @@ cdef class FieldTable(MemberTable):
     cpdef long long next_ms(self) noexcept
     cpdef Py_ssize_t next_to_expire(self) noexcept
     cpdef Py_ssize_t count_expired(self, long long now_ms, Py_ssize_t limit) noexcept
+    cpdef bint has_live(self, long long now_ms) noexcept

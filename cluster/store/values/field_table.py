@@ -104,6 +104,16 @@ class FieldTable(MemberTable):
                 positions += 2 * position + 1, 2 * position + 2
         return len(found)
 
+    def has_live(self, now_ms: int) -> bool:
+        """Returns whether any field has not expired."""
+        expiries = self._expiries
+        if len(expiries) < self.count:
+            return True
+        live = next((field for field, at_ms in reversed(expiries.items()) if at_ms > now_ms), None)
+        if live is not None:
+            expiries[live] = expiries.pop(live)  # The next call finds it first.
+        return live is not None
+
     def remove_at(self, index: int) -> None:
         if self._expiries:
             self.set_expiry(index, 0)

@@ -212,6 +212,15 @@ cdef class FieldTable(MemberTable):
     cpdef Py_ssize_t count_expired(self, long long now_ms, Py_ssize_t limit) noexcept:
         return count_below(self, 0, now_ms, limit)
 
+    cpdef bint has_live(self, long long now_ms) noexcept:
+        cdef Py_ssize_t position, count = self._heap_count
+        if count < self.count:
+            return True
+        for position in range(count // 2, count):  # The latest time is in a leaf.
+            if self._heap[position].at_ms > now_ms:
+                return True
+        return False
+
     cpdef int remove_at(self, Py_ssize_t index) except -1:
         self.set_expiry(index, 0)
         return MemberTable.remove_at(self, index)

@@ -13,6 +13,7 @@ from tests.support.local import Local
 READS = """HGET h f1; HGET h live; HMGET h f1 live f1 later; HEXISTS h f1; HSTRLEN h f1; HLEN h; HGETALL h;
     HKEYS h; HVALS h; HSCAN h 0 COUNT 9999; HSCAN h 0 COUNT 9999 MATCH *[1e] NOVALUES; HRANDFIELD h 5;
     HPTTL h FIELDS 3 f1 live later; SORT list BY nosort GET *->f1 GET *->live"""
+SCANS = ("HLEN", "HRANDFIELD", "HGETALL", "HKEYS", "HVALS")
 WRITES = """HSET h f1 new; HSETNX h f1 new; HINCRBY h f1 2; HINCRBYFLOAT h f1 2; HDEL h f1 live;
     HEXPIRE h 9 FIELDS 2 f1 live; HPERSIST h FIELDS 2 f1 later; HGETDEL h FIELDS 2 f1 live;
     HGETEX h PERSIST FIELDS 1 f1; HSETEX h FNX KEEPTTL FIELDS 1 f1 new; HSETEX h FXX FIELDS 1 f1 new"""
@@ -38,9 +39,31 @@ def reply(local: Local, request: str) -> list[bytes]:
 @pytest.mark.parametrize("request_", [each.strip() for each in f"{READS};{WRITES}".split(";")])
 def test_a_command_deletes_only_the_expired_fields_that_it_names(request_: str) -> None:
     local, expected = with_expired_fields(FIELDS_PER_VISIT + 100), with_expired_fields(0)
-    for each in (request_, "HMGET h f1 live later", "HPTTL h FIELDS 1 f1", "HLEN h"):
+    for each in (request_, "HMGET h f1 live later", "HPTTL h FIELDS 1 f1"):
         assert reply(local, each) == reply(expected, each)
-    assert local.server.statistics.expired_fields == 1
+    assert 1 <= local.server.statistics.expired_fields <= (50 if request_.split()[0] in SCANS else 1)
+    assert reply(local, "HLEN h") == reply(expected, "HLEN h")
+
+
+@pytest.mark.parametrize("name", SCANS)
+def test_repeated_scans_delete_the_expired_fields(name: str) -> None:
+    local = with_expired_fields(2000)
+    for _ in range(30):
+        local.call(name, "h")
+    assert local.server.statistics.expired_fields == 2000
+
+
+@pytest.mark.parametrize("write", ["HSET h f 1", "HINCRBY h f 1", "HSETEX h NX FIELDS 1 f 1"])
+def test_a_write_to_a_hash_with_only_expired_fields_creates_a_new_key(write: str) -> None:
+    local = with_expired_fields(FIELDS_PER_VISIT + 100)
+    local.call("EXPIRE", "h", 100)
+    local.call("HDEL", "h", "live")
+    assert local.call("HGET", "h", "later") == b"2"
+    local.now_ms += 5000
+    assert local.call(*write.split()) == 1
+    assert local.call("TTL", "h") == -1
+    assert [b"UNLINK", b"h"] in local.written
+    assert local.server.statistics.expired_fields == FIELDS_PER_VISIT + 101
 
 
 @pytest.mark.parametrize("count", [3, FIELDS_PER_VISIT + 100])
@@ -64,13 +87,11 @@ def test_hiding_expired_fields_does_not_copy_the_hash() -> None:
         tracemalloc.stop()
 
 
-def test_a_hash_with_only_expired_fields_reads_as_empty_until_active_expiry_deletes_it() -> None:
+def test_a_hash_with_only_expired_fields_reads_as_missing() -> None:
     local = with_expired_fields(FIELDS_PER_VISIT + 100)
     local.call("HDEL", "h", "live", "later")
     for request in ("HRANDFIELD {}", "HRANDFIELD {} -3", "HGETALL {}", "HLEN {}", "HGET {} f1"):
         assert reply(local, request.format("h")) == reply(local, request.format("missing"))
-    for _ in range(2):
-        local.engine.tick()
     assert local.call("EXISTS", "h") == 0
 
 
