@@ -14,7 +14,7 @@ cdef class Eviction:
     cdef Server _server
     cdef Propagation _propagation
     cdef Evictor _evictor
-    cdef Py_ssize_t _headroom_bytes
+    cdef Py_ssize_t _headroom_bytes, _over_after_expiry
     cdef long long _headroom_until_ns, _evicting_until_ns, _full_at_dirty, _expired_until_ms
     cdef object _headroom_maxmemory
     cdef bint _had_room, _must_recount

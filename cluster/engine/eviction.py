@@ -37,6 +37,11 @@ The more bytes were written, the more keys a request may evict. With a fixed num
 could arrive faster than small ones are evicted.
 """
 
+GROWN_BYTES_PER_EXPIRY = 8
+"""Above `maxmemory`, growth by this much pays for one key of expiry. It is a small part of any key's size, so
+the excess stays small even if expiry frees nothing, as for fields whose TTL was extended.
+"""
+
 AHEAD_BYTES, AHEAD_SHARE = 4096, 1024
 """Eviction frees up to AHEAD_BYTES more than needed, or maxmemory / AHEAD_SHARE if that is less. With small
 keys, one memory check then makes room for several writes.
@@ -90,6 +95,7 @@ class Eviction:
         self._expired_until_ms = 0
         """The time at which no expired data was left. Nothing more expires within that millisecond."""
         self._must_recount = False
+        self._over_after_expiry = 0
         self.has_more = False
         """True if run() stopped at its work limit with memory still over `maxmemory`."""
 
@@ -176,15 +182,24 @@ class Eviction:
             server.record_latency("eviction-lazyfree", spent_ns)
         return over
 
-    def _expire(self, over: int, limit: int) -> int:
-        """Deletes a batch of expired data, which must all be gone before a live key is evicted or a write is
-        refused. Returns the bytes still over `maxmemory`.
+    def _expire(self, over: int, limit: int, grown_bytes: int) -> int:
+        """Deletes expired data, which must all be gone before a live key is evicted or a write is refused.
+        Returns the bytes still over `maxmemory`.
+
+        Writes are accepted meanwhile, so the work increases with the memory that they have added.
         """
         server = self._server
         if server.active_expiry and has_expired(server):
-            expire_batch(server, self._propagation, min(limit, WRITTEN_KEYS_MAX))
+            if self._must_recount:
+                grown_bytes = max(grown_bytes, over - self._over_after_expiry)
             self._must_recount = True
-            self.has_more = has_expired(server)
+            batch, goal = min(limit, WRITTEN_KEYS_MAX), max(0, over - grown_bytes)
+            for _ in range(1 + grown_bytes // (GROWN_BYTES_PER_EXPIRY * batch)):
+                expire_batch(server, self._propagation, batch)
+                self.has_more = has_expired(server)
+                self._over_after_expiry = server.memory.limited_bytes() - server.options.maxmemory
+                if not self.has_more or self._over_after_expiry <= goal:
+                    break
             if self.has_more:
                 return over
         self._expired_until_ms = server.clock.now_ms
@@ -204,7 +219,7 @@ class Eviction:
         limit = evictions_max(options.maxmemory_eviction_tenacity)
         limit = max(limit, min(written_bytes // WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX))
         if server.clock.now_ms != self._expired_until_ms:
-            over = self._expire(over, limit)
+            over = self._expire(over, limit, written_bytes)
             if over <= 0 or self.has_more:
                 return over
         # Values queued for lazy freeing still count as used memory, so free them before evicting any key.

@@ -50,12 +50,14 @@ class HeldReplies:
     (`cluster-write-acks`). `size_bytes` is their memory, and is 0 when the queue is empty.
     """
 
-    __slots__ = ("_queue", "size_bytes")
+    __slots__ = ("_queue", "referenced_bytes", "size_bytes")
 
     def __init__(self) -> None:
         self._queue: deque[tuple[bytes | bytearray, AckRequirement | None, References]] | None = None
         """Created on first use, because even an empty deque takes 600 bytes."""
         self.size_bytes = 0
+        self.referenced_bytes = 0
+        """The part of `size_bytes` that may be stored values, which take no extra memory."""
 
     def add(
         self, data: bytes | bytearray, requirement: AckRequirement | None, references: References
@@ -67,6 +69,7 @@ class HeldReplies:
             self._queue = deque()
         self._queue.append((data, requirement, references))
         self.size_bytes += REPLY_OVERHEAD_BYTES + len(data) + references.size_bytes
+        self.referenced_bytes += references.size_bytes
 
     def take(
         self, acknowledged: int, confirmed: int, read_lease_ends_ms: int, now_ms: int, references: References
@@ -104,4 +107,5 @@ class HeldReplies:
                 break
             queue.popleft()
             self.size_bytes -= REPLY_OVERHEAD_BYTES + len(data) + large.size_bytes
+            self.referenced_bytes -= large.size_bytes
         return out

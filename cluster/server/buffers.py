@@ -20,8 +20,9 @@ def allowance_bytes(maxmemory: int) -> int:
     return max(ALLOWANCE_BYTES_MIN, maxmemory // ALLOWANCE_SHARE)
 
 
-def with_slack(size_bytes: int) -> int:
-    return size_bytes + size_bytes // SLACK_SHARE
+def with_slack(size_bytes: int, maxmemory: int) -> int:
+    """Adds allocator overhead. That is a guess, so it is limited: any excess would be room for data."""
+    return size_bytes + min(size_bytes, allowance_bytes(maxmemory)) // SLACK_SHARE
 
 
 class Buffers:

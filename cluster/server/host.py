@@ -40,6 +40,8 @@ class SocketState(NamedTuple):
     is_reading: bool = False
     retained_bytes: int = 0
     """The part of the first queued buffer that is in memory, but does not wait for the peer to read."""
+    has_output: bool = False
+    """Whether anything is queued, even if the node has not tried to send it yet."""
 
 
 @value

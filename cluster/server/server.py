@@ -537,7 +537,8 @@ class Server:
         clients = buffers.output_bytes() + self.tracking.size_bytes()
         queued = self.bus_bytes() + buffers.write_ack_bytes() + len(self.aof_buffer.pending)
         queued += min(clients, allowance_bytes(self.options.maxmemory))
-        return replication.surplus_bytes() + replication.sync_buffer_bytes + with_slack(queued)
+        queued = with_slack(queued, self.options.maxmemory)
+        return replication.surplus_bytes() + replication.sync_buffer_bytes + queued
 
     def bus_bytes(self) -> int:
         """Returns the memory of the bus messages that wait to be sent, acknowledged or delivered."""

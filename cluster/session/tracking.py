@@ -32,8 +32,8 @@ INVALIDATED_KEYS_MAX = 20_000
 _BATCHES = 256
 """A full table's oldest keys are fetched for eviction in this many parts."""
 
-_ITEM_BYTES = 88
-"""The approximate memory of a key's object headers and first reader, or of each further reader."""
+_KEY_BYTES, _ITEM_BYTES = 56, 32
+"""The least memory of a key's object headers, and of each of its readers."""
 
 CHANNEL = b"__redis__:invalidate"
 
@@ -69,7 +69,8 @@ class TrackingTable:
         """Estimates the memory of the tracked keys."""
         if not self._readers:
             return 0
-        return getsizeof(self._readers) + self._name_bytes + _ITEM_BYTES * self.item_count
+        keys_bytes = self._name_bytes + _KEY_BYTES * len(self._readers)
+        return getsizeof(self._readers) + keys_bytes + _ITEM_BYTES * self.item_count
 
     @property
     def key_count(self) -> int:

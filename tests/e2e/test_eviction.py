@@ -56,6 +56,37 @@ def test_messages_for_hung_peers_evict_nothing_and_are_reported_once(tmp_path, u
         until("the queue to drain", lambda: int(info(primary, "memory")["mem_cluster_links"]) < 1e6)
 
 
+def test_maxmemory_drops_no_message_for_a_busy_peer(tmp_path):
+    with RunningCluster(tmp_path, 3, 0, maxmemory="128mb") as cluster:
+        for port in cluster.ports:
+            cluster.client(port).call("CONFIG", "SET", "cluster-node-timeout", 60_000)
+        sender = cluster.client(cluster.ports[0])
+        with cluster.paused(cluster.ports[1]), cluster.paused(cluster.ports[2]):
+            for _ in range(450):
+                sender.call("PUBLISH", "news", MESSAGE)
+            late_us = int(info(sender, "server")["server_time_usec"]) + 1_200_000
+            until("the peers to lag", lambda: int(info(sender, "server")["server_time_usec"]) > late_us)
+            sender.call("PUBLISH", "news", MESSAGE)
+        until("the queue to drain", lambda: int(info(sender, "memory")["mem_cluster_links"]) < 1e6)
+        assert "cluster_stats_publish_dropped:0" in str(sender.call("CLUSTER", "INFO"))
+
+
+@pytest.mark.parametrize("size", [100_000, 2_000_000])
+def test_a_message_for_many_hung_subscribers_makes_no_room_for_data(launch, size):
+    server = launch("starling", "--maxmemory", "1gb")
+    server.run("DEBUG POPULATE 200 key 100000")
+    for _ in range(8):
+        server.connect().raw("SUBSCRIBE", "news")
+    for _ in range(10_000_000 // size):
+        server.do("PUBLISH", "news", bytes(size))
+
+    def counted_bytes() -> int:
+        exempt = int(server.info("memory", "mem_not_counted_for_evict"))
+        return int(server.info("memory", "used_memory")) - exempt
+
+    until("the data to count", lambda: counted_bytes() > 12e6)
+
+
 def test_output_for_a_hung_client_evicts_nothing(launch):
     server = launch("starling", *CACHE)
     server.run("DEBUG POPULATE 1000")

@@ -140,7 +140,7 @@ class ClientConnection:
         self._held = HeldReplies()
         self._awaiting_bytes = 0
         self._referenced_bytes = 0
-        """How much of the unsent output may be stored values, which take no extra memory."""
+        """How much of the unsent output is large strings, which keys or other clients may share."""
         self._awaiting_stream: list[bytes | bytearray] = []
         """Encoded replies that are held back until all writes executed so far have been sent to the
         replicas.
@@ -338,7 +338,7 @@ class ClientConnection:
         if not references.size_bytes:
             self.write(out)
         elif self.check_output(len(out) + references.size_bytes):
-            size = 0 if self.session.kind is Kind.PUBSUB else references.size_bytes
+            size = references.size_bytes
             for piece in references.take_pieces(out):
                 self.write(piece)
             self._referenced_bytes += size
@@ -396,7 +396,7 @@ class ClientConnection:
 
     def held_bytes(self) -> int:
         """Returns the memory of the replies that wait for replica acks."""
-        return self._held.size_bytes
+        return self._held.size_bytes - self._held.referenced_bytes
 
     def buffers(self) -> tuple[int, int]:
         """Returns the sizes of the unprocessed input and the unsent output."""
@@ -412,7 +412,7 @@ class ClientConnection:
         if self.pending_stream_bytes is None:
             if unsent:
                 self._measure_output()
-            else:
+            elif self._referenced_bytes and not self.socket_state().has_output:
                 self._referenced_bytes = 0
             unsent = max(counted_reply_bytes(unsent + unwritten_bytes), counted_bytes_min)
         if self._output_limit.is_exceeded(

@@ -239,12 +239,12 @@ class SocketLink:
 
     def socket_state(self) -> SocketState:
         unsent_writes = len(self._queue) if self._is_full else 0
-        retained_bytes = 0
+        retained_bytes, is_reading = 0, bool(self._watched & _READING)
         if self._queue and type(self._queue[0]) is bytearray:
             retained_bytes = self._taken_bytes if self._is_full else len(self._queue[0])
         # CLIENT LIST asks for every client, and the constructor of a NamedTuple is interpreted.
         return _new_tuple(
-            SocketState, (self._descriptor, unsent_writes, bool(self._watched & _READING), retained_bytes)
+            SocketState, (self._descriptor, unsent_writes, is_reading, retained_bytes, bool(self._queue))
         )
 
     def read_soon(self) -> bytes:

@@ -277,3 +277,25 @@ def test_expired_data_is_deleted_before_a_key_is_evicted_or_a_write_refused(poli
         assert local.call("SET", "new", "v") == OK
     assert local.server.statistics.evicted_keys == 0
     assert local.call("DBSIZE") <= 12
+
+
+@pytest.mark.parametrize("write", [("SET", bytes(200_000)), ("SETRANGE", 200_000, "v")], ids=["set", "grow"])
+def test_expiry_that_frees_nothing_does_not_suspend_maxmemory(write: tuple) -> None:
+    local, stored = Local(), 0
+    database = local.server.databases[0]
+    for number in range(3000):
+        local.call("HSETEX", number, "PX", 10, "FIELDS", 1, "f", "v")
+        local.call("HEXPIRE", number, 1000, "FIELDS", 1, "f")
+    local.host.measure = lambda: Allocated(0, 200_000 * stored + database.fixed_bytes())
+    local.now_ms += 11
+    local.call("CONFIG", "SET", "maxmemory", 100_000)
+    for number in range(10):
+        if local.call(write[0], f"large{number}", *write[1:]) != OOM:
+            stored += 1
+    assert 1 <= stored <= 2
+
+
+def test_the_allocator_overhead_assumed_for_a_long_queue_is_limited() -> None:
+    server = limited("noeviction", 1000).server
+    server.buffers.write_ack_bytes = lambda: 1000 << 20
+    assert server.waiting_bytes() <= 1004 << 20

@@ -25,3 +25,15 @@ def test_a_pipeline_pauses_at_the_memory_of_its_held_replies_and_resumes():
     cluster.until(lambda: len(client.replies) == 20_003, 10_000)
     assert set(client.replies) == {b"OK", b"PONG"}
     assert server.buffers.write_ack_bytes() == 0
+
+
+def test_a_stored_value_counts_while_a_held_reply_refers_to_it():
+    cluster = unsharded()
+    cluster.until(lambda: len(cluster.primary.node.core.agreed_in_sync) == 2, 10_000)
+    server, client = cluster.primary.node.server, Client(cluster, cluster.primary, PORT)
+    for host in cluster.replicas:
+        host.node.replicas._primary_connection._link.pause_reading()
+    client.send_all(("SET", "large", bytes(2 << 20)), ("GET", "large"))
+    cluster.until(lambda: server.databases[0].exists(b"large"), 1000)
+    cluster.simulation.run_for(50)
+    assert 0 < server.buffers.write_ack_bytes() < 10_000
