@@ -15,8 +15,8 @@ from starling.protocol.gossip.messages import Publication, PublishAck, Published
 
 WINDOW_BYTES = 4 << 20
 FRAME_OVERHEAD_BYTES = 512
-PUBLICATION_OVERHEAD_BYTES = 160
-"""The approximate memory that a queued Pub/Sub message uses beyond its payload. It is counted so that buffer
+PUBLICATION_OVERHEAD_BYTES = 56
+"""The approximate memory that a queued Pub/Sub message uses beyond its strings. It is counted so that buffer
 limits also apply to empty messages.
 """
 
@@ -26,7 +26,12 @@ SLOWEST_BYTES_PER_MS = 5000
 
 
 def memory_bytes(publication: Publication) -> int:
-    return PUBLICATION_OVERHEAD_BYTES + len(publication.channel) + len(publication.message)
+    return PUBLICATION_OVERHEAD_BYTES + _allocated(publication.channel) + _allocated(publication.message)
+
+
+def _allocated(text: bytes) -> int:
+    """Returns a string's memory: a 33-byte header, in steps of 16 bytes. Python shares the shortest ones."""
+    return (len(text) + 48) & -16 if len(text) > 1 else 0
 
 
 @dataclass(slots=True)

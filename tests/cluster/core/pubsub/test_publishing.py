@@ -14,7 +14,7 @@ from starling.cluster.core.effects import Address, Deliver, Effect
 from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.pubsub import publishing
 from starling.cluster.core.pubsub.inbox import HELD_BYTES_MIN
-from starling.cluster.core.pubsub.outbox import PUBLICATION_OVERHEAD_BYTES
+from starling.cluster.core.pubsub.outbox import PUBLICATION_OVERHEAD_BYTES, memory_bytes
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import NO_CAPABILITIES
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX
@@ -389,3 +389,8 @@ def test_a_node_of_41037ec_is_sent_only_what_it_can_parse():
     assert (type(plain), plain.floor, plain.parts) == (bus.Published, 0, 0)
     assert type(shard) is bus.ShardPublished
     assert core.stats.publish_dropped == 2
+
+
+@pytest.mark.parametrize(("text", "measured_bytes"), [(b"1", 104), (b"hello world", 152)])
+def test_the_memory_of_a_small_message_is_not_overestimated(text, measured_bytes):
+    assert memory_bytes(bus.Publication(b"news", text)) == measured_bytes
