@@ -190,7 +190,7 @@ class Eviction:
         """
         server = self._server
         if server.active_expiry and has_expired(server):
-            if self._must_recount:
+            if self._must_recount and server.options.maxmemory == self._headroom_maxmemory:
                 grown_bytes = max(grown_bytes, over - self._over_after_expiry)
             self._must_recount = True
             batch, goal = min(limit, WRITTEN_KEYS_MAX), max(0, over - grown_bytes)

@@ -299,3 +299,16 @@ def test_the_allocator_overhead_assumed_for_a_long_queue_is_limited() -> None:
     server = limited("noeviction", 1000).server
     server.buffers.write_ack_bytes = lambda: 1000 << 20
     assert server.waiting_bytes() <= 1004 << 20
+
+
+def test_lowering_maxmemory_does_not_make_one_request_delete_all_expired_keys() -> None:
+    local = Local()
+    database = local.server.databases[0]
+    for number in range(3000):
+        local.call("SET", number, "v", "PX", 10)
+    local.host.measure = lambda: Allocated(0, 1000 * database.stored_count() + database.fixed_bytes())
+    local.now_ms += 11
+    for maxmemory in (2_000_000, 100_000):
+        local.call("CONFIG", "SET", "maxmemory", maxmemory)
+        assert local.call("SET", "new", "v") == OK
+    assert database.stored_count() > 2000
