@@ -214,10 +214,14 @@ cdef class FieldTable(MemberTable):
 
     cpdef bint has_live(self, long long now_ms) noexcept:
         cdef Py_ssize_t position, count = self._heap_count
+        cdef Deadline first
         if count < self.count:
             return True
         for position in range(count // 2, count):  # The latest time is in a leaf.
             if self._heap[position].at_ms > now_ms:
+                first = self._heap[count // 2]
+                place(self._heap, count // 2, self._heap[position])  # The next call finds it first.
+                sift(self, position, first)
                 return True
         return False
 

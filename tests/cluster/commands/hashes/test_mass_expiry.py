@@ -7,6 +7,7 @@ import tracemalloc
 import pytest
 
 from starling.cluster.store.field_expiry import FIELDS_PER_VISIT
+from starling.cluster.store.values.field_table import FieldTable
 from starling.cluster.store.values.hash import Hash
 from tests.support.local import Local
 
@@ -100,3 +101,13 @@ def test_a_custom_command_gets_no_expired_fields_and_replicas_get_short_commands
     assert len(local.server.databases[0].typed(b"h", Hash)) == 2
     local.engine.tick()
     assert [len(each) - 2 for each in local.written if each[0] == b"HDEL"] == [1024, 1024, 952]
+
+
+def test_the_search_for_a_live_field_keeps_the_order_of_expiry() -> None:
+    table, count = FieldTable(), 500
+    for at_ms in range(1, count + 1):
+        table.set_expiry(table.add(b"%d" % at_ms), at_ms)
+    for at_ms in range(1, count + 1):
+        assert table.next_ms() == at_ms
+        assert table.has_live(count - 1)
+        table.remove_at(table.next_to_expire())
