@@ -98,6 +98,18 @@ def test_output_for_a_hung_client_evicts_nothing(launch):
     assert int(server.info("memory", "mem_not_counted_for_evict")) > 4 << 20
 
 
+def test_large_replies_that_were_read_do_not_make_later_output_evict(launch):
+    server = launch("starling", *CACHE)
+    server.run("DEBUG POPULATE 1 large 500000")
+    hung = server.connect()
+    hung.raw("MGET", *["large:0"] * 40)
+    hung.raw("SUBSCRIBE", "news")
+    for _ in range(200):
+        server.do("PUBLISH", "news", MESSAGE)
+    server.ok("SET", "new", "v")
+    assert server.info("stats", "evicted_keys") == "0"
+
+
 def test_tracked_keys_evict_nothing(launch):
     server = launch("starling", *CACHE)
     server.run("DEBUG POPULATE 1000", "CLIENT TRACKING ON")

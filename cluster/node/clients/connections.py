@@ -318,6 +318,8 @@ class ClientConnection:
         if self._out is not None:
             self._out += data
         elif self._link is not None and data:
+            if self._referenced_bytes and not (self.unsent_bytes() or self.socket_state().has_output):
+                self._referenced_bytes = 0
             if is_large(len(data)):
                 self._measure_output()
             if len(data) >= self._clients.reply_bytes_max and not self.check_output(len(data)):
@@ -412,8 +414,6 @@ class ClientConnection:
         if self.pending_stream_bytes is None:
             if unsent:
                 self._measure_output()
-            elif self._referenced_bytes and not self.socket_state().has_output:
-                self._referenced_bytes = 0
             unsent = max(counted_reply_bytes(unsent + unwritten_bytes), counted_bytes_min)
         if self._output_limit.is_exceeded(
             self._clients.host.options, self.session, unsent, self._clock.monotonic_ms()
