@@ -558,7 +558,10 @@ class Server:
         )
         for session in self.sessions.values():
             if session.kind is not Kind.REPLICA:
-                total += sum(session.buffers()) + session.queued_bytes
+                unserved, unsent = session.buffers()
+                # A long reply refers to stored values, which are counted already.
+                measure = self.buffers.slow_clients.get(session.id)
+                total += unserved + (unsent if measure is None else measure()) + session.queued_bytes
         return total + self.scripting.scripts.text_bytes
 
     def propagates(self) -> bool:
