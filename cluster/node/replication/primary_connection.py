@@ -19,6 +19,7 @@ from starling.cluster.node.clients.addresses import format_address
 from starling.cluster.node.migration.atomic.handshake import unsaved_report
 from starling.cluster.node.persistence.loading import LoadError
 from starling.cluster.node.replication import sync_receiver
+from starling.cluster.node.replication.client_pause import PAUSE_POLL_MS, holds_stream
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.rdb_channel import RdbChannel, StreamBuffer
 from starling.cluster.node.replication.sync_receiver import SyncReceiver
@@ -84,6 +85,8 @@ class PrimaryConnection:
         self._link: Link | None = None
         self._rdb_channel: RdbChannel | None = None
         self._buffer: StreamBuffer | None = None
+        """The stream that waits for a full sync's snapshot, or for the end of CLIENT PAUSE."""
+        self._was_paused = False
         self._receiver: SyncReceiver | None = None
         self.disk_failed = disk_failed
         """Whether a snapshot could not be stored since the last successful full sync from this primary."""
@@ -123,9 +126,15 @@ class PrimaryConnection:
             return False
         return has_dropped_data(self._host.replication) or not self._host.server.stored_count()
 
+    @property
+    def _has_held_writes(self) -> bool:
+        return self._was_paused and self._buffer is not None
+
     def after_load(self, change_role: Callable[[], None]) -> None:
         """Calls `change_role` now, unless that would cancel the load of this node's only data. In that case
         the connection closes, and the call follows the load. Clients get LOADING until then.
+
+        Writes that CLIENT PAUSE has held back are applied first, because no other node may have them.
         """
         server = self._host.server
         if self._after_load or (self._holds_only_copy and server.loading and not server.async_loading):
@@ -133,8 +142,21 @@ class PrimaryConnection:
             self.is_stopped = True
             self._close_rdb_channel()
             self.kill()
+        elif self._has_held_writes:
+            self._host.engine.after_request(lambda: self._apply_held_writes(then=change_role))
         else:
             change_role()
+
+    def _apply_held_writes(self, then: Callable[[], None]) -> None:
+        run_guarded(self._host.world, "the buffered stream", self._apply_buffer)
+        then()
+
+    def _apply_buffer(self) -> None:
+        while self._buffer is not None and self._buffer.size_bytes:
+            self._machine.received(self._host.world.now_ms(), self._buffer.take_block())
+            for effect in self._machine.take_effects():
+                if isinstance(effect, Apply):
+                    self._apply(effect)
 
     def stop(self) -> None:
         """Closes the connection without reconnecting, because the node has a new primary or was promoted."""
@@ -155,6 +177,10 @@ class PrimaryConnection:
         if self._over:
             return
         now_ms = self._host.world.now_ms()
+        silent_ms = now_ms - self._host.replication.link.last_io_ms
+        if self._has_held_writes and silent_ms > self._host.options.repl_timeout * 1000:
+            self.kill()  # The protocol's own timeout would discard them.
+            return
         self._machine.tick(now_ms)
         self._run_effects()
         if self._receiver is not None and self._link is not None and now_ms - self._newline_ms >= NEWLINE_MS:
@@ -186,6 +212,12 @@ class PrimaryConnection:
         self._host.clients.traffic.count_primary_read(len(data))
         if self._over or self.is_stopped:
             return
+        if self._host.server.is_paused_for("client") and self._link is not None and holds_stream(self._host):
+            self._was_paused = True
+            self._machine.received(self._host.world.now_ms(), b"")  # The primary is alive.
+            if self._buffer is None:
+                self._buffer = StreamBuffer(self._host, self._link)
+                self._drain_soon(self._buffer)
         if self._buffer is not None:
             self._buffer.append(data)
         else:
@@ -468,7 +500,7 @@ class PrimaryConnection:
         if self._ended is not None and self._buffer is None and not self._over:
             self._end(self._ended)
 
-    def _drain_soon(self, buffer: StreamBuffer) -> None:
+    def _drain_soon(self, buffer: StreamBuffer, delay_ms: int = 0) -> None:
         """Applies a part of the buffered stream in each loop iteration, so that the node stays responsive."""
         world, before_bytes = self._host.world, buffer.size_bytes
 
@@ -483,7 +515,10 @@ class PrimaryConnection:
                 self._end_if_closed()
 
         def step() -> None:
-            if not self._host.replication.link_up or not run_guarded(world, "the buffered stream", drain):
+            if self._buffer is buffer and self._link is not None and holds_stream(self._host):
+                self._was_paused = True
+                self._drain_soon(buffer, PAUSE_POLL_MS)
+            elif not self._host.replication.link_up or not run_guarded(world, "the buffered stream", drain):
                 self._hang_up()
 
-        world.call_at(world.now_ms(), lambda: self._host.engine.when_idle(step))
+        world.call_at(world.now_ms() + delay_ms, lambda: self._host.engine.when_idle(step))

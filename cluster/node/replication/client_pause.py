@@ -1,0 +1,25 @@
+"""Decides whether CLIENT PAUSE keeps a replica from applying its primary's stream.
+
+The replica buffers the stream meanwhile. Its offset stands still, so to its primary it is a lagging replica.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.node.replication.host import ReplicaHost
+
+PAUSE_POLL_MS = 10
+
+
+def holds_stream(host: ReplicaHost) -> bool:
+    """Returns whether the stream must wait. A pause yields where it would cost the shard writes or uptime."""
+    server, replication = host.server, host.replication
+    if not (server.is_paused_for("client") and replication.link_up):
+        return False
+    if replication.sync_buffer_bytes >= replication.sync_buffer_limit_bytes:
+        return False  # A full buffer stops reading, which would hide the primary's death.
+    core = server.core
+    if core is None:
+        return True
+    # With write acks, the primary's clients wait for this replica. A failover needs its true offset.
+    primary = core.members.my_primary()
+    return not (host.options.cluster_write_acks or core.is_failing_over or primary is None or primary.failing)
