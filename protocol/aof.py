@@ -8,9 +8,8 @@ from __future__ import annotations
 from typing import Final
 
 from starling.protocol.large_bytes import LargeBytes
-from starling.protocol.resp.primitives import encode_command
-from starling.protocol.resp.reader import read_ahead
-from starling.protocol.values import value
+from starling.protocol.resp.fast_reader import joined, read_plain
+from starling.protocol.resp.primitives import command_bytes
 
 HEADER_BYTES_MAX: Final = 32
 """An upper bound on a `*<count>` or `$<length>` line, including its CRLF."""
@@ -20,6 +19,7 @@ ARGUMENT_BYTES_MAX: Final = 2**40
 _TIMESTAMP: Final = b"#TS:"
 _POSITION: Final = b"#REPL:"
 _BUFFERED_ARGUMENT_BYTES_MAX: Final = 1 << 20
+_AHEAD_BYTES_MAX: Final = 1 << 18
 _END: Final = b"\r\n"
 
 
@@ -32,7 +32,6 @@ class CorruptAof(Exception):
         self.reason = reason
 
 
-@value
 class Annotation:
     """An AOF line that starts with `#` instead of holding a command.
 
@@ -40,8 +39,9 @@ class Annotation:
     which gives the replication id and offset that the file has reached, and otherwise empty.
     """
 
-    unix_s: int | None
-    position: bytes = b""
+    def __init__(self, unix_s: int | None, position: bytes = b"") -> None:
+        self.unix_s = unix_s
+        self.position = position
 
 
 AofRecord = list[bytes] | Annotation
@@ -73,6 +73,9 @@ class AofReader:
         self._at = 0
         self._wanted_bytes = 0
         self._parsed: list[list[bytes]] = []
+        """The next commands, in reverse order."""
+        self._scanned_offset = 0
+        """The fast parser has seen the file up to here, and what it has left needs the general one."""
         self._args: list[bytes] = []
         self._args_bytes = 0
         """How many bytes of an incomplete command are already parsed, so that they are not parsed again."""
@@ -85,26 +88,38 @@ class AofReader:
         del self._buffer[: self._at]
         self._at = 0
         self._buffer += data
-        self._parsed = [] if self._moved_bytes else read_ahead(self._buffer, len(data))
-        if self._parsed:
-            self._args, self._wanted_bytes, self._large = [], 0, None
 
     def next(self) -> AofRecord | None:
         """Returns the next command or `#` annotation, or None if it is incomplete. Raises CorruptAof."""
-        if self._parsed:
-            size = len(encode_command(self._parsed[-1]))
-            self._at += size
-            self.position += size
-            return self._parsed.pop()
         buffer, start = self._buffer, self._at
         if len(buffer) - start < max(1, self._wanted_bytes):
             return None
         self._wanted_bytes = 0
-        record = self._annotation() if buffer[start] == 0x23 else self._command()
+        is_annotation = buffer[start] == 0x23
+        if not is_annotation and self.position >= self._scanned_offset:
+            self._read_ahead()
+        if self._parsed:
+            argv = self._parsed.pop()
+            size = command_bytes(argv)
+            self._at += size
+            self.position += size
+            return argv
+        record = self._annotation() if is_annotation else self._command()
         if record is not None:
             self.position += self._at - start + self._moved_bytes
             self._moved_bytes = 0
         return record
+
+    def _read_ahead(self) -> None:
+        """Runs the fast parser on the commands before the next annotation."""
+        start = self._at
+        end = min(len(self._buffer), start + _AHEAD_BYTES_MAX)
+        line_end = self._buffer.find(b"\n#", start, end)
+        if line_end >= 0:
+            end = line_end + 1
+        self._scanned_offset = self.position + end - start
+        read_plain(self._buffer[start:end], 0, self._parsed)
+        self._parsed.reverse()
 
     def _annotation(self) -> Annotation | None:
         line = self._line(self._at, ANNOTATION_BYTES_MAX)
@@ -115,7 +130,7 @@ class AofReader:
             raise self._corrupt(self._at, "Expected an annotation without zero bytes")
         self._at += len(line) + 2
         if line.startswith(_POSITION):
-            return Annotation(None, line.removeprefix(_POSITION))
+            return Annotation(None, line[len(_POSITION) :])
         digits = line.removeprefix(_TIMESTAMP)
         return Annotation(int(digits) if len(digits) < len(line) and digits.isdigit() else None)
 
@@ -147,7 +162,7 @@ class AofReader:
                 return None
             if buffer[end : end + 2] != _END:
                 raise self._corrupt(end, "Expected a line end after an argument")
-            argv.append(bytes(buffer[begin:end]) if self._large is None else self._large.result())
+            argv.append(joined(buffer, begin, end, b"", 0) if self._large is None else self._large.result())
             at, self._large = end + 2, None
             self._args_bytes = at - start
         self._at, self._args = at, []
@@ -166,7 +181,7 @@ class AofReader:
         """Returns the line that starts at `at`, without its CRLF, or None if it is incomplete."""
         end = self._buffer.find(_END, at, at + bytes_max)
         if end >= 0:
-            return bytes(self._buffer[at:end])
+            return joined(self._buffer, at, end, b"", 0)
         if len(self._buffer) - at >= bytes_max:
             raise self._corrupt(at, "Expected a shorter line")
         return None

@@ -435,6 +435,11 @@ class Engine:
         entry = self._table.find_propagated(argv)
         return entry.spec if entry is not None else None
 
+    @property
+    def command_table(self) -> CommandTable:
+        """The node's commands, for callers that look up many."""
+        return self._table
+
     def specs(self) -> dict[bytes, CommandSpec]:
         """Returns every command's CommandSpec (arity, flags and key positions), by its name after
         `rename-command`.
@@ -497,9 +502,11 @@ class Engine:
         """
         self._applier.restart()
 
-    def replay(self, argv: list[bytes]) -> None:
-        """Applies a command from the AOF, without checks, reply, propagation or statistics."""
-        self._replayer.apply(argv)
+    def replay(self, *commands: list[bytes]) -> None:
+        """Applies commands from the AOF, without checks, replies, propagation or statistics."""
+        self._replayer.session.context.prefetch_keys(list(commands))
+        for argv in commands:
+            self._replayer.apply(argv)
 
     def restart_replay(self) -> None:
         """Prepares for the next AOF file, which starts in database 0 and outside a transaction."""

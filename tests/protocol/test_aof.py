@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from itertools import accumulate
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.protocol.aof import Annotation, AofReader, CorruptAof, timestamp_line
+from starling.protocol.aof import Annotation, AofReader, CorruptAof, position_line, timestamp_line
 from starling.protocol.resp.primitives import encode_command
 
 COMMANDS = st.lists(st.lists(st.binary(max_size=40), min_size=1, max_size=5), max_size=8)
@@ -34,7 +36,8 @@ def test_commands_round_trip_for_any_chunk_size(commands: list[list[bytes]], par
 def test_timestamp_annotations_are_parsed() -> None:
     reader = AofReader(100)
     reader.feed(timestamp_line(1628217473) + b"#something else\r\n" + encode_command([b"PING"]))
-    assert read_all(reader) == [Annotation(1628217473), Annotation(None), [b"PING"]]
+    timestamp, other, command = read_all(reader)
+    assert (timestamp.unix_s, other.unix_s, command) == (1628217473, None, [b"PING"])
     assert reader.position == 100 + len(b"#TS:1628217473\r\n#something else\r\n*1\r\n$4\r\nPING\r\n")
 
 
@@ -80,3 +83,15 @@ def test_corruption_is_reported_with_its_offset(data: bytes, offset: int, reason
         reader.next()
     assert caught.value.offset == len(first) + offset
     assert reader.position == len(first)
+
+
+@pytest.mark.parametrize("chunk_bytes", [1, 13, 64, 1000])
+def test_annotations_between_commands_differ_from_values_that_resemble_them(chunk_bytes: int) -> None:
+    plain, similar = [b"SET", b"k", b"v"], [b"SET", b"#k", b"\r\n#REPL:9\r\n"]
+    records = [plain, b"1", plain, plain, similar, plain, b"2", b"3", similar, b"4", plain]
+    encoded = [position_line(each) if isinstance(each, bytes) else encode_command(each) for each in records]
+    data, reader, found = b"".join(encoded), AofReader(), []
+    for at in range(0, len(data), chunk_bytes):
+        reader.feed(data[at : at + chunk_bytes])
+        found += [(getattr(each, "position", each), reader.position) for each in iter(reader.next, None)]
+    assert found == list(zip(records, accumulate(map(len, encoded)), strict=True))

@@ -9,29 +9,25 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Generator, Iterable, Iterator
-from itertools import chain, pairwise
+from itertools import chain
 
 from starling.cluster.engine.engine import Engine
-from starling.cluster.engine.peer_commands import is_translated
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
+from starling.cluster.node.persistence.aof_replay import AofReplay
 from starling.cluster.node.persistence.delays import pause, slowed
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.store import dump
-from starling.protocol.aof import ANNOTATION_BYTES_MAX, Annotation, AofReader, CorruptAof
+from starling.protocol.aof import ANNOTATION_BYTES_MAX, AofReader, CorruptAof
 from starling.protocol.aof_manifest import AofFile
-from starling.protocol.integers import parse_integer
 from starling.protocol.position import AUX_FIELD, Position, parse_position
-from starling.protocol.rdb.errors import CorruptFile, quote_key
-from starling.protocol.rdb.foreign import type_of_command
+from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.rdb.versions import MAGICS
 
 PART_BYTES = 256 * 1024
-COMMANDS_PER_STEP = 32
 _SECTOR_BYTES = 512
-_DATABASE_COMMANDS = frozenset(("select", "move", "swapdb", "copy"))
 
 
 class Truncated(Exception):
@@ -163,36 +159,21 @@ class AofLoader:
         """Replays the commands that start at `position`. Raises Truncated, CorruptAof or LoadError."""
         delay_us = self._server.options.key_load_delay
         reader = AofReader(position)
-        multi_offset: int | None = None
-        count = 0
-        for part in parts:
-            reader.feed(part)
-            while True:
-                start = reader.position
-                try:
-                    record = reader.next()
-                except CorruptAof as error:
-                    raise self._classify(
-                        file, error, start if multi_offset is None else multi_offset
-                    ) from None
-                if record is None:
-                    break
-                if isinstance(record, Annotation):
-                    if record.position and multi_offset is None:
-                        self._note_position(record.position)
-                    continue
-                multi_offset = self._transaction(record, start, multi_offset)
-                self._check(file, record, start)
-                self._engine.replay(record)
-                if delay_us:
-                    pause(self._world, 1, delay_us)
-                count += 1
-                if not count % COMMANDS_PER_STEP:
-                    self.loaded_bytes = self._finished_files_bytes + start
+        replay = AofReplay(self._server, self._engine, file.name, reader, self.position)
+        try:
+            for part in parts:
+                reader.feed(part)
+                while count := replay.step():
+                    pause(self._world, count, delay_us)
+                    self.loaded_bytes = self._finished_files_bytes + reader.position
                     yield True
-        if multi_offset is not None:
+        except CorruptAof as error:
+            raise self._classify(file, error, replay.intact_bytes) from None
+        finally:
+            self.position = replay.position
+        if replay.multi_offset is not None:
             self._log("warning", f"Revert incomplete MULTI/EXEC transaction from AOF file {file.name}")
-            raise Truncated(multi_offset, "MULTI without EXEC")
+            raise Truncated(replay.multi_offset, "MULTI without EXEC")
         if reader.position < size:
             raise Truncated(reader.position, "incomplete command")
 
@@ -219,54 +200,6 @@ class AofLoader:
             if offset < len(part):
                 yield part[max(0, offset) :]
             offset -= len(part)
-
-    def _note_position(self, text: bytes) -> None:
-        if text.isdigit():
-            self.position = Position(self.position.id, int(text), self.position.ancestors)
-        else:
-            self.position = parse_position(text)
-
-    def _transaction(self, argv: list[bytes], start: int, multi_offset: int | None) -> int | None:
-        """Returns the file offset of the MULTI that is still open after the command `argv`, or None."""
-        name = argv[0].upper()
-        if name == b"MULTI":
-            return start
-        return None if name == b"EXEC" else multi_offset
-
-    def _check(self, file: AofFile, argv: list[bytes], start: int) -> None:
-        spec = self._engine.lookup_propagated(argv)
-        shown = argv[0][:128].decode(errors="replace")
-        if (spec is None or not spec.accepts_argc(len(argv))) and is_translated(argv):
-            return
-        if spec is None:
-            about = f", for key {quote_key(argv[1])}" if len(argv) > 1 else ""
-            kind = type_of_command(argv[0])
-            raise LoadError(
-                f"Unknown command '{shown}' reading the append only file {file.name} at offset {start}"
-                + (f"{about} of the unsupported type {kind}" if kind else "")
-            )
-        if not spec.accepts_argc(len(argv)):
-            raise LoadError(
-                f"Wrong number of arguments for '{shown}' reading the append only file {file.name} at offset "
-                f"{start}"
-            )
-        if spec.name in _DATABASE_COMMANDS:
-            self._check_databases(file, spec.name, argv)
-
-    def _check_databases(self, file: AofFile, name: str, argv: list[bytes]) -> None:
-        """Raises LoadError if the command names a missing database, whose keys would be lost."""
-        if name == "copy":
-            indexes = [index for option, index in pairwise(argv[3:]) if option.upper() == b"DB"]
-        else:
-            indexes = argv[2:] if name == "move" else argv[1:]
-        count = len(self._server.databases)
-        for index in filter(None, map(parse_integer, indexes)):
-            if index >= count:
-                has = "a sharded cluster has only database 0"
-                raise LoadError(
-                    f"The append only file {file.name} uses database {index}, but "
-                    + (has if self._server.is_sharded else f"'databases' is {count}")
-                )
 
     def _end_truncated(self, file: AofFile, error: Truncated, *, is_last: bool) -> None:
         """Truncates the last file's incomplete end if aof-load-truncated allows, or raises LoadError."""

@@ -1,0 +1,21 @@
+cimport cython
+
+from starling.cluster.engine.command_table cimport CommandEntry, CommandTable
+from starling.protocol.aof cimport Annotation, AofReader
+
+cdef Py_ssize_t _COMMANDS_PER_STEP
+cdef frozenset _DATABASE_COMMANDS
+
+
+@cython.final
+cdef class AofReplay:
+    cdef object _server, _engine, _name, _position
+    cdef CommandTable _table
+    cdef AofReader _reader
+    cdef bytes _later_offset
+    cdef readonly object multi_offset
+
+    cdef _read(self, list commands)
+    cdef _note(self, Annotation annotation)
+    @cython.locals(entry=CommandEntry)
+    cdef _check(self, list argv, long long start)
