@@ -24,6 +24,7 @@ from starling.tools.bench.latency import run_latency
 from starling.tools.bench.memory import run_memory
 from starling.tools.bench.outages import run_outages
 from starling.tools.bench.relay import run_relay
+from starling.tools.bench.replay import run_replay
 from starling.tools.bench.replica_cost import run_replica_cost
 from starling.tools.bench.results import Plan, Rows
 from starling.tools.bench.scripts import run_scripts
@@ -71,6 +72,7 @@ SECTIONS = {
     "atomic": Section("Atomic slot migration, against the newest Redis", run_atomic_migration, 60),
     "failover": Section("Failover", run_failover, 55),
     "start": Section("Startup", run_startup, 20),
+    "replay": Section("Replaying an incremental AOF", run_replay, 120, is_optional=True),
     "relay": Section("The relay of standalone-port", run_relay, 300, is_optional=True),
     "outages": Section("Outages, against Redis with Sentinel", run_outages, 2400, is_optional=True),
 }
