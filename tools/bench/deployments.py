@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from starling.tools.admin.client import AdminError, Client, info
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.servers import (
-    REFERENCE,
     WAIT_TIMEOUT_S,
     Program,
     started,
@@ -56,7 +55,7 @@ def deployment(program: Program, timeout_ms: int, *, is_durable: bool) -> Iterat
             port, sentinel_port = cluster_port + 3, cluster_port + 6
             # Roles belong in the config file, in which Sentinel saves their changes.
             config = [f"busy-reply-threshold {timeout_ms}"]
-            if program.name == REFERENCE:
+            if not program.is_starling:
                 config += [] if cluster_port == first else [f"replicaof {HOST} {first + 3}"]
                 nodes = [
                     started(server, options, None, port, config),

@@ -24,6 +24,7 @@ MARKERS = {
 _WORST = 8
 _MAIN_ROW = re.compile(rf"[GS]ET(, pipeline 16|, .*: p\d+)?|({TITLE}|{ASYNC_TITLE}).*")
 """The rows that the page shows whatever their ratio: throughput, latency and the cost of write acks."""
+_DEPLOYED_ROW = re.compile(r"deployed:(async|acks):set:\d+:rate")
 
 
 def require(page: Path, suite: str) -> None:
@@ -70,8 +71,9 @@ def write_section(page: Path, machine: str, new: Sequence[Record], titles: Seque
 def write_workloads(page: Path, machine: str, rows: Sequence[Record], summary: Sequence[Cells]) -> None:
     """Replaces all results of the workloads. `summary` has the title and value of each headline figure."""
     parts = [machine, _table([("summary", "result"), *summary])]
+    parts.append(_rows([each for each in rows if _DEPLOYED_ROW.fullmatch(each.row)], "as deployed"))
     memory = [each for each in rows if each.unit == "bytes"]
-    requests = [each for each in rows if each.unit == "us"]
+    requests = [each for each in rows if each.unit == "us" and not each.row.startswith("library:")]
     parts += [_worst_rows(requests, _WORST, "slowest requests"), _worst_rows(memory, 3, "largest shapes")]
     parts.append(_rows([each for each in rows if each.row.endswith(":longest")], "longest waits"))
     if failed := [each.row for each in rows if not each.starling]:

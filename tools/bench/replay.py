@@ -53,4 +53,4 @@ def _replay(title: str, source: RunningServer, options: tuple[str, ...], program
 
 
 def _aof_folder(server: RunningServer) -> Path:
-    return Path(config(server.client, "dir"), config(server.client, "appenddirname"))
+    return Path(str(config(server.client, "dir")), "appendonlydir")

@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import psutil
@@ -182,6 +183,20 @@ def cpu_s(*clients: Client, with_children: bool = False) -> float:
     reports = [info(client, "cpu") for client in clients]
     names = ["user", "sys", *(["user_children", "sys_children"] if with_children else [])]
     return sum(float(fields[f"used_cpu_{name}"]) for fields in reports for name in names)
+
+
+def aof_rewrite(client: Client) -> str:
+    """A condition for wait_until(): returns "" unless an AOF rewrite is running or scheduled."""
+    fields = info(client, "persistence")
+    return "" if fields["aof_rewrite_in_progress"] == fields["aof_rewrite_scheduled"] == "0" else "a rewrite"
+
+
+def rewrite_aofs(*clients: Client) -> None:
+    """Rewrites the servers' AOFs, and waits until all have finished."""
+    for client in clients:
+        wait_until("an AOF rewrite to start", partial(error_of, client, "BGREWRITEAOF"), WAIT_TIMEOUT_S)
+    for client in clients:
+        wait_until("an AOF rewrite to end", partial(aof_rewrite, client), 10 * WAIT_TIMEOUT_S)
 
 
 def start_replica(server: RunningServer, stack: ExitStack, *options: str) -> Client:

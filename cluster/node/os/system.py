@@ -209,6 +209,12 @@ def pinned_to(core: int | None) -> Iterator[None]:
         yield
 
 
+def pin_process(pid: int, core: int) -> None:
+    """Pins the main thread of another process to a core if that is possible."""
+    if core in usable_cores() and hasattr(os, "sched_setaffinity"):
+        os.sched_setaffinity(pid, {core})
+
+
 def limit_file_size(pid: int, size_bytes: int) -> bool:
     """Limits the size of the files that another process writes. Returns False if this system cannot."""
     if not hasattr(resource, "prlimit"):

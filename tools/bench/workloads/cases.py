@@ -129,7 +129,7 @@ class Batches:
     def _batch(self, uses: int) -> Batch:
         case = self._case
         if case.mix:
-            return Batch([], list(pipelines(self._mixed(uses), case.depth)), [])
+            return Batch([], list(pipelines(self.mixed(uses), case.depth)), [])
         draws = self._distinct(uses)
         return Batch(
             list(pipelines(self._fill(case.before, draws))),
@@ -144,7 +144,8 @@ class Batches:
         pairs = ((key, elements[(turn + scramble(key)) % len(elements)]) for turn in turns for key in keys)
         return [Draw(*next(pairs), next(self._serials)) for _ in range(uses)]
 
-    def _mixed(self, uses: int) -> Iterator[Sequence[Request]]:
+    def mixed(self, uses: int) -> Iterator[Sequence[Request]]:
+        """Draws that many templates from the case's mix, and returns the requests of each."""
         weights, templates = zip(*self._case.mix, strict=True)
         chosen = self._random.choices(templates, weights, k=uses)
         keys = self._skewed(range(self._case.data.keys), uses)

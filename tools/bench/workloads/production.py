@@ -12,11 +12,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from starling.cluster.node.os.system import pinned_to
-from starling.tools.admin.client import info
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.bench.conditions import open_tls_port
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
-from starling.tools.bench.servers import LOAD_CORE, WAIT_TIMEOUT_S, cpu_s, start_replica
+from starling.tools.bench.servers import LOAD_CORE, WAIT_TIMEOUT_S, aof_rewrite, cpu_s, start_replica
 from starling.tools.bench.workloads.cases import PIPELINE, Batches, Case
 from starling.tools.bench.workloads.connections import TIMEOUT_S, Connection
 from starling.tools.bench.workloads.cpu import UNIT, Player, measure
@@ -150,7 +149,7 @@ def apply(condition: Condition, target: Target, stack: ExitStack) -> None:
     server, greeting = target.server, condition.greeting
     if condition.config:
         server.client.call("CONFIG", "SET", *condition.config)
-        wait_until("the first AOF to be written", partial(_aof_rewrite, target), WAIT_TIMEOUT_S)
+        wait_until("the first AOF to be written", partial(aof_rewrite, server.client), WAIT_TIMEOUT_S)
     if condition.slot_stats:
         # In Redis, "yes" also counts memory, which the others do not.
         metrics = "cpu net" if target.name == "Redis" else "yes"
@@ -170,11 +169,6 @@ def apply(condition: Condition, target: Target, stack: ExitStack) -> None:
         stack.enter_context(closing(Connection(port, context, greeting, condition.lifetime, age)))
         for age in range(condition.connections)
     ]
-
-
-def _aof_rewrite(target: Target) -> str:
-    fields = info(target.client, "persistence")
-    return "" if fields["aof_rewrite_in_progress"] == fields["aof_rewrite_scheduled"] == "0" else "a rewrite"
 
 
 def _run_rdb_load(plan: Plan, row_id: str, targets: Sequence[Target], stack: ExitStack) -> Rows:  # noqa: ARG001 - a row

@@ -8,10 +8,11 @@ from statistics import geometric_mean
 from typing import TypeAlias
 
 from starling.hot_path import IS_COMPILED
-from starling.tools.bench.results import Row
+from starling.tools.bench.results import Row, matches
 from starling.tools.bench.servers import BASELINE, PURE_PYTHON, STARLING
 from starling.tools.bench.table import Cells, figure, line
 from starling.tools.bench.workloads.aged import ERROR
+from starling.tools.bench.workloads.deployed import MODES, RELAYED
 from starling.tools.bench.workloads.large import CPU, PEAK
 from starling.tools.bench.workloads.production import ALL_SETTINGS
 
@@ -23,7 +24,7 @@ _REGRESSION = 0.03
 """The share by which a mean may be worse than that of --baseline."""
 _SHORT_WAIT_MS = 10
 """A shorter wait meets its target whatever the peers' is."""
-_ADMIN_TARGETS = {"info": 0.2, "cluster-slots": 0.5, "cluster-shards": 0.5}
+_ADMIN_TARGETS = {"info": 0.5, "cluster-slots": 0.5, "cluster-shards": 0.5}
 """The rows that are not data commands, with the lowest acceptable speed of each."""
 _TARGET_COLUMNS = ("", "result", "target", "")
 
@@ -70,9 +71,14 @@ def _against_baseline(row: Row) -> Row:
 
 def _peer_headlines(results: Results) -> list[Headline]:
     ratios = {name: _ratios(rows) for name, rows in results.items()}
-    found = list(_command_headlines(ratios.get("commands", {})))
+    found = [
+        *_deployed_headlines(results.get("deployed", ())),
+        *_command_headlines(ratios.get("commands", {})),
+    ]
     for name, target in (("mixes", 1.0), ("lua", 0.7)):
         found += [Headline(row, f"speed, {row}", each, target) for row, each in ratios.get(name, {}).items()]
+    if calls := {row: 1 / each for row, each in ratios.get("library", {}).items()}:
+        found.append(_highest("library-worst", "times the CPU time, worst", calls, 3.0))
     found += _production_headlines(ratios.get("production", {}))
     if memory := {row: 1 / each for row, each in ratios.get("shapes", {}).items()}:
         mean = geometric_mean(memory.values())
@@ -128,6 +134,24 @@ def _empty_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
 def _highest(name: str, title: str, values: dict[str, float], at_most: float | None) -> Headline:
     row = max(values, key=values.__getitem__)
     return Headline(name, title, values[row], at_most=at_most, row=row)
+
+
+def _deployed_headlines(rows: Sequence[Row]) -> Iterator[Headline]:
+    direct = {row: each for row, each in _ratios(rows).items() if RELAYED not in row}
+    if rates := {row: each for row, each in direct.items() if row.endswith(":rate")}:
+        title = f"rate as deployed, geometric mean of {len(rates)} rows"
+        yield Headline("deployed-mean", title, geometric_mean(rates.values()), 1.0)
+        worst = min(rates, key=rates.__getitem__)
+        yield Headline("deployed-worst", "rate, worst", rates[worst], 0.8, row=worst)
+    for pattern in (*(f"deployed:{mode.name}:*:rate" for mode in MODES), "deployed:*:p99", "deployed:*:cpu"):
+        if some := [each for row, each in direct.items() if matches(row, pattern)]:
+            yield Headline(pattern, f"ratio, geometric mean of {pattern}", geometric_mean(some))
+    ours = _values(rows, STARLING.name)
+    pairs = [(row, row.replace(RELAYED, "")) for row in ours if RELAYED in row]
+    if shares := [ours[relayed] / ours[row] for relayed, row in pairs if row in rates]:
+        yield Headline(
+            "deployed-relayed", "rate at a replica's port / at the primary's", geometric_mean(shares)
+        )
 
 
 def _command_headlines(ratios: dict[str, float]) -> Iterator[Headline]:

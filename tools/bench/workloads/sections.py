@@ -12,17 +12,23 @@ from starling.tools.bench.sections import Section
 from starling.tools.bench.workloads.aged import aged_ids, run_aged
 from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.cpu import run_cases
+from starling.tools.bench.workloads.deployed import deployed_ids, run_deployed
 from starling.tools.bench.workloads.empty import empty_ids, run_empty
 from starling.tools.bench.workloads.flatness import flatness_ids, growth_ids, run_flatness, run_growth
 from starling.tools.bench.workloads.large import large_ids, run_large
+from starling.tools.bench.workloads.lua_library import LIBRARY
 from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.production import production_ids, run_production
 from starling.tools.bench.workloads.shapes import run_shapes, shapes
 from starling.tools.bench.workloads.waits import run_waits, wait_ids
 
 WORKLOADS = {
+    "deployed": Section("Three nodes with an AOF, without pipelining", run_deployed, math.inf),
     "commands": Section("CPU time per request", partial(run_cases, cases=COMMANDS), math.inf),
     "lua": Section("CPU time per script call", partial(run_cases, cases=SCRIPTS), math.inf),
+    "library": Section(
+        "CPU time of 200 calls of a Lua function", partial(run_cases, cases=LIBRARY), math.inf
+    ),
     "mixes": Section("CPU time per request in application mixes", partial(run_cases, cases=MIXES), math.inf),
     "production": Section("CPU time under production settings", run_production, math.inf),
     "shapes": Section("Memory per item", run_shapes, math.inf),
@@ -39,8 +45,8 @@ OPTIONAL = "flat"
 
 def row_ids() -> dict[str, list[str]]:
     """Returns the IDs of each section's rows. They do not depend on the size of the data."""
-    cases = {"commands": COMMANDS, "lua": SCRIPTS, "mixes": MIXES}
+    cases = {"commands": COMMANDS, "lua": SCRIPTS, "library": LIBRARY, "mixes": MIXES}
     found = {name: [case.id for case in each] for name, each in cases.items()}
-    found["production"] = production_ids()
+    found |= {"deployed": deployed_ids(), "production": production_ids()}
     found |= {"growth": growth_ids(), "empty": empty_ids(), "aged": aged_ids(), "waits": wait_ids()}
     return found | {"shapes": list(shapes(1)), "large": large_ids(1), "flat": flatness_ids()}

@@ -23,7 +23,7 @@ from starling.tools.bench.workloads.datasets import Dataset
 
 CONNECTIONS = 20
 _STARTED_AHEAD = 4
-_DEFAULT_NODE_TIMEOUT_MS = 15_000
+DEFAULT_NODE_TIMEOUT_MS = 15_000
 
 
 class Target:
@@ -114,7 +114,7 @@ def fresh_targets(
             with stack:
                 for server in () if standalone else servers:
                     wait_until_ready(server.client)
-                    server.client.call("CONFIG", "SET", "cluster-node-timeout", _DEFAULT_NODE_TIMEOUT_MS)
+                    server.client.call("CONFIG", "SET", "cluster-node-timeout", DEFAULT_NODE_TIMEOUT_MS)
                 yield [Target(server, stack) for server in servers]
 
 

@@ -92,6 +92,11 @@ def _monitoring(target: Target, plan: Plan) -> list[float]:
         return _repeat(target, plan, requests, 1)
 
 
+def _info(target: Target, plan: Plan) -> list[float]:
+    _populate(target, plan.keys, 100)
+    return _repeat(target, plan, [(b"INFO",)], 1)
+
+
 def _large_values(target: Target, plan: Plan) -> list[float]:
     return _repeat(target, plan, [(b"SET", b"large", b"x" * 10_000_000), (b"GET", b"large")], 2)
 
@@ -155,6 +160,7 @@ def _defrag(target: Target, plan: Plan) -> list[float]:
 
 
 _WORK: dict[str, Callable[[Target, Plan], list[float]]] = {
+    "info": _info,
     "monitoring": _monitoring,
     "large-values": _large_values,
     "bgsave": _bgsave,

@@ -22,6 +22,7 @@ from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.connections import Chunk, RejectedError
 from starling.tools.bench.workloads.cpu import batches_of, prepared
 from starling.tools.bench.workloads.flat_forms import FORMS
+from starling.tools.bench.workloads.lua_library import LIBRARY
 from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.sections import row_ids
 from starling.tools.bench.workloads.targets import Target, fresh_targets, load
@@ -147,7 +148,7 @@ def problem(case: Case, target: Target) -> str:
 
 
 def problems(target: Target, *, standalone: bool = False) -> dict[str, str]:
-    cases = [shrunk(case) for case in (*COMMANDS, *SCRIPTS) if case.data.standalone == standalone]
+    cases = [shrunk(case) for case in (*COMMANDS, *SCRIPTS, *LIBRARY) if case.data.standalone == standalone]
     found = {}
     for case in sorted(cases, key=lambda case: repr(case.data)):
         try:

@@ -1,0 +1,47 @@
+"""Tests for the rows of the recommended deployment, and for their clients."""
+
+from __future__ import annotations
+
+import pytest
+
+from starling.tools.bench.results import Plan, row_of
+from starling.tools.bench.servers import STARLING, Program
+from starling.tools.bench.workloads.connections import RejectedError
+from starling.tools.bench.workloads.deployed import round_trips, run_deployed
+from starling.tools.bench.workloads.report import headlines
+from starling.tools.bench.workloads.unpipelined import play
+from tests.support.peers import peer_program
+
+TRANSACTION = [(b"MULTI",), (b"INCR", b"played"), (b"EXEC",)]
+
+
+def test_wait_follows_each_write_or_transaction():
+    chunks = round_trips([(b"GET", b"k"), *TRANSACTION, (b"INCR", b"k")], {b"INCR", b"EXEC"})
+    assert [each.requests for each in chunks] == [1, 1, 1, 2, 2]
+
+
+@pytest.mark.slow
+def test_each_operation_runs_once_on_one_connection(node):
+    _, waits_s = play(node.server.port, 8, [list(round_trips(TRANSACTION, set()))] * 50)
+    assert (len(waits_s), node.client.call("GETDEL", "played")) == (150, b"50")
+    with pytest.raises(RejectedError, match="without MULTI"):
+        play(node.server.port, 8, [list(round_trips([(b"EXEC",)], set()))])
+
+
+def test_the_mean_compares_rates_at_the_primary_with_the_better_peer():
+    rates = {"async:set:1": 8, "acks:set:1": 2, "relayed-acks:set:1": 1}
+    rows = [
+        row_of(f"deployed:{name}:rate", "/s", {"Starling": rate, "Redis": 1, "Valkey": 4})
+        for name, rate in rates.items()
+    ]
+    found = {each.id: each.value for each in headlines({"deployed": rows})}
+    assert [found[f"deployed-{name}"] for name in ("mean", "worst", "relayed")] == pytest.approx(
+        [1, 0.5, 0.5]
+    )
+
+
+@pytest.mark.e2e
+def test_a_selected_setting_has_three_rows():
+    redis, name = Program("Redis", (str(peer_program("redis-8.8")),)), "deployed:relayed-acks:set:8"
+    rows = list(run_deployed(Plan([STARLING, redis], 1, 0.001, 0, rows=[name])))
+    assert [row.id for row in rows if row.ratio()] == [f"{name}:rate", f"{name}:p99", f"{name}:cpu"]
