@@ -28,10 +28,16 @@ def _check_login(server: Server, request: Request) -> Reply:
 
 
 def _check_subscriptions(_server: Server, request: Request) -> Reply:
-    if request.entry.name not in ("subscribe", "psubscribe"):
-        return PASS
+    """Limits channels and patterns, and likewise the prefixes of CLIENT TRACKING."""
     session, names = request.session, request.argv[1:]
-    count = len({*session.channels, *session.patterns, *names})
+    if request.entry.name in ("subscribe", "psubscribe"):
+        count = len({*session.channels, *session.patterns, *names})
+    elif request.entry.name == "client|tracking":
+        count = sum(name.upper() == b"PREFIX" for name in names)
+        if count and session.tracking is not None:
+            count += len(session.tracking.prefixes)
+    else:
+        return PASS
     if count <= SUBSCRIPTIONS_MAX and max(map(len, names)) <= CHANNEL_BYTES_MAX:
         return PASS
     return ErrorReply(

@@ -93,6 +93,8 @@ class TrackingTable:
         if session.tracking is not None:
             mode.caching_override = session.tracking.caching_override
         session.tracking = mode
+        if session.origin.is_sentinel:
+            return  # A Sentinel has no keys, and its clients must not learn the names of this node's.
         self.is_used = True
         self.clients[session.id] = session
         for prefix in _prefixes(session):
@@ -100,7 +102,7 @@ class TrackingTable:
 
     def stop(self, session: Session) -> None:
         """Stops tracking for a client, on CLIENT TRACKING OFF, RESET or disconnect."""
-        for prefix in _prefixes(session):
+        for prefix in _prefixes(session) if session.id in self.clients else ():
             del self._prefix_clients[prefix][session.id]
             if not self._prefix_clients[prefix]:
                 del self._prefix_clients[prefix]

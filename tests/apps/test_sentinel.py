@@ -65,6 +65,9 @@ def real_sentinel(request, launch, start, tmp_path):
 SAME_REPLY = (
     *("PING", "PING a", "PING a b", "ROLE", "ROLE a", "GET a", "SELECT 0", "MULTI", "ECHO a", "PUBLISH a b"),
     *("CLIENT SETNAME a", "CLIENT GETNAME", "CLIENT nope", "HELLO 4", "AUTH nobody a", "INFO nope"),
+    *("CLIENT TRACKING ON OPTIN", "CLIENT CACHING YES", "CLIENT TRACKINGINFO", "CLIENT GETREDIR"),
+    *("CLIENT TRACKING OFF", "CLIENT NO-EVICT ON", "CLIENT NO-EVICT a", "CLIENT REPLY ON", "ACL WHOAMI"),
+    *("COMMAND INFO get", "COMMAND DOCS get", "COMMAND LIST FILTERBY PATTERN sentinel|myid"),
     *("SENTINEL", "SENTINEL nope", "SENTINEL MASTER", "SENTINEL MASTERS a", "SENTINEL PENDING-SCRIPTS"),
     *(
         f"SENTINEL {each} nope"

@@ -59,6 +59,8 @@ class ClientFilter:
         """Returns the matching clients, in the order of `ids` if there are any."""
         sessions = ctx.server.sessions
         found: Iterable[Session] = filter(None, map(sessions.get, self.ids or sessions))
+        if ctx.session.origin.is_sentinel:
+            found = (session for session in found if session.origin.is_sentinel)
         for predicate in self.predicates.values():
             found = filter(predicate, found)
         skipped = ctx.session if self.skips_me else None

@@ -35,10 +35,11 @@ def publish(_ctx: Context, _channel: bytes, _message: bytes) -> Reply:
     raise CommandError("ERR Only HELLO messages are accepted by Sentinel instances.")
 
 
+@sentinel_command("ACL HELP")
 @sentinel_command("CLIENT HELP")
-def client_help(_ctx: Context) -> Reply:
-    """Lists the CLIENT subcommands."""
-    return help_of("CLIENT", SENTINEL_COMMANDS)
+def subcommand_help(ctx: Context) -> Reply:
+    """Lists the subcommands."""
+    return help_of(ctx.argv[0].upper().decode(), SENTINEL_COMMANDS)
 
 
 @sentinel_command("INFO", "[section+]")

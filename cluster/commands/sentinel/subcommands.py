@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from starling.cluster.commands.cluster.members import core_of, run_admin_command
 from starling.cluster.commands.helptext import help_of
+from starling.cluster.commands.sentinel.clients import require_permission
 from starling.cluster.commands.sentinel.table import sentinel_command
 from starling.cluster.core.admin_commands import PlannedFailover
 from starling.cluster.core.failover.manual import TIMEOUT_MS
-from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.context import Context
 from starling.cluster.server.sentinel.view import Instance, View
-from starling.cluster.spec.command import COMMANDS, SENTINEL_COMMANDS, container
+from starling.cluster.spec.command import SENTINEL_COMMANDS, container
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import NULL_ARRAY, Reply, Status
 
@@ -92,11 +92,7 @@ def ckquorum(ctx: Context, name: bytes) -> Reply:
 def failover(ctx: Context, name: bytes) -> Reply:
     """Starts a failover that loses no write. The user must be allowed to run CLUSTER FAILOVER."""
     _view(ctx, name)
-    if not ctx.session.authenticated:
-        raise CommandError("NOAUTH Authentication required.")
-    spec = COMMANDS[b"cluster"].subcommands[b"failover"]
-    if error := denied(ctx.server, ctx.session, spec, [b"CLUSTER", b"FAILOVER"]):
-        return error
+    require_permission(ctx, b"cluster", b"failover")
     return run_admin_command(ctx, PlannedFailover())
 
 

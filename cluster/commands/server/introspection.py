@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.server.context import Context
 from starling.cluster.session.acl.rules import CATEGORIES
-from starling.cluster.spec.command import CommandSpec, KeySpec, command
+from starling.cluster.spec.command import SENTINEL_COMMANDS, CommandSpec, KeySpec, command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.spec.syntax import Argument
 from starling.protocol.glob import matcher
@@ -31,7 +31,7 @@ KEY_NUMBER_FIELDS = {"range": ("lastkey", "keystep", "limit"), "keynum": ("keynu
          complexity=ALL_COMMANDS)  # fmt: skip
 def command_(ctx: Context) -> Reply:
     """Returns the arity, flags and key positions of all commands."""
-    return [_entry(ctx, describe, spec) for spec in ctx.server.runner.specs().values()]
+    return [_entry(ctx, describe, spec) for spec in _specs(ctx).values()]
 
 
 @command("COMMAND HELP", group="server", since="5.0.0", flags=FLAGS, acl="CONNECTION")
@@ -43,7 +43,7 @@ def command_help(_ctx: Context) -> Reply:
 @command("COMMAND COUNT", group="server", since="2.8.13", flags=FLAGS, acl="CONNECTION")
 def command_count(ctx: Context) -> Reply:
     """Returns the number of commands that the server supports."""
-    return len(ctx.server.runner.specs())
+    return len(_specs(ctx))
 
 
 @command("COMMAND INFO", "[command-name+]", group="server", since="2.8.13", flags=FLAGS, acl="CONNECTION",
@@ -61,7 +61,7 @@ def command_info(ctx: Context, *names: bytes) -> Reply:
          tips=ANY_ORDER, complexity=LOOKED_UP)  # fmt: skip
 def command_docs(ctx: Context, *names: bytes) -> Reply:
     """Returns the documentation of the given commands, or of all commands."""
-    found = (_find(ctx, name) for name in names) if names else ctx.server.runner.specs().values()
+    found = (_find(ctx, name) for name in names) if names else _specs(ctx).values()
     return {spec.name.encode(): _entry(ctx, document, spec) for spec in found if spec is not None}
 
 
@@ -72,9 +72,7 @@ def command_docs(ctx: Context, *names: bytes) -> Reply:
 def command_list(ctx: Context, *args: bytes) -> Reply:
     """Lists the names of the commands and their subcommands."""
     test = _filter(args)
-    every = (
-        each for spec in ctx.server.runner.specs().values() for each in (spec, *spec.subcommands.values())
-    )
+    every = (each for spec in _specs(ctx).values() for each in (spec, *spec.subcommands.values()))
     return [spec.name.encode() for spec in every if test(spec)]
 
 
@@ -117,7 +115,7 @@ def command_getkeysandflags(ctx: Context, *argv: bytes) -> Reply:
 
 
 def _spec_with_keys(ctx: Context, argv: list[bytes]) -> CommandSpec:
-    spec = ctx.server.runner.lookup(argv)
+    spec = ctx.server.runner.lookup(argv) if argv[0].lower() in _specs(ctx) else None
     if spec is None:
         raise CommandError("ERR Invalid command specified")
     names_keys = any("not_key" not in each.flags for each in spec.key_specs)
@@ -133,10 +131,15 @@ def _check_found(spec: CommandSpec, keys: Sequence[object]) -> None:
         raise CommandError("ERR Invalid arguments specified for command")
 
 
+def _specs(ctx: Context) -> dict[bytes, CommandSpec]:
+    """Returns the commands of the client's port."""
+    return SENTINEL_COMMANDS if ctx.session.origin.is_sentinel else ctx.server.runner.specs()
+
+
 def _find(ctx: Context, name: bytes) -> CommandSpec | None:
     """Finds a command or subcommand by a name such as "get" or "config|get"."""
     parts = name.lower().split(b"|")
-    spec = ctx.server.runner.specs().get(parts[0])
+    spec = _specs(ctx).get(parts[0])
     if spec is None or len(parts) == 1:
         return spec
     return spec.subcommands.get(parts[1]) if len(parts) == 2 else None

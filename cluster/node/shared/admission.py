@@ -167,7 +167,8 @@ class ClientAdmission:
 
     def _never_waits(self, session: Session, spec: CommandSpec) -> bool:
         if session.origin.is_sentinel:
-            return spec.name != "sentinel|failover" and not self._server.options.sentinel_require_auth
+            needs_user = spec.name in ("sentinel|failover", "client|list", "client|kill")
+            return not (needs_user or self._server.options.sentinel_require_auth)
         if session.kind in (Kind.REPLICA, Kind.MIGRATION) or spec.name in ("replconf", "role"):
             return True
         if session.restricted_user is self._server.users.member.user:

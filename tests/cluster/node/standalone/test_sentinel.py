@@ -181,12 +181,48 @@ def test_no_other_command_works_and_the_main_port_has_no_sentinel_command():
     assert cluster.primary.call("SENTINEL", "MASTERS").startswith(b"ERR unknown command")
     client = Client(cluster, cluster.primary, SENTINEL)
     allowed = b"ping auth quit hello role info client publish subscribe psubscribe unsubscribe punsubscribe"
-    for name in cluster.primary.node.engine.specs().keys() - set(allowed.split()):
+    for name in cluster.primary.node.engine.specs().keys() - {*allowed.split(), b"acl", b"command"}:
         assert client.call(name, "k").startswith(b"ERR unknown command"), name
-    assert client.call("CLIENT", "KILL", "TYPE", "normal").startswith(b"ERR unknown subcommand")
+    for request in ("CLIENT PAUSE 1000", "CLIENT UNBLOCK 1", "ACL LIST", "ACL SETUSER a"):
+        assert client.call(*request.split()).startswith(b"ERR unknown subcommand")
     assert client.call("SENTINEL", "set", NAME, "quorum", "1").startswith(
         b"ERR SENTINEL SET is not supported"
     )
+
+
+def test_a_tracking_client_learns_nothing_about_the_keys_and_has_few_prefixes():
+    cluster = monitored()
+    client = Client(cluster, cluster.primary, SENTINEL)
+    client.call("HELLO", "3")
+    assert client.call("CLIENT", "TRACKING", "ON", "BCAST") == b"OK"
+    before = list(client.replies)
+    assert cluster.primary.call("SET", "secret", "v") == cluster.primary.call("FLUSHALL") == b"OK"
+    cluster.simulation.run_for(200)
+    assert list(client.replies) == before
+    assert client.call("CLIENT", "TRACKING", "OFF") == b"OK"
+    replies = [client.call("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", f"{n}:") for n in range(130)]
+    assert replies.count(b"OK") == 128
+
+
+def test_admin_commands_need_permission_and_reach_only_sentinel_clients():
+    cluster = monitored()
+    host = cluster.primary
+    application = Client(cluster, host, STANDALONE)
+    assert host.call("ACL", "SETUSER", "app", "on", ">pw", "+get") == b"OK"
+    config_set([host], "requirepass", "pw")
+    client, other = (Client(cluster, host, SENTINEL) for _ in range(2))
+    assert other.call("PING") == b"PONG"
+    for error, next_user in ((b"NOAUTH", "app"), (b"NOPERM", "default")):
+        assert client.call("CLIENT", "LIST").startswith(error)
+        assert client.call("CLIENT", "KILL", "TYPE", "normal").startswith(error)
+        assert client.call("CLIENT", "NO-EVICT", "ON") == b"OK"
+        assert b" flags=N " in client.call("CLIENT", "INFO")
+        assert client.call("AUTH", next_user, "pw") == b"OK"
+    assert client.call("CLIENT", "NO-EVICT", "ON") == b"OK"
+    listing = client.call("CLIENT", "LIST")
+    assert (listing.count(b"\n"), listing.count(b" flags=e ")) == (2, 1)
+    assert client.call("CLIENT", "KILL", "TYPE", "normal") == 1
+    assert application.call("AUTH", "pw") == b"OK"
 
 
 def test_a_paused_node_answers():
