@@ -12,6 +12,7 @@ from typing import Final
 
 from starling.cluster.core.slots.routing import DOWN
 from starling.cluster.engine.command_table import UNQUEUED, CommandEntry, common_slot
+from starling.cluster.engine.unknown import unknown_subcommand
 from starling.cluster.engine.write_acks import CLIENT_KINDS, is_unused
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.scripting import busy_error
@@ -157,6 +158,15 @@ def check_protected(server: Server, request: Request) -> Reply:
 
 def check_acl(server: Server, request: Request) -> Reply:
     """Rejects a request that the client's ACL user may not run."""
+    user = request.session.restricted_user
+    if (
+        user is not None
+        and request.entry.name == "client|maint_notifications"
+        and not server.options.cluster_maintenance_notifications
+        and not user.allows(request.entry.spec, request.argv)
+    ):
+        # Libraries send it on every connection. This is the reply of Redis, which logs no denial.
+        return unknown_subcommand(request.argv)
     return denied(server, request.session, request.entry.spec, request.argv)
 
 

@@ -165,3 +165,15 @@ def test_invalid_requests_are_refused(args, error):
     reply = Local().call("CLIENT", "MAINT_NOTIFICATIONS", *args.split())
     assert isinstance(reply, ErrorReply)
     assert reply.startswith(error)
+
+
+@pytest.mark.parametrize(
+    ("setting", "error", "denials"), [("no", b"ERR unknown subcommand", 0), ("yes", b"NOPERM", 1)]
+)
+def test_a_restricted_user_is_logged_only_if_the_feature_is_on(setting, error, denials):
+    cluster = formed(pushes={"cluster_maintenance_notifications": setting})
+    host = cluster.hosts[0]
+    host.call("ACL", "SETUSER", "app", "on", ">pw", "+get")
+    requests = ("HELLO 3 AUTH app pw", "CLIENT MAINT_NOTIFICATIONS ON")
+    assert Connection(cluster, host).pipeline(*map(str.split, requests), timeout_ms=1000)[1].startswith(error)
+    assert len(host.call("ACL", "LOG")) == denials
