@@ -65,6 +65,7 @@ class NodeEngineHost:
         self._log = log
         self._options = options
         self._background = background
+        self._converted_ns = self._converted_us = -1
         self.on_restart: Callable[[int], None] = lambda _delay_ms: None
         """A callback that restarts the process without a shutdown (DEBUG CRASH-AND-RECOVER). Its argument is
         the delay in milliseconds.
@@ -163,6 +164,12 @@ class NodeEngineHost:
 
     def unix_us(self) -> int:
         return self._world.unix_us()
+
+    def unix_us_at(self, stopwatch_ns: int) -> int:
+        if stopwatch_ns != self._converted_ns:
+            elapsed_us = (self._world.stopwatch_ns() - stopwatch_ns) // 1000
+            self._converted_ns, self._converted_us = stopwatch_ns, self._world.unix_us() - elapsed_us
+        return self._converted_us
 
     def abort_shutdown(self) -> bool:
         return self._shutdown.abort()

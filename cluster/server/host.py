@@ -112,6 +112,9 @@ class Host(Protocol):
     def unix_us(self) -> int:
         """Returns the wall-clock time in microseconds, for TIME."""
 
+    def unix_us_at(self, stopwatch_ns: int) -> int:
+        """Converts a reading of the stopwatch. Asking again gives the same time, even if the clock jumps."""
+
     def stall(self, duration_us: int) -> None:
         """Blocks the whole process for `duration_us` microseconds, for DEBUG SLEEP."""
 

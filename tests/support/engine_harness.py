@@ -64,6 +64,9 @@ class RecordingHost(QuietHost):
     def stall(self, duration_us: int) -> None:
         self._clock.now_ms += duration_us // 1000
 
+    def unix_us_at(self, _stopwatch_ns: int) -> int:
+        return self.unix_us()
+
     def unix_us(self) -> int:
         return self._clock.now_ms * 1000 + 7
 

@@ -115,6 +115,9 @@ class QuietHost:
     def soon(self, call: Callable[[], None]) -> None:
         raise AssertionError("there is no event loop here")
 
+    def unix_us_at(self, _stopwatch_ns: int) -> int:
+        return self.unix_us()
+
     def unix_us(self) -> int:
         return self._clock.now_ms * 1000
 

@@ -31,7 +31,9 @@ LOLWUT_ART = r"""
 @command("TIME", group="server", since="2.6.0", flags="LOADING STALE FAST", tips=("nondeterministic_output",))
 def time(ctx: Context) -> Reply:
     """Returns the server's Unix time as seconds and microseconds."""
-    seconds, micros = divmod(ctx.server.host.unix_us(), 1_000_000)
+    host, script = ctx.server.host, ctx.server.scripting.running
+    now_us = host.unix_us() if script is None else host.unix_us_at(script.began_ns)
+    seconds, micros = divmod(now_us, 1_000_000)
     return [b"%d" % seconds, b"%d" % micros]
 
 

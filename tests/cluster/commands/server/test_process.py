@@ -37,3 +37,15 @@ def test_shutdown(args: tuple[str, ...], expected: tuple[bool | None, bool, bool
 def test_invalid_shutdown_options_do_not_shut_down(args: tuple[str, ...], harness: EngineHarness) -> None:
     assert isinstance(harness.call("SHUTDOWN", *args), ErrorReply)
     assert harness.host.shutdowns == []
+
+
+@pytest.mark.slow
+def test_time_stands_still_within_a_script_but_not_between_scripts(starling_server) -> None:
+    script = "local first = redis.call('TIME') for _ = 1, ARGV[1] do end return {first, redis.call('TIME')}"
+    pipeline = starling_server.client().pipeline(transaction=False)
+    for loops in (1000, 1000, 3_000_000):
+        pipeline.eval(script, 0, loops)
+    *scripts, after = pipeline.time().execute()
+    assert all(first == last for first, last in scripts)
+    times = [tuple(map(int, first)) for first, _ in scripts]
+    assert (after[0] - 60, 0) < times[0] < times[1] < times[2] < after
