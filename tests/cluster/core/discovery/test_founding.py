@@ -183,3 +183,15 @@ def test_founding_works_with_a_secret_and_without_udp() -> None:
     cluster.network.conditions.loss = 1.0
     cluster.until_whole()
     assert len(cluster.founded_ids()) == 1
+
+
+def test_a_founder_that_has_stalled_is_not_said_to_wait_for_itself() -> None:
+    cluster = Seeded(4)
+    founder = min(cluster.hosts[:3], key=lambda host: core(host).me.node_id)
+    cluster.until_reason(founder, "needs 2 more nodes")
+    cluster.simulation.run_for(100)  # No Hello of its own may be under way.
+    founder.world.pause()
+    cluster.simulation.run_for(4000)
+    founder.world.resume()
+    cluster.until(lambda: "is contacting the seeds again" in core(founder).discovery.reason, 1000)
+    cluster.until_reason(founder, "needs 2 more nodes")
