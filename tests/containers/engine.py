@@ -119,5 +119,6 @@ def sandbox_engine(shared: Sequence[Path], log: Path) -> Iterator[SandboxEngine]
             lambda: subprocess.run(engine.docker("version"), capture_output=True).returncode == 0,
         )
         run(engine.inside("nft", "--file", "-"), stdin=_CONFINE)
-        run(engine.inside("bash", "-eo", "pipefail", "-c", base_images.INSTALL, "bash", *ingredients))
+        folders = (*ingredients, base_images.ROOT / "starling")
+        run(engine.inside("bash", "-eo", "pipefail", "-c", base_images.INSTALL, "bash", *folders))
         yield engine

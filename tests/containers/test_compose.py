@@ -10,6 +10,7 @@ from ipaddress import ip_address
 
 import pytest
 
+from starling.hot_path import FORM
 from tests.containers.base_images import ROOT
 from tests.containers.client import KEYS
 from tests.containers.engine import SandboxEngine, wait_for
@@ -69,6 +70,11 @@ def address_of(project, node):
 def test_one_image_is_built_once_for_all_services(project):
     assert len(re.findall(rf"naming to \S*{project.image}\S* .*done", project.first_output)) == 1
     assert len({project.inspect(service)["Image"] for service in SERVICES}) == 1
+
+
+def test_the_image_runs_the_compiled_build(project):
+    expected = FORM if isinstance(project.engine, SandboxEngine) else "compiled"
+    assert f"starling_hot_path:{expected}" in project.cli("node1", "INFO server")
 
 
 def test_redis_cli_follows_redirects_to_every_shard(project, place):

@@ -15,6 +15,10 @@ PREVIOUS = "84f0034b34aecb473cf9cf94806f04f4597c5ec8"
 def previous_compose_file(project, folder):
     """Returns the previous file, with the project's own image tag and published ports."""
     unpack(PREVIOUS, folder)
+    # Compiling it would take minutes, and the stand-in base image holds the build of the present sources.
+    dockerfile = folder / "Dockerfile"
+    uncompiled = "RUN rm -rf starling/compiled && STARLING_HOT_PATH=interpreted pip wheel"
+    dockerfile.write_text(dockerfile.read_text().replace("RUN pip wheel", uncompiled))
     file = folder / "docker-compose.yml"
     content = yaml.safe_load(file.read_text())
     for service in content["services"].values():
