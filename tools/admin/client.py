@@ -109,6 +109,7 @@ class Client:
         self._has_replied = self._is_pinned = False
         self._sent_s = 0.0
         self._close_reason = ""
+        self.request_count = 0
         self.setup: Sequence[Sequence[Arg]] = ()
 
     @contextmanager
@@ -151,6 +152,7 @@ class Client:
             self._sent_s = time.monotonic()
             connection.settimeout(self._timeout_s if timeout_s is None else timeout_s)
             connection.sendall(data)
+            self.request_count += len(requests)
             return [self._reply(connection) for _ in requests]
         except TimeoutError as error:
             self.close()

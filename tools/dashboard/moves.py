@@ -63,6 +63,8 @@ class Moves:
         """Reads a primary's atomic migrations, migrating slots and their key counts. Raises AdminError."""
         if node.number("cluster_known_nodes") > _MEMBERS_MAX or node.fields.get("role") == "slave":
             return
+        if node.is_unsharded:
+            return
         lines = client.text("CLUSTER", "NODES").splitlines()
         (me,) = parse_nodes(next(line for line in lines if "myself" in line), node.address)
         found = _Open({}, Counter())
@@ -72,7 +74,10 @@ class Moves:
             found.keys[target_id] += count
         self._open[me.id] = found
         self._seen_s |= {(me.id, target_id): time.monotonic() for target_id in found.slots}
-        self._poll_exports(me.id, node.fields.get("run_id", me.id), client)
+        if node.fields.get("cluster_slot_migration_active_tasks") == "0":
+            self._exports[me.id] = {}
+        else:
+            self._poll_exports(me.id, node.fields.get("run_id", me.id), client)
 
     def _poll_exports(self, node_id: str, run_id: str, client: Client) -> None:
         if run_id not in self._dialects:

@@ -64,14 +64,15 @@ class Rumors:
         if last_id < 0:
             return
         try:
-            receiver, rows = client.call_all([("CLUSTER", "MYID"), ("CLUSTER", "RUMORS", last_id)])
+            rows = client.call("CLUSTER", "RUMORS", last_id)
+            receiver = client.text("CLUSTER", "MYID") if rows else ""
         except ServerError:
             self._last_ids[node.address] = -1  # redis-server has no CLUSTER RUMORS, so do not ask again.
             return
         for row in rows:
             fields = {name.decode(): _text(value) for name, value in zip(row[::2], row[1::2], strict=True)}
             self._last_ids[node.address] = fields.pop("id")
-            self._add(receiver.decode(), fields)
+            self._add(receiver, fields)
 
     def _add(self, receiver: str, fields: dict[str, Any]) -> None:
         delivery = Delivery(receiver, fields.pop("from", ""), fields.pop("time"))
@@ -165,6 +166,6 @@ def _describe(fields: Mapping[str, Any], names: Mapping[str, str]) -> str:
         case "claim" if "primary" in fields:
             return f"{node} is a replica of {name(fields['primary'])}"
         case "claim":
-            return f"{node} owns {fields['slots']} slots"
+            return f"{node} owns {fields['slots']} slot{'s' * (fields['slots'] != 1)}"
         case _:
             return f"{node} is alive"

@@ -28,6 +28,7 @@ from starling.tools.admin.monitoring.timeline import ClusterEvent, Observation, 
 from starling.tools.admin.nodes.sickness import SICKNESS
 from starling.tools.admin.nodes.topology import Member, parse_nodes, read_view
 from starling.tools.live.processes import Process, is_paused, process_of
+from starling.tools.live.request_rate import RequestRate
 from starling.tools.output import print_error
 
 TIMEOUT_S = 1.0
@@ -53,6 +54,7 @@ class NodeStatus:
     fail_polls: int = 0
     last_event_id: int = 0
     supports_events: bool | None = None
+    requests: RequestRate = field(default_factory=RequestRate)
 
     def number(self, name: str) -> int:
         """Returns a numeric INFO field, or 0 if the node did not report it."""
@@ -220,6 +222,7 @@ class ClusterMonitor:
         texts = client.call_all([("INFO",)] if self.is_standalone else [("INFO",), ("CLUSTER", "INFO")])
         lines = [line.decode(errors="replace") for text in texts for line in text.splitlines()]
         fields = parse_fields(lines)
+        node.requests.update(fields, client.request_count, time.monotonic())
         if fields.get("run_id") != node.fields.get("run_id"):
             node.process = process_of(client, int(fields.get("process_id", 0)))
         node.fields = fields

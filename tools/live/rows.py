@@ -71,7 +71,7 @@ def _row(monitor: ClusterMonitor, member: Member, primary: Member | None) -> Nod
         slots=len(member.slots) if member.is_primary and not member.is_standalone else None,
         keys=node.keys if answers else None,
         memory_bytes=node.number("used_memory") if answers else None,
-        requests=node.number("instantaneous_ops_per_sec") if answers else None,
+        requests=node.requests.per_second if answers else None,
         lag_bytes=lag_bytes,
         zone=node.fields.get("availability_zone", ""),
     )

@@ -90,8 +90,9 @@ def read_observations(client: Client, last_id: int) -> list[Observation]:
     """Returns the entries of one node's CLUSTER EVENTS log whose id is above `last_id`. Raises AdminError if
     the node is unreachable or replies with an error.
     """
-    node_id, rows = client.call_all([("CLUSTER", "MYID"), ("CLUSTER", "EVENTS", "SINCE", last_id)])
-    return [parse_observation(node_id.decode(), row) for row in rows]
+    rows = client.call("CLUSTER", "EVENTS", "SINCE", last_id)
+    node_id = client.text("CLUSTER", "MYID") if rows else ""
+    return [parse_observation(node_id, row) for row in rows]
 
 
 def _poll_node(client: Client, last_id: int) -> list[Observation] | AdminError:
