@@ -86,7 +86,7 @@ def test_a_standalone_node_is_shown_without_slots(starling_server) -> None:
     with dashboard(node) as url, browsing() as page:
         page.goto(url)
         expect(page.locator("#state")).to_have_text("The standalone node is ok")
-        expect(page.locator("#totals")).to_contain_text("1keys")
+        expect(page.locator("#totals")).to_contain_text("1node1key0requests/s")
         expect(page.locator("#colour-by")).to_be_hidden()
         expect(page.locator("#requests canvas")).to_be_visible()
         page.locator("[data-node]").click()
@@ -118,6 +118,13 @@ def test_a_cluster_without_reports_is_not_shown_as_down() -> None:
         for state, text in (("", "Waiting for the nodes to respond"), ("ok", "The cluster is down")):
             feed.publish({"cluster": {"state": "fail", "tells": True, "nodes": [a_node(0, state=state)]}})
             expect(page.locator("#state")).to_have_text(text)
+
+
+def test_an_event_with_a_whole_id_is_not_clipped() -> None:
+    with fed() as (feed, page):
+        feed.publish({"events": [{"time": 0, "event": "founded", "seen": 1, "text": "8" * 40}]})
+        expect(page.locator("#events")).to_contain_text("888")
+        assert page.locator("#events").evaluate("list => list.scrollWidth <= list.clientWidth")
 
 
 def three_shards():

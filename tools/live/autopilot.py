@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Literal, NamedTuple
 
 from starling.tools.admin.autopilot.status import AutopilotStatus
-from starling.tools.admin.common.units import first_few
+from starling.tools.admin.common.units import counted, first_few
 from starling.tools.live.rows import NodeRow
 
 _NAMED_MAX = 6
@@ -51,10 +51,12 @@ def _shape(status: AutopilotStatus, shards: int) -> str:
     shape = status.shape
     if not shape.shards:
         return ""
-    owners = "unsharded, 1 primary" if shape.is_unsharded else f"{shape.shards} shards"
-    text = f"{owners} with {shape.replicas} replica{'' if shape.replicas == 1 else 's'}"
-    text += f", on {shape.nodes} nodes" if shape.nodes else ""
-    return text if shards == shape.shards or shape.is_unsharded else f"{text} (now {shards} shards)"
+    owners = "unsharded, 1 primary" if shape.is_unsharded else counted(shape.shards, "shard")
+    text = f"{owners} with {counted(shape.replicas, 'replica')}"
+    text += f", on {counted(shape.nodes, 'node')}" if shape.nodes else ""
+    return (
+        text if shards == shape.shards or shape.is_unsharded else f"{text} (now {counted(shards, 'shard')})"
+    )
 
 
 def _voters(status: AutopilotStatus) -> str:

@@ -260,12 +260,13 @@ def _summary(monitor: ClusterMonitor, rows: list[NodeRow]) -> Text:
     state = fields.get("cluster_state", "")
     missing = SLOT_COUNT - int(fields.get("cluster_slots_ok", SLOT_COUNT))
     primaries = [row for row in rows if row.primary is None]
+    keys = sum(row.keys or 0 for row in primaries)
     return Text.assemble(
         ("standalone", "bold")
         if monitor.is_standalone
         else (f"cluster_state:{state}", "bold green" if state == "ok" else _BAD),
-        (f"   {missing} slots down" if missing else "", _BAD),
-        f"   {len(rows)} nodes",
-        f"   {short(sum(row.keys or 0 for row in primaries))} keys",
+        (f"   {missing} slot{'s' * (missing != 1)} down" if missing else "", _BAD),
+        f"   {len(rows)} node{'s' * (len(rows) != 1)}",
+        f"   {short(keys)} key{'s' * (keys != 1)}",
         f"   {short(sum(row.requests or 0 for row in primaries))} req/s",
     )

@@ -1,4 +1,5 @@
 // Assigns each node a stable colour. White text is readable on all of these colours.
+// None is red or pink, because red marks a failure.
 
 const COLOURS = [
   "#3b7de9",
@@ -6,7 +7,7 @@ const COLOURS = [
   "#24944f",
   "#9561de",
   "#1190a0",
-  "#d1479b",
+  "#4f55b8",
   "#8f8410",
   "#6d86a3",
   "#b06a3b",

@@ -43,4 +43,6 @@ export const timeOf = ms =>
 
 export const bytes = number => (number === null ? "–" : `${short(number, 1024)}B`);
 
-export const count = (number, what) => `${number.toLocaleString("en")} ${what}${number === 1 ? "" : "s"}`;
+export const noun = (number, what) => (number === 1 ? what : `${what}s`);
+
+export const count = (number, what) => `${number.toLocaleString("en")} ${noun(number, what)}`;

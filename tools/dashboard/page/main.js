@@ -8,7 +8,7 @@ import "./heat.js";
 import "./migrations.js";
 import "./ring.js";
 import "./unsharded.js";
-import { byId, bytes, count, html, short, timeOf } from "./dom.js";
+import { byId, bytes, count, html, noun, short, timeOf } from "./dom.js";
 import { isHealthy, isServing } from "./health.js";
 import { SLOTS, slotsIn } from "./layout.js";
 import { on } from "./stream.js";
@@ -70,8 +70,8 @@ on("figures", figures => {
   const sum = name =>
     primaries.reduce((total, each) => ((each[name] ?? null) === null ? total : total + each[name]), null);
   const totals = {
-    nodes: cluster.nodes.length,
-    keys: short(sum("keys")),
+    [noun(cluster.nodes.length, "node")]: cluster.nodes.length,
+    [noun(sum("keys"), "key")]: short(sum("keys")),
     "requests/s": short(sum("requests")),
     memory: bytes(sum("memory_bytes")),
   };
