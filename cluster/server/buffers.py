@@ -5,6 +5,7 @@ Evicting keys would not shrink these buffers, and one hung process could empty a
 
 from __future__ import annotations
 
+from collections import Counter, deque
 from collections.abc import Callable
 
 ALLOWANCE_BYTES_MIN = 32 << 20
@@ -33,6 +34,8 @@ class Buffers:
         self.write_ack_bytes: Callable[[], int] = lambda: 0
         self.slow_clients: dict[int, Callable[[], int]] = {}
         """By client ID. Only clients with unread output are listed, so that idle ones cost no time."""
+        self.messages: Counter[tuple[int, int]] = Counter()
+        """How many subscribers have yet to read each large message, by its id() and size."""
 
     def output_bytes(self) -> int:
         """Returns the memory of the output that clients have not read."""
@@ -42,4 +45,40 @@ class Buffers:
             total += size
             if not size:
                 del self.slow_clients[client_id]
-        return total
+        return total + self.message_bytes()
+
+    def message_bytes(self) -> int:
+        """Returns the size of the unread large messages, as of the last measurement of each client."""
+        return sum([size for _, size in self.messages])
+
+
+class SharedOutput:
+    """The large strings in one client's unsent output, which refers to them instead of copying them.
+
+    A reply's string may be a key's value, so it counts as data. A message is output, but only once.
+    """
+
+    def __init__(self, buffers: Buffers) -> None:
+        self._messages = buffers.messages
+        self._strings: deque[tuple[int, int, int | None]] = deque()
+        self.size_bytes = 0
+
+    def add(self, text: bytes, end: int, *, is_message: bool) -> None:
+        """Records a string that ends at offset `end` of the client's output."""
+        self._strings.append((end, len(text), id(text) if is_message else None))
+        self.size_bytes += len(text)
+        if is_message:
+            self._messages[id(text), len(text)] += 1
+
+    def forget_until(self, sent_bytes: int) -> None:
+        while self._strings and self._strings[0][0] <= sent_bytes:
+            _, size, message = self._strings.popleft()
+            self.size_bytes -= size
+            if message is not None:
+                self._messages[message, size] -= 1
+                if not self._messages[message, size]:
+                    del self._messages[message, size]
+
+    def clear(self) -> None:
+        if self._strings:
+            self.forget_until(self._strings[-1][0])

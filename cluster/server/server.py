@@ -562,7 +562,7 @@ class Server:
                 # A long reply refers to stored values, which are counted already.
                 measure = self.buffers.slow_clients.get(session.id)
                 total += unserved + (unsent if measure is None else measure()) + session.queued_bytes
-        return total + self.scripting.scripts.text_bytes
+        return total + self.buffers.message_bytes() + self.scripting.scripts.text_bytes
 
     def propagates(self) -> bool:
         """Returns whether writes must be propagated, because the AOF is enabled, a replication backlog exists

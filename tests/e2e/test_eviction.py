@@ -87,15 +87,23 @@ def test_a_message_for_many_hung_subscribers_makes_no_room_for_data(launch, size
     until("the data to count", lambda: counted_bytes() > 12e6)
 
 
-def test_output_for_a_hung_client_evicts_nothing(launch):
+@pytest.mark.parametrize(("size", "subscribers"), [(100_000, 1), (500_000, 3)])
+def test_output_for_a_hung_client_evicts_nothing(launch, size, subscribers):
     server = launch("starling", *CACHE)
     server.run("DEBUG POPULATE 1000")
-    server.connect().raw("SUBSCRIBE", "news")
-    for _ in range(200):
-        server.do("PUBLISH", "news", MESSAGE)
+    clients = [server.connect() for _ in range(subscribers)]
+    for client in clients:
+        client.raw("SUBSCRIBE", "news")
+    for _ in range(20_000_000 // size):
+        server.do("PUBLISH", "news", bytes(size))
     server.ok("SET", "new", "v")
     assert server.info("stats", "evicted_keys") == "0"
-    assert int(server.info("memory", "mem_not_counted_for_evict")) > 4 << 20
+    assert 4e6 < int(server.info("memory", "mem_not_counted_for_evict")) < 24e6
+    for client in clients[1:]:
+        client.close()
+    for _ in range(20_000_000 // size):
+        clients[0].next_reply()
+    until("the output to be forgotten", lambda: server.info("memory", "mem_not_counted_for_evict") == "0")
 
 
 def test_large_replies_that_were_read_do_not_make_later_output_evict(launch):

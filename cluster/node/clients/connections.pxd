@@ -39,8 +39,8 @@ cdef class ClientConnection:
     cdef bytearray _out
     cdef References _references
     cdef list _awaiting_stream
-    cdef Py_ssize_t _awaiting_bytes, _referenced_bytes
-    cdef object _origin, _link_write, _link_unsent_bytes
+    cdef Py_ssize_t _awaiting_bytes, _written_bytes
+    cdef object _origin, _shared, _link_write, _link_unsent_bytes
     cdef bint _is_limited, _was_connected, _waiting, _resumed
     cdef long long _bytes_unread, _began_offset, _slice_ends_ns, _unsent_before_bytes, _replied_bytes
     cdef object __weakref__
@@ -62,7 +62,7 @@ cdef class ClientConnection:
     cdef bint _reply(self, object reply, list argv, bytearray out, References references) except -1
     cpdef deliver(self, object value)
     cpdef write(self, object data)
-    cdef _write_replies(self, bytearray out, References references)
+    cdef _write_replies(self, bytearray out, References references, bint is_message=*)
     cdef _await_stream(self, object data)
     cpdef unsent_bytes(self)
     cpdef output_bytes(self)

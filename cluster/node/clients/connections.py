@@ -29,6 +29,7 @@ from starling.cluster.node.clients.output_limit import (
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.clients.setslot_batch import SetslotBatch
 from starling.cluster.node.world import Link
+from starling.cluster.server.buffers import SharedOutput
 from starling.cluster.server.client_info import describe
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import SocketState
@@ -38,7 +39,7 @@ from starling.protocol.resp.builder import ReplyBuilder
 from starling.protocol.resp.large_bulks import References, is_large
 from starling.protocol.resp.primitives import new_buffer, trimmed
 from starling.protocol.resp.reader import Limits, ProtocolError, QueryBufferExceeded, RequestReader
-from starling.protocol.resp.types import LATER, NO_REPLY, Reply
+from starling.protocol.resp.types import LATER, NO_REPLY, Push, Reply
 from starling.protocol.resp.writer import encode
 
 WRITE_OVERHEAD_BYTES = 80
@@ -95,16 +96,17 @@ class ClientConnection:
         "_out",
         "_output_limit",
         "_reader",
-        "_referenced_bytes",
         "_references",
         "_replied_bytes",
         "_resumed",
+        "_shared",
         "_slice_ends_ns",
         "_slot_stats",
         "_traffic",
         "_unsent_before_bytes",
         "_waiting",
         "_was_connected",
+        "_written_bytes",
         "last_read_ms",
         "on_closed",
         "pending_stream_bytes",
@@ -139,8 +141,8 @@ class ClientConnection:
         self._unsent_before_bytes = 0
         self._held = HeldReplies()
         self._awaiting_bytes = 0
-        self._referenced_bytes = 0
-        """How much of the unsent output is large strings, which keys or other clients may share."""
+        self._written_bytes = 0
+        self._shared: SharedOutput | None = None
         self._awaiting_stream: list[bytes | bytearray] = []
         """Encoded replies that are held back until all writes executed so far have been sent to the
         replicas.
@@ -250,6 +252,8 @@ class ClientConnection:
         self._link_write = self._link_unsent_bytes = _no_link
         self._clients.connections.pop(self.session.id, None)
         self._clients.server.buffers.slow_clients.pop(self.session.id, None)
+        if self._shared is not None:
+            self._shared.clear()
         self._acks.forget(self)
         if self._is_limited:
             self._clients.unauthenticated.forget(self)
@@ -276,7 +280,7 @@ class ClientConnection:
         if self._held.size_bytes:
             self._held.add(out, None, references)
         else:
-            self._write_replies(out, references)
+            self._write_replies(out, references, type(value) is Push)
 
     def close(self) -> None:
         """Closes the connection after sending all pending replies."""
@@ -318,8 +322,6 @@ class ClientConnection:
         if self._out is not None:
             self._out += data
         elif self._link is not None and data:
-            if self._referenced_bytes and not (self.unsent_bytes() or self.socket_state().has_output):
-                self._referenced_bytes = 0
             if is_large(len(data)):
                 self._measure_output()
             if len(data) >= self._clients.reply_bytes_max and not self.check_output(len(data)):
@@ -331,19 +333,22 @@ class ClientConnection:
             self._traffic.bytes_written += len(data)
             if self.session.kind is _REPLICA:
                 self._traffic.bytes_written_to_replicas += len(data)
+            self._written_bytes += len(data)
             self._link_write(data)
             if self._link_unsent_bytes():
                 self.check_output()
 
-    def _write_replies(self, out: bytearray, references: References) -> None:
+    def _write_replies(self, out: bytearray, references: References, is_message: bool = False) -> None:
         """Writes a buffer together with its large strings, which leaves `references` empty."""
         if not references.size_bytes:
             self.write(out)
         elif self.check_output(len(out) + references.size_bytes):
-            size = references.size_bytes
-            for piece in references.take_pieces(out):
+            shared = self._shared = self._shared or SharedOutput(self._clients.server.buffers)
+            self._forget_sent()
+            for index, piece in enumerate(references.take_pieces(out)):
                 self.write(piece)
-            self._referenced_bytes += size
+                if index % 2 and self._link is not None:
+                    shared.add(piece, self._written_bytes + self._awaiting_bytes, is_message=is_message)
         else:
             references.clear()
 
@@ -393,8 +398,18 @@ class ClientConnection:
     def _output_memory_bytes(self) -> int:
         if self.session.kind is _REPLICA:  # The replication state counts these.
             return 0
-        state, own_bytes = self.socket_state(), max(0, self.unsent_bytes() - self._referenced_bytes)
+        state, own_bytes = self.socket_state(), self.unsent_bytes()
+        self._forget_sent()
+        if self._shared is not None and self._shared.size_bytes:
+            # With 0, this client would no longer be measured, and its messages never forgotten.
+            own_bytes = max(1, own_bytes - self._shared.size_bytes)
         return own_bytes + state.retained_bytes + WRITE_OVERHEAD_BYTES * state.unsent_writes
+
+    def _forget_sent(self) -> None:
+        unsent = self._link_unsent_bytes()
+        # A link reports no unsent bytes before it has tried to send them.
+        if self._shared is not None and (unsent or not self.socket_state().has_output):
+            self._shared.forget_until(self._written_bytes - unsent)
 
     def held_bytes(self) -> int:
         """Returns the memory of the replies that wait for replica acks."""
