@@ -19,6 +19,7 @@ from starling.cluster.server.memory_accounting import ESTIMATED_BYTES_MIN
 from starling.cluster.server.server import Server
 from starling.cluster.store.eviction import Evictor
 from starling.cluster.store.footprint import estimated_bytes
+from starling.cluster.store.values.signals import handle_signals
 
 TENACITY_DEFAULT = 10
 TENACITY_UNBOUNDED = 100
@@ -36,6 +37,12 @@ WRITTEN_KEYS_MAX = 2000
 The more bytes were written, the more keys a request may evict. With a fixed number of keys, large values
 could arrive faster than small ones are evicted.
 """
+
+BEHIND_SHARE = 32
+"""Once earlier writes have left memory use more than maxmemory / BEHIND_SHARE over the limit, the latest ones
+are paid for in full, whatever the work limit. Otherwise scripts or large values would outrun eviction.
+"""
+SIGNAL_KEYS = 4096
 
 GROWN_BYTES_PER_EXPIRY = 8
 """Above `maxmemory`, growth by this much pays for one key of expiry. It is a small part of any key's size, so
@@ -229,13 +236,15 @@ class Eviction:
                 server.lazy_free.step()
             return over
         wanted = over + min(AHEAD_BYTES, options.maxmemory // AHEAD_SHARE)
+        is_behind = over - written_bytes > options.maxmemory // BEHIND_SHARE
+        owed = written_bytes if is_behind and options.maxmemory == self._headroom_maxmemory else 0
         command = b"UNLINK" if options.lazyfree_lazy_eviction else b"DEL"
         propagates = server.propagates()
         freed = size = count = 0
         self._evictor.begin(server.clock.monotonic_ms())
         # The target of a hand-over gets no more deletions, so an evicted key would come back there.
         self._evictor.spared_slots = self._held_slots() if server.slot_state.holds_writes else 0
-        while (freed < over or freed + size <= wanted) and count < limit:
+        while (freed < over or freed + size <= wanted) and (count < limit or freed < owed):
             victim = self._evictor.choose()
             if victim is None:
                 break
@@ -246,6 +255,8 @@ class Eviction:
                 server.record_latency("eviction-del", spent_ns)
             freed += size
             count += 1
+            if not count % SIGNAL_KEYS:
+                handle_signals()
             server.key_changed(database.index, key, b"evicted")
             if propagates:
                 self._propagation.add(database.index, [command, key])
@@ -255,7 +266,7 @@ class Eviction:
         server.statistics.evicted_keys += count
         if self._propagation.pending:
             self._propagation.flush(together=False)
-        self.has_more = freed < over and count == limit
+        self.has_more = freed < over and count >= limit
         return over - freed
 
 

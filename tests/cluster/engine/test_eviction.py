@@ -134,6 +134,15 @@ def test_eviction_per_request_is_bounded_and_the_cron_continues_it() -> None:
     assert b"\ncurrent_eviction_exceeded_time:0\r" in info
 
 
+@pytest.mark.slow
+@pytest.mark.no_shadow("the faked measurement leaves out the AOF buffer")
+def test_scripts_cannot_outrun_eviction() -> None:
+    local = limited("allkeys-random", 1000)
+    for batch in range(6):
+        local.call("EVAL", f"for n = 1, 4000 do redis.call('SET', '{batch}:' .. n, ARGV[1]) end", 0, VALUE)
+        assert len(local.server.databases[0]) < 1000 + 2 * 4000
+
+
 def test_expired_keys_can_be_evicted() -> None:
     local = limited("allkeys-random", 100)
     local.server.active_expiry = False
