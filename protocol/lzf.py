@@ -158,7 +158,36 @@ def decompress(data: bytes, size: int) -> bytes:
     """Decompresses `data` to exactly `size` bytes, or raises CorruptLzf as soon as it would exceed that."""
     if size > len(data) * _EXPANSION_MAX:
         raise CorruptLzf("LZF: declared size is impossibly large")
-    out: bytes | bytearray = b"" if size < _FEW_BYTES else bytearray()
+    return _expand(data, b"" if size < _FEW_BYTES else bytearray(), size)
+
+
+def decompress_some(history: bytes, data: bytes, wanted: int) -> tuple[int, bytes]:
+    """Continues the output `history` by about `wanted` bytes, as far as `data` has complete tokens. Returns
+    how much of `data` was used, and the output including `history`. Raises CorruptLzf.
+    """
+    used, size = _whole_tokens(data, len(data), wanted)
+    return used, _expand(data[:used], bytearray(history), len(history) + size)
+
+
+def _whole_tokens(data: bytes, end: int, wanted: int) -> tuple[int, int]:
+    """Returns the size of the complete LZF tokens that give about `wanted` bytes, and of their output."""
+    used = size = 0
+    while used + 1 < end and size < wanted:
+        control = data[used]
+        if control < _LITERALS_MAX:
+            token, output = control + 2, control + 1
+        elif control >> 5 == 7:
+            token, output = 3, 9 + data[used + 1]
+        else:
+            token, output = 2, (control >> 5) + 2
+        if used + token > end:
+            break
+        used += token
+        size += output
+    return used, size
+
+
+def _expand(data: bytes, out: bytes | bytearray, size: int) -> bytes:
     position, end = 0, len(data)
     try:
         while position < end:

@@ -153,17 +153,45 @@ def decompress(data, size):
     return decompress_from(<const byte*>PyBytes_AS_STRING(source), len(source), min(size, 1 << 62))
 
 
+def decompress_some(bytes history not None, bytes data not None, Py_ssize_t wanted):
+    cdef Py_ssize_t used, written, enough = len(history) + wanted
+    cdef bytes out = PyBytes_FromStringAndSize(NULL, enough + MATCH_MAX)
+    cdef byte* text = <byte*>PyBytes_AS_STRING(out)
+    memcpy(text, PyBytes_AS_STRING(history), len(history))
+    written = expand(<const byte*>PyBytes_AS_STRING(data), len(data), text, len(history), len(out), &used)
+    return used, out[:written]
+
+
 cdef bytes decompress_from(const byte* packed, Py_ssize_t end, unsigned long long size):
-    cdef Py_ssize_t position = 0, written = 0, length, distance, declared, step
+    cdef Py_ssize_t written, declared = size
     cdef bytes out
-    cdef byte* text
     if size > <unsigned long long>end * MATCH_MAX:
         raise CorruptLzf("LZF: declared size is impossibly large")
-    declared = size
     out = PyBytes_FromStringAndSize(NULL, declared)
-    text = <byte*>PyBytes_AS_STRING(out)
+    written = expand(packed, end, <byte*>PyBytes_AS_STRING(out), 0, declared, NULL)
+    if written != declared:
+        raise CorruptLzf(f"LZF: {'longer' if written > declared else 'shorter'} than declared")
+    return out
+
+
+cdef inline Py_ssize_t token_bytes(Py_ssize_t control) noexcept:
+    return control + 2 if control < LITERALS_MAX else 2 + (control >> 5 == 7)
+
+
+cdef inline Py_ssize_t expand(
+    const byte* packed, Py_ssize_t end, byte* text, Py_ssize_t written, Py_ssize_t declared, Py_ssize_t* used
+) except -1:
+    """Continues `text`, which has room for `declared` bytes, and returns its new size. With `used`, it stops
+    before a token that is incomplete or might not fit, and stores that token's position there.
+    """
+    cdef Py_ssize_t position = 0, length, distance, step
     while position < end:
         length = packed[position]
+        if used != NULL and (
+            written + MATCH_MAX >= declared
+            or (end - position <= LITERALS_MAX and end - position < token_bytes(length))
+        ):
+            break
         position += 1
         if length < LITERALS_MAX:
             length += 1
@@ -199,6 +227,6 @@ cdef bytes decompress_from(const byte* packed, Py_ssize_t end, unsigned long lon
             written, length, distance = written + step, length - step, distance + step
     if position > end:
         raise CorruptLzf("LZF: literal cut short")
-    if written != declared:
-        raise CorruptLzf(f"LZF: {'longer' if written > declared else 'shorter'} than declared")
-    return out
+    if used != NULL:
+        used[0] = position
+    return written

@@ -5,10 +5,9 @@ The results equal those of the readers in dump.py, which are faster but need all
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
-from math import isnan
 
+from starling.cluster.store.large_tables import add_arrived
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.field_table import FieldTable
 from starling.cluster.store.values.hash import DUPLICATE_FIELDS, Hash
@@ -28,8 +27,7 @@ from starling.protocol.rdb import codes, streams
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.large_strings import read_string
 from starling.protocol.rdb.legacy import read_ziplist
-from starling.protocol.rdb.partial_reads import Reading, arrived, counted, repeated
-from starling.protocol.rdb.records import FIELD_EXPIRY_MAX_MS
+from starling.protocol.rdb.partial_reads import Reading, arrived, counted
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.stream_node import StreamNode
 
@@ -57,13 +55,16 @@ def read_large(limits: Limits, source: Source, kind: int, producers: bytes) -> R
     return value if len(value) else None
 
 
-def _fill(
-    source: Source, table: MemberTable, add: Callable[[Source], object], duplicates: str
-) -> Reading[None]:
+def _fill(source: Source, table: MemberTable, kind: int, duplicates: str) -> Reading[None]:
+    earliest_ms = (yield from arrived(source, Source.int64)) if kind == codes.HASH_METADATA else 0
     count = yield from arrived(source, Source.length)
-    yield from repeated(source, count // TRUSTED_FRACTION, add)
+    left = count // TRUSTED_FRACTION
+    while left := add_arrived(source, table, kind, left, earliest_ms):
+        yield
     table.reserve(count)
-    yield from repeated(source, count - count // TRUSTED_FRACTION, add)
+    left = count - count // TRUSTED_FRACTION
+    while left := add_arrived(source, table, kind, left, earliest_ms):
+        yield
     if len(table) != count:
         raise CorruptPayload(duplicates)
 
@@ -83,16 +84,9 @@ def _list(source: Source, kind: int) -> Reading[List]:
     return result
 
 
-def _add_scored(table: Ranking, source: Source) -> None:
-    member, score = source.string(), source.double()
-    if isnan(score):
-        raise CorruptPayload("Zset with NAN score detected")
-    table.set_score(member, score)
-
-
 def _set(source: Source, limits: Limits) -> Reading[Set]:
     result, table = Set(), MemberTable()
-    yield from _fill(source, table, lambda _: table.add(source.string()), "Duplicate set members detected")
+    yield from _fill(source, table, codes.SET, "Duplicate set members detected")
     if _is_within(table, limits.set_max_intset_entries, _INTEGER_BYTES_MAX):
         result.fill_from(table, limits)
     else:
@@ -103,7 +97,7 @@ def _set(source: Source, limits: Limits) -> Reading[Set]:
 
 def _sorted_set(source: Source, limits: Limits) -> Reading[SortedSet]:
     result, table = SortedSet(), Ranking()
-    yield from _fill(source, table, partial(_add_scored, table), "Duplicate zset members detected")
+    yield from _fill(source, table, codes.ZSET_2, "Duplicate zset members detected")
     result.mark_converted()
     result.adopt(table)
     if _is_within(table, limits.zset_max_listpack_entries, limits.zset_max_listpack_value):
@@ -113,30 +107,7 @@ def _sorted_set(source: Source, limits: Limits) -> Reading[SortedSet]:
 
 def _hash(source: Source, kind: int, limits: Limits) -> Reading[Hash]:
     table = FieldTable()
-    earliest_ms = (yield from arrived(source, Source.int64)) if kind == codes.HASH_METADATA else 0
-
-    def add(source: Source) -> int:
-        field = source.string()
-        return table.set_value(field, source.string())
-
-    def add_expiring(source: Source) -> None:
-        delta, index = source.length(), add(source)
-        if delta:
-            expire(index, earliest_ms + delta - 1)
-
-    def add_of_valkey(source: Source) -> None:
-        field, value, at_ms = source.string(), source.string(), source.int64()
-        index = table.set_value(field, value)
-        if at_ms != -1:
-            expire(index, min(at_ms or 1, FIELD_EXPIRY_MAX_MS))
-
-    def expire(index: int, at_ms: int) -> None:
-        if not 0 < at_ms <= FIELD_EXPIRY_MAX_MS:
-            raise CorruptPayload("hash field expiry out of range")
-        table.set_expiry(index, at_ms)
-
-    read = add if kind == codes.HASH else add_expiring if kind == codes.HASH_METADATA else add_of_valkey
-    yield from _fill(source, table, read, DUPLICATE_FIELDS)
+    yield from _fill(source, table, kind, DUPLICATE_FIELDS)
     result = ExpiringHash() if table.next_ms() else Hash()
     result.mark_converted()
     result.adopt(table)

@@ -81,11 +81,9 @@ class Decompressor:
 
     def next_block(self, data: bytes) -> tuple[int, bytes]:
         """Returns how many bytes of `data` make up the next block, and its output. Raises CorruptPayload."""
-        used, size = _whole_tokens(data, len(data), BLOCK_BYTES)
         known = len(self._history)
         try:
-            # The block may refer back to the latest output.
-            output = lzf.decompress(_as_literals(self._history) + data[:used], known + size)
+            used, output = lzf.decompress_some(self._history, data, BLOCK_BYTES)
         except lzf.CorruptLzf as corruption:
             raise CorruptPayload(str(corruption)) from None
         self._history = output[-_DISTANCE_MAX:]
@@ -99,21 +97,3 @@ def _as_literals(data: bytes) -> bytes:
         out.append(len(run) - 1)
         out += run
     return bytes(out)
-
-
-def _whole_tokens(data: bytes, end: int, wanted: int) -> tuple[int, int]:
-    """Returns the size of the complete LZF tokens that give about `wanted` bytes, and of their output."""
-    used = size = 0
-    while used + 1 < end and size < wanted:
-        control = data[used]
-        if control < _LITERALS_MAX:
-            token, output = control + 2, control + 1
-        elif control >> 5 == 7:
-            token, output = 3, 9 + data[used + 1]
-        else:
-            token, output = 2, (control >> 5) + 2
-        if used + token > end:
-            break
-        used += token
-        size += output
-    return used, size

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.protocol.lzf import CorruptLzf, compress, decompress
+from starling.protocol.lzf import CorruptLzf, compress, decompress, decompress_some
 from tests.support.oracle import Oracle
 
 
@@ -96,3 +96,18 @@ def test_barely_compressible_values_are_compressed_when_redis_does(oracle: Oracl
         assert is_plain == (text in oracle.call("DUMP", "lzf").text)
         outcomes.add(is_plain)
     assert outcomes == {True, False}
+
+
+@pytest.mark.parametrize(("arrived", "wanted"), [(33, 1), (40, 1000), (10_000, 300)])
+def test_decompressing_in_blocks_stops_between_tokens(arrived: int, wanted: int) -> None:
+    for text in texts(10, seed=2):
+        packed, output = compress(text, 2 * len(text)), b""
+        while packed:
+            known = len(output)
+            used, output = decompress_some(output, packed[:arrived], wanted)
+            assert 0 < len(output) - known < wanted + 264
+            packed = packed[used:]
+        assert output == text
+    assert decompress_some(b"a", b"\x05abc", wanted) == (0, b"a")
+    with pytest.raises(CorruptLzf, match="before the start"):
+        decompress_some(b"a", b"\x20\x01", wanted)
