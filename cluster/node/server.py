@@ -138,7 +138,7 @@ class ServerNode:
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
         self.config_changes = ConfigChanges(self)
         self.cron = Cron(world, self.server, self._cron_steps)
-        self.defrag = ActiveDefrag(world, self.log, self.server)
+        self.defrag = ActiveDefrag(world, self.log, self.server, self.engine.when_idle)
         self.stuck_scripts = StuckScripts(self.log, self.server, self.engine)
         self.health = HealthCheck(self)
         self._build_cluster_parts()

@@ -350,6 +350,8 @@ cdef class Slot:
             position = table._used
         while position and len(found) < count:
             position -= 1
+            if position >= AHEAD:
+                fetch(data_in(table._cells[position - AHEAD]))
             if table._cells[position]:
                 found.append(name_of(data_in(table._cells[position])))
         if not position:

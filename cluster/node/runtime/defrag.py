@@ -5,7 +5,7 @@ Source: the ACTIVE DEFRAGMENTATION section of redis.conf and valkey.conf
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import chain
 
 from starling.cluster.node.runtime.log import Log
@@ -16,6 +16,10 @@ from starling.cluster.store.relocator import Relocator
 
 STEP_WORK_MAX = 10_000
 """The cap on `active-defrag-max-scan-fields`, so that no setting lets a step stall the node."""
+CATCH_UP_MS_MAX = 100
+"""A slice that starts late makes up for the delay, for at most as long as that and this time. Otherwise long
+requests would leave a pass one short slice each, whatever its effort.
+"""
 FUTILE_MISSES_PER_HIT = 100
 FUTILE_REST_MS = 30_000
 FUTILE_GROWTH = 1.25
@@ -25,9 +29,15 @@ FUTILE_REST_MS, or until the fragmented bytes have grown by this factor.
 
 
 class ActiveDefrag:
-    """Runs defragmentation passes in time slices while `activedefrag` is on and the thresholds are met."""
+    """Runs defragmentation passes in time slices while `activedefrag` is on and the thresholds are met.
 
-    def __init__(self, world: World, log: Log, server: Server) -> None:
+    `when_idle` delays a call until no script is suspended, because its command may point into the data.
+    """
+
+    def __init__(
+        self, world: World, log: Log, server: Server, when_idle: Callable[[Callable[[], None]], None]
+    ) -> None:
+        self._when_idle = when_idle
         self._world = world
         self._log = log
         self._server = server
@@ -37,7 +47,7 @@ class ActiveDefrag:
         self._effort = 0
         """The percentage of the time that the running pass may use, or 0 if none is running."""
         self._began_ms = self._total_ms = self._hits_before = self._misses_before = 0
-        self._rest_until_ms = self._futile_bytes = 0
+        self._due_ms = self._rest_until_ms = self._futile_bytes = 0
         self._has_warned = False
 
     def tick(self) -> None:
@@ -69,8 +79,8 @@ class ActiveDefrag:
             self._log("notice", "activedefrag has no effect in the pure-Python build or with PYTHONMALLOC.")
 
     def _must_wait(self) -> bool:
-        """Moving data would copy the pages shared with a child, and a suspended command may point into it."""
-        return self._world.has_child() or self._server.loading or self._server.scripting.is_suspended
+        """Moving data would copy the pages shared with a child."""
+        return self._world.has_child() or self._server.loading
 
     def _needed_effort(self) -> int:
         options, used = self._server.options, self._server.memory.used_bytes()
@@ -91,20 +101,25 @@ class ActiveDefrag:
             self._steps = chain.from_iterable(defragment(each, relocator) for each in self._server.databases)
             self._began_ms, self._hits_before, self._misses_before = now_ms, relocator.hits, relocator.misses
         if self._timer is None:
-            self._timer = self._world.call_at(now_ms, self._run_slice)
+            self._schedule(now_ms)
+
+    def _schedule(self, due_ms: int) -> None:
+        self._due_ms = due_ms
+        self._timer = self._world.call_at(due_ms, lambda: self._when_idle(self._run_slice))
 
     def _run_slice(self) -> None:
         world, options = self._world, self._server.options
         self._timer = None
         if self._steps is None or not options.activedefrag or self._must_wait():
             return
-        began_ns, slice_ns = world.stopwatch_ns(), 1000 * options.active_defrag_cycle_us
+        work_per_rest, late_ms = self._effort / (100 - self._effort), max(0, world.now_ms() - self._due_ms)
+        owed_ns = 1e6 * min(late_ms * work_per_rest, late_ms, CATCH_UP_MS_MAX)
+        began_ns, slice_ns = world.stopwatch_ns(), max(1000 * options.active_defrag_cycle_us, owed_ns)
         has_more = any(world.stopwatch_ns() - began_ns >= slice_ns for _ in self._steps)
         spent_ns = world.stopwatch_ns() - began_ns
         self._server.record_latency("active-defrag-cycle", spent_ns)
         if has_more:
-            rest_ms = round(spent_ns * (100 - self._effort) / self._effort / 1e6)
-            self._timer = world.call_at(world.now_ms() + rest_ms, self._run_slice)
+            self._schedule(world.now_ms() + round((spent_ns - owed_ns) / work_per_rest / 1e6))
         else:
             self._finish()
 
