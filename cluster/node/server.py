@@ -35,6 +35,7 @@ from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.migration.keys.setslot_replies import OpenSlots
 from starling.cluster.node.monitoring.info import NodeInfo
+from starling.cluster.node.os.cgroup import fits_cgroup
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
@@ -126,6 +127,7 @@ class ServerNode:
         self.write_acks = WriteAcks(self.server)
         self.open_slots = OpenSlots(world, self.server, self.core, self.write_acks) if self.core else None
         self.rdb = RdbPersistence(world, self.log, self.server, self._rdb_aux)
+        self.rdb.has_free_memory = lambda size_bytes: fits_cgroup(world.files, size_bytes)
         self.loading = Loading(world, self.log, self.server)
         self.aof = AofWriter(world, self.log, self.server, folder)
         self.aof_rewriter = AofRewriter(world, self.log, self.server, self.aof, self.rdb)

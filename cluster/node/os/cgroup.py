@@ -52,6 +52,12 @@ def cgroup_memory(files: Files) -> CgroupMemory | None:
     return min(found, key=lambda each: each.limit_bytes - each.used_bytes, default=None)
 
 
+def fits_cgroup(files: Files, size_bytes: int) -> bool:
+    """Returns whether this much more memory would stay within the limit, if there is one."""
+    cgroup = cgroup_memory(files)
+    return cgroup is None or cgroup.used_bytes + size_bytes < cgroup.limit_bytes
+
+
 def _folders(files: Files) -> Iterator[tuple[str, _Layout]]:
     """Yields the cgroup's folder and its ancestors. A container may have only its own, at the root."""
     for line in (files.read("/proc/self/cgroup") or b"").decode(errors="surrogateescape").splitlines():

@@ -59,6 +59,7 @@ class RdbPersistence:
         self._own_aux = aux
         self.children = ChildTracker(world)
         self._child: Child | None = None
+        self.has_free_memory: Callable[[int], bool] = lambda _size_bytes: True
         self.is_rewriting: Callable[[], bool] = lambda: False
         """Whether a child is rewriting the append only file."""
         self._child_since_ms = 0
@@ -95,6 +96,11 @@ class RdbPersistence:
     def is_busy(self) -> bool:
         """Whether a background save or an AOF rewrite is running. Only one may run at a time."""
         return self._child is not None or self.is_rewriting()
+
+    def has_memory_for_child(self) -> bool:
+        """False if a child runs, and the cgroup's limit has no room for it and another to copy all data."""
+        has_child = self.children.is_running or self._world.has_child()
+        return not has_child or self.has_free_memory(2 * self._server.memory.used_bytes())
 
     def when_idle(self, call: Callable[[], None]) -> None:
         """Calls `call` from the cron once no background save or AOF rewrite is running."""
@@ -433,7 +439,7 @@ class RdbPersistence:
             return
         since_ms = self._world.now_ms() - self._saved_ms
         for seconds, changes in self._options.save:
-            if self._server.dirty >= changes and since_ms > seconds * 1000:
+            if self._server.dirty >= changes and since_ms > seconds * 1000 and self.has_memory_for_child():
                 self._log("notice", f"{changes} changes in {seconds} seconds. Saving...")
                 self.save_in_background()
                 return
