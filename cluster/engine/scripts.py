@@ -40,7 +40,8 @@ counts as only a few Lua instructions but may take long, so checking every N ins
 """
 
 STALE = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
-_LEVELS = ("debug", "verbose", "notice", "warning")
+_LEVELS = ("debug", "verbose", "notice", "warning", "nothing")
+_LEVEL_NUMBERS = {name: number for number, name in enumerate(_LEVELS)}
 _REDIRECTS = {
     DOWN_FOR_WRITES.encode(): (
         b"ERR Script attempted to execute a write command while the cluster is down and readonly"
@@ -451,6 +452,10 @@ class ScriptCalls:
             return None
         user = self._context.client.restricted_user
         return user is None or user.denial(entry.spec, argv) is None
+
+    def is_logged(self, level: int) -> bool:
+        """Returns whether `loglevel` lets redis.log() write at this level."""
+        return level >= _LEVEL_NUMBERS[self._server.options.loglevel]
 
     def log(self, level: int, text: str) -> None:
         """Implements redis.log()."""

@@ -10,7 +10,11 @@ cdef enum:
     NUMBER = 3
     STRING = 4
     TABLE = 5
+    FUNCTION = 6
+    USERDATA = 7
+    ALL_RESULTS = -1
     REGISTRY = -10000
+    GLOBALS = -10002
     UPVALUE = -10003  # the pseudo-index of a C closure's first upvalue
 
 
@@ -22,6 +26,10 @@ cdef struct Api:  # Lua 5.1's C API, without the prefix lua_
     int (*toboolean)(State, int) noexcept
     double (*tonumber)(State, int) noexcept
     void* (*touserdata)(State, int) noexcept
+    int (*isnumber)(State, int) noexcept
+    Function (*tocfunction)(State, int) noexcept
+    const char* (*getupvalue)(State, int, int) noexcept
+    void (*insert)(State, int) noexcept
     void (*pushnil)(State) noexcept
     void (*pushboolean)(State, int) noexcept
     void (*pushnumber)(State, double) noexcept
@@ -41,6 +49,8 @@ cdef struct Api:  # Lua 5.1's C API, without the prefix lua_
     # callers must own no Python object and no memory.
     int (*checkstack)(State, int) noexcept
     const char* (*tolstring)(State, int, size_t*) noexcept  # allocates only for a number
+    size_t (*objlen)(State, int) noexcept  # likewise
+    void (*where)(State, int) noexcept
     void (*pushlstring)(State, const char*, size_t) noexcept
     void (*pushcclosure)(State, Function, int) noexcept
     void* (*newuserdata)(State, size_t) noexcept
@@ -55,6 +65,7 @@ cdef struct Api:  # Lua 5.1's C API, without the prefix lua_
 cdef Api api
 
 cdef object expose(object runtime, Function function, void* upvalue)
+cdef list arguments(State lua)
 
 cdef enum:
     CACHED_SIZE_MAX = 320

@@ -117,6 +117,12 @@ load(&api.rawseti, b"lua_rawseti")
 load(&api.call, b"lua_call")
 load(&api.getallocf, b"lua_getallocf")
 load(&api.setallocf, b"lua_setallocf")
+load(&api.isnumber, b"lua_isnumber")
+load(&api.tocfunction, b"lua_tocfunction")
+load(&api.getupvalue, b"lua_getupvalue")
+load(&api.insert, b"lua_insert")
+load(&api.objlen, b"lua_objlen")
+load(&api.where, b"luaL_where")
 load(&api.ref, b"luaL_ref")
 
 # lupa does not expose the lua_State pointer that the C API needs. But a coroutine is a lua_State, and

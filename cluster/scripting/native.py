@@ -1,7 +1,8 @@
-"""Fast paths in C for cjson, cmsgpack and bit. Only the compiled build has them, in native.pyx.
+"""Fast paths in C for the functions that Starling writes in Lua. Only the compiled build has them.
 
-Each function handles valid input of the common kinds. For anything else it returns nothing, and the library's
-Lua code takes over. Every error message and rare case is therefore written once, in Lua.
+`native.accelerate(library, name, ...)` replaces a library's functions with C functions, which can use the
+further arguments. Each handles valid input of the common kinds, and calls the Lua function that it replaced
+for anything else. Every error message and rare case is therefore written once, in Lua.
 """
 
 from __future__ import annotations
@@ -11,6 +12,6 @@ from typing import Any
 from lupa.lua51 import LuaRuntime
 
 
-def native_functions(lua: LuaRuntime) -> Any:
-    """Returns a Lua table of the C functions. The caller must set its `hook`, which long work calls."""
+def native_functions(lua: LuaRuntime, _calls: object) -> Any:
+    """Returns the Lua table `native`. The caller must set its `hook`, which long work calls."""
     return lua.table()

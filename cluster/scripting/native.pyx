@@ -1,22 +1,26 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""The Cython version of native.py.
-
-Lua can leave any function here by longjmp, when memory runs out or a script is killed. So none of them uses a
-Python object, and their buffers belong to Lua's garbage collector.
+"""The Cython version of native.py, with the fast paths of cjson.lua and cmsgpack.lua.
 
 Sources: RFC 8259 (JSON), https://github.com/msgpack/msgpack/blob/master/spec.md
 """
 
+from cpython.object cimport PyObject
 from libc.limits cimport INT_MAX
 from libc.math cimport fabs, isfinite, rint, signbit
-from libc.stdint cimport int32_t, int64_t, uint32_t, uint64_t
+from libc.stdint cimport int64_t, uint32_t, uint64_t
 from libc.stdio cimport snprintf
 from libc.stdlib cimport strtod
 from libc.string cimport memcpy, strncmp
 
 from starling.cluster.scripting.bridge cimport (
-    BOOLEAN, NIL, NUMBER, STRING, TABLE, UPVALUE, Function, State, api, expose
+    BOOLEAN, NIL, NUMBER, STRING, TABLE, UPVALUE, State, api, expose
 )
+from starling.cluster.scripting.fast_path cimport (
+    DECLINED, EXTRA, NAME, Job, begin_input, begin_output, int_argument, open_library, open_native,
+    optional_int, push_output, put, put_byte, register, reserve, spend,
+)
+from starling.cluster.scripting.native_binary cimport register_binary
+from starling.cluster.scripting.native_sandbox cimport register_sandbox
 from starling.protocol.doubles cimport read_decimal
 from starling.protocol.nan cimport is_nan
 from starling.protocol.resp.primitives cimport digits
@@ -24,114 +28,43 @@ from starling.protocol.resp.primitives cimport digits
 cdef enum:
     DEPTH_MAX = 100  # This bounds the C stack. Deeper values are left to the Lua code.
     PACK_DEPTH_MAX = 16  # cmsgpack encodes a deeper table as nil.
-    UNPACKED_MAX = 1000
+    PACKED_MAX = 4000
+    UNPACKED_MAX = 7000  # Closer to the limit of Lua's stack, the Lua code knows where Redis fails.
+    PRECISION_MAX = 14
     SLOTS = 6  # the Lua stack slots needed for one level of nesting
-    VALUE_COST = 16  # A value counts as this many bytes of work, besides its own.
-    WORK_PER_HOOK = 1 << 18
-    WORK = UPVALUE  # A userdata with the bytes processed since the hook last ran.
-    FUNCTIONS = UPVALUE - 1
-    OPERATION = UPVALUE - 2
-    NULL_AT = 2  # the argument of the JSON functions that is cjson.null
-    ARRAY_AT = 3  # and the one that is the metatable of arrays
-
-cdef enum Operation:
-    TOBIT, BNOT, BAND, BOR, BXOR, LSHIFT, RSHIFT, ARSHIFT, ROL, ROR
-
-cdef struct Job:
-    State lua
-    size_t* work
-    int depth_max, precision
-    # The input of a decoder. It is followed by a NUL.
-    const unsigned char* at
-    const unsigned char* end
-    # The output starts in `small`, and moves to a userdata in stack slot `slot` if it grows.
-    char* out
-    size_t size, capacity
-    int slot
-    char[1024] small
+    # What cjson.lua passes to accelerate().
+    SETTINGS = EXTRA
+    JSON_NULL = EXTRA - 1
+    ARRAY_METATABLE = EXTRA - 2
+    MARKS_ARRAYS_AT = 3  # where decode_json() keeps that setting on the stack
 
 
-def native_functions(lua):
-    return expose(lua, open_functions, NULL)()
+def native_functions(lua, calls):
+    return expose(lua, open_functions, <void*>calls)()
 
 
 cdef int open_functions(State lua) noexcept:
-    api.settop(lua, 0)
-    (<size_t*>api.newuserdata(lua, sizeof(size_t)))[0] = 0
-    api.createtable(lua, 0, 0)
-    register(lua, b"encode_json", encode_json, 0)
-    register(lua, b"decode_json", decode_json, 0)
-    register(lua, b"pack", pack, 0)
-    register(lua, b"unpack", unpack, 0)
-    register(lua, b"tobit", operate, TOBIT)
-    register(lua, b"bnot", operate, BNOT)
-    register(lua, b"band", operate, BAND)
-    register(lua, b"bor", operate, BOR)
-    register(lua, b"bxor", operate, BXOR)
-    register(lua, b"lshift", operate, LSHIFT)
-    register(lua, b"rshift", operate, RSHIFT)
-    register(lua, b"arshift", operate, ARSHIFT)
-    register(lua, b"rol", operate, ROL)
-    register(lua, b"ror", operate, ROR)
+    open_native(lua, <PyObject*>api.touserdata(lua, UPVALUE))
+    register_binary(lua)
+    register_sandbox(lua)
+    open_library(lua, b"cjson")
+    register(lua, b"encode", encode_json)
+    register(lua, b"decode", decode_json)
+    register(lua, b"encode_sparse_array", sparse_options)
+    register(lua, b"encode_max_depth", integer_option, INT_MAX)
+    register(lua, b"decode_max_depth", integer_option, INT_MAX)
+    register(lua, b"encode_number_precision", integer_option, PRECISION_MAX)
+    register(lua, b"decode_array_with_array_mt", switch_option)
+    register(lua, b"encode_keep_buffer", switch_option)
+    register(lua, b"encode_invalid_numbers", switch_option)
+    register(lua, b"decode_invalid_numbers", switch_option)
+    open_library(lua, b"cmsgpack")
+    register(lua, b"pack", pack)
+    register(lua, b"unpack", unpack)
+    register(lua, b"unpack_one", unpack_one)
+    register(lua, b"unpack_limit", unpack_limit)
+    api.settop(lua, 1)
     return 1
-
-
-cdef void register(State lua, const char* name, Function function, int operation) noexcept:
-    api.pushvalue(lua, 1)
-    api.pushvalue(lua, 2)
-    api.pushnumber(lua, operation)
-    api.pushcclosure(lua, function, 3)
-    api.setfield(lua, 2, name)
-
-
-cdef void begin(Job* job, State lua) noexcept:
-    job.lua, job.work = lua, <size_t*>api.touserdata(lua, WORK)
-    job.out, job.size, job.capacity = job.small, 0, sizeof(job.small)
-    api.pushnil(lua)
-    job.slot = api.gettop(lua)
-
-
-cdef bint begin_decoding(Job* job, State lua) noexcept:
-    cdef size_t size
-    if api.type(lua, 1) != STRING:
-        return False
-    begin(job, lua)
-    job.at = <const unsigned char*>api.tolstring(lua, 1, &size)
-    job.end = job.at + size
-    return True
-
-
-cdef inline void spend(Job* job, size_t size) noexcept:
-    """Counts work. Lua's instruction hook does not run during a C function, so this calls it instead, which
-    lets the script yield to the event loop or be killed.
-    """
-    job.work[0] += VALUE_COST + size
-    if job.work[0] > WORK_PER_HOOK:
-        job.work[0] = 0
-        api.getfield(job.lua, FUNCTIONS, b"hook")
-        api.call(job.lua, 0, 0)
-
-
-cdef inline char* reserve(Job* job, size_t size) noexcept:
-    """Returns the end of the output, with space for `size` more bytes."""
-    if job.capacity - job.size < size:
-        grow(job, size)
-    return job.out + job.size
-
-
-cdef void grow(Job* job, size_t size) noexcept:
-    job.capacity = 2 * job.size + size
-    job.out = <char*>memcpy(api.newuserdata(job.lua, job.capacity), job.out, job.size)
-    api.replace(job.lua, job.slot)
-
-
-cdef inline void put(Job* job, const void* data, size_t size) noexcept:
-    memcpy(reserve(job, size), data, size)
-    job.size += size
-
-
-cdef inline void put_byte(Job* job, unsigned char byte) noexcept:
-    put(job, &byte, 1)
 
 
 cdef int64_t array_length(Job* job, int table, int64_t* count, bint counts_all) noexcept:
@@ -158,19 +91,70 @@ cdef int64_t array_length(Job* job, int table, int64_t* count, bint counts_all) 
     return length
 
 
+# cjson's settings
+
+
+cdef int setting(Job* job, const char* name) noexcept:
+    """Returns an integer or boolean setting."""
+    cdef State lua = job.lua
+    api.getfield(lua, SETTINGS, name)
+    cdef int value = <int>api.tonumber(lua, -1) if api.type(lua, -1) == NUMBER else api.toboolean(lua, -1)
+    api.settop(lua, -2)
+    return value
+
+
+cdef bint is_between(Job* job, int index, int least, int most) noexcept:
+    """Returns whether an argument is an integer in this range, or is missing."""
+    if index > job.argc:
+        return True
+    cdef double number = api.tonumber(job.lua, index)
+    return api.type(job.lua, index) == NUMBER and least <= number <= most and number == <int>number
+
+
+cdef int exchange(Job* job, int index, const char* name) noexcept:
+    """Stores an argument as a setting unless it is missing, and pushes the setting."""
+    if index > job.argc:
+        api.getfield(job.lua, SETTINGS, name)
+    else:
+        api.pushvalue(job.lua, index)
+        api.setfield(job.lua, SETTINGS, name)
+        api.pushvalue(job.lua, index)
+    return 1
+
+
+cdef int integer_option(Job* job) noexcept:
+    if job.argc > 1 or not is_between(job, 1, 1, job.path.variant):
+        return DECLINED
+    return exchange(job, 1, api.tolstring(job.lua, NAME, NULL))
+
+
+cdef int switch_option(Job* job) noexcept:
+    if job.argc > 1 or (job.argc and api.type(job.lua, 1) != BOOLEAN):
+        return DECLINED
+    return exchange(job, 1, api.tolstring(job.lua, NAME, NULL))
+
+
+cdef int sparse_options(Job* job) noexcept:
+    if job.argc > 3 or (job.argc and api.type(job.lua, 1) != BOOLEAN):
+        return DECLINED
+    if not (is_between(job, 2, 0, INT_MAX) and is_between(job, 3, 0, INT_MAX)):
+        return DECLINED
+    exchange(job, 1, b"sparse_convert")
+    exchange(job, 2, b"sparse_ratio")
+    exchange(job, 3, b"sparse_safe")
+    return 3
+
+
 # JSON encoding
 
 
-cdef int encode_json(State lua) noexcept:
-    """Takes a value, cjson.null, the metatable of arrays, the maximum depth and the number precision."""
-    cdef Job job
-    api.settop(lua, 5)
-    begin(&job, lua)
-    job.depth_max, job.precision = <int>min(api.tonumber(lua, 4), DEPTH_MAX), <int>api.tonumber(lua, 5)
-    if not write_json(&job, 1, 0):
-        return 0
-    api.pushlstring(lua, job.out, job.size)
-    return 1
+cdef int encode_json(Job* job) noexcept:
+    if job.argc != 1:
+        return DECLINED
+    begin_output(job)
+    job.depth_max = min(setting(job, b"encode_max_depth"), <int>DEPTH_MAX)
+    job.precision = setting(job, b"encode_number_precision")
+    return push_output(job) if write_json(job, 1, 0) else DECLINED
 
 
 cdef bint write_json(Job* job, int index, int depth) noexcept:
@@ -187,7 +171,7 @@ cdef bint write_json(Job* job, int index, int depth) noexcept:
             put(job, b"true", 4)
         else:
             put(job, b"false", 5)
-    elif kind == NIL or api.rawequal(job.lua, index, NULL_AT):
+    elif kind == NIL or api.rawequal(job.lua, index, JSON_NULL):
         put(job, b"null", 4)
     else:
         return False
@@ -199,15 +183,22 @@ cdef bint write_table(Job* job, int table, int depth) noexcept:
     cdef int top = api.gettop(lua), index, kind
     cdef int64_t count, length = array_length(job, table, &count, counts_all=False)
     cdef unsigned char lead = c"{"
-    if length > count:  # A sparse array depends on further settings.
-        return False
+    cdef bint is_marked = False
     if api.getmetatable(lua, table):
-        if length < 0 or not api.rawequal(lua, -1, ARRAY_AT):
-            return False
+        api.pushlstring(lua, b"__is_cjson_array", 16)
+        api.rawget(lua, -2)
+        is_marked = api.toboolean(lua, -1)
         api.settop(lua, top)
-        if length == 0:
-            put(job, b"[]", 2)
-            return True
+    if length >= INT_MAX or (is_marked and length != count):
+        return False
+    if is_marked and length == 0:
+        put(job, b"[]", 2)
+        return True
+    if length > count and length > setting(job, b"sparse_safe"):
+        if 0 < count * setting(job, b"sparse_ratio") < length:
+            if not setting(job, b"sparse_convert"):
+                return False
+            length = 0
     if length > 0:
         for index in range(1, length + 1):
             put_byte(job, c"," if index > 1 else c"[")
@@ -310,17 +301,15 @@ cdef bint write_number(Job* job, double number) noexcept:
 # JSON decoding
 
 
-cdef int decode_json(State lua) noexcept:
-    """Takes the text, cjson.null, the metatable of arrays or false, and the maximum depth. It accepts only
-    numbers in standard notation.
-    """
-    cdef Job job
-    api.settop(lua, 4)
-    if not begin_decoding(&job, lua):
-        return 0
-    job.depth_max = <int>min(api.tonumber(lua, 4), DEPTH_MAX)
-    spend(&job, job.end - job.at)
-    return read_json(&job, 0) and skip_space(&job) == 0 and job.at == job.end
+cdef int decode_json(Job* job) noexcept:
+    """Accepts only numbers in standard notation."""
+    if job.argc != 1 or not begin_input(job, 1):
+        return DECLINED
+    begin_output(job)
+    api.getfield(job.lua, SETTINGS, b"decode_array_with_array_mt")
+    job.depth_max = min(setting(job, b"decode_max_depth"), <int>DEPTH_MAX)
+    spend(job, job.end - job.at)
+    return 1 if read_json(job, 0) and skip_space(job) == 0 and job.at == job.end else DECLINED
 
 
 cdef inline unsigned char skip_space(Job* job) noexcept:
@@ -361,7 +350,7 @@ cdef bint read_json(Job* job, int depth) noexcept:
     if accept_word(job, b"true", 4) or accept_word(job, b"false", 5):
         api.pushboolean(job.lua, byte == c"t")
         return True
-    api.pushvalue(job.lua, NULL_AT)
+    api.pushvalue(job.lua, JSON_NULL)
     return accept_word(job, b"null", 4)
 
 
@@ -377,8 +366,8 @@ cdef bint read_object(Job* job, int depth) noexcept:
 
 cdef bint read_array(Job* job, int depth) noexcept:
     cdef int count = 0
-    if api.toboolean(job.lua, ARRAY_AT):
-        api.pushvalue(job.lua, ARRAY_AT)
+    if api.toboolean(job.lua, MARKS_ARRAYS_AT):
+        api.pushvalue(job.lua, ARRAY_METATABLE)
         api.setmetatable(job.lua, -2)
     if accept(job, c"]"):
         return True
@@ -482,17 +471,15 @@ cdef bint read_unicode(Job* job) noexcept:
 # MessagePack
 
 
-cdef int pack(State lua) noexcept:
-    cdef Job job
+cdef int pack(Job* job) noexcept:
     cdef int index
-    if not api.checkstack(lua, SLOTS):
-        return 0
-    begin(&job, lua)
-    for index in range(1, job.slot):
-        if not pack_value(&job, index, 0):
-            return 0
-    api.pushlstring(lua, job.out, job.size)
-    return 1
+    if not 1 <= job.argc <= PACKED_MAX:
+        return DECLINED
+    begin_output(job)
+    for index in range(1, job.argc + 1):
+        if not pack_value(job, index, 0):
+            return DECLINED
+    return push_output(job)
 
 
 cdef inline void put_coded(Job* job, unsigned char code, uint64_t value, int size) noexcept:
@@ -583,19 +570,43 @@ cdef bint pack_table(Job* job, int table, int depth) noexcept:
     return True
 
 
-cdef int unpack(State lua) noexcept:
-    """Returns true and all values in the data."""
-    cdef Job job
-    cdef int count = 0
-    if not begin_decoding(&job, lua):
-        return 0
-    spend(&job, job.end - job.at)
-    api.pushboolean(lua, True)
-    while job.at < job.end:
-        count += 1
-        if count > UNPACKED_MAX or not api.checkstack(lua, SLOTS) or not unpack_value(&job, 0):
-            return 0
+cdef int unpack(Job* job) noexcept:
+    return unpack_values(job, INT_MAX) if job.argc == 1 and begin_input(job, 1) else DECLINED
+
+
+cdef int unpack_one(Job* job) noexcept:
+    return unpack_from(job, 2, limit=1)
+
+
+cdef int unpack_limit(Job* job) noexcept:
+    cdef int limit
+    return unpack_from(job, 3, limit) if int_argument(job, 2, &limit) and limit > 0 else DECLINED
+
+
+cdef int unpack_from(Job* job, int offset_index, int limit) noexcept:
+    """Returns the next offset (-1 at the end), then the values."""
+    cdef int offset = 0
+    if not (begin_input(job, 1) and optional_int(job, offset_index, &offset)):
+        return DECLINED
+    cdef const unsigned char* start = job.at
+    if not 0 <= offset <= job.end - start:
+        return DECLINED
+    job.at += offset
+    cdef int count = unpack_values(job, limit)
+    if count == DECLINED:
+        return DECLINED
+    api.pushnumber(job.lua, job.at - start if job.at < job.end else -1)
+    api.insert(job.lua, job.argc + 1)
     return count + 1
+
+
+cdef int unpack_values(Job* job, int limit) noexcept:
+    cdef int count = 0
+    while job.at < job.end and count < limit:
+        count += 1
+        if count > UNPACKED_MAX or not api.checkstack(job.lua, SLOTS) or not unpack_value(job, 0):
+            return DECLINED
+    return count
 
 
 cdef inline bint take(Job* job, int size, uint64_t* value) noexcept:
@@ -640,6 +651,7 @@ cdef bint unpack_string(Job* job, uint64_t size) noexcept:
         return False
     api.pushlstring(job.lua, <const char*>job.at, size)
     job.at += size
+    spend(job, size)
     return True
 
 
@@ -680,42 +692,3 @@ cdef bint unpack_table(Job* job, uint64_t count, bint is_array, int depth) noexc
         else:
             return False
     return True
-
-
-# The bit library
-
-
-cdef inline bint read_bits(State lua, int index, uint32_t* bits) noexcept:
-    cdef double number = api.tonumber(lua, index)
-    if api.type(lua, index) != NUMBER or not fabs(number) < 1e15:
-        return False
-    bits[0] = <uint32_t><int64_t>rint(number)
-    return True
-
-
-cdef int operate(State lua) noexcept:
-    cdef int operation = <int>api.tonumber(lua, OPERATION), index
-    cdef uint32_t bits, other
-    if not read_bits(lua, 1, &bits):
-        return 0
-    if operation == BNOT:
-        bits = ~bits
-    elif BAND <= operation <= BXOR:
-        for index in range(2, api.gettop(lua) + 1):
-            if not read_bits(lua, index, &other):
-                return 0
-            bits = bits & other if operation == BAND else bits | other if operation == BOR else bits ^ other
-    elif operation != TOBIT:
-        if not read_bits(lua, 2, &other):
-            return 0
-        other = (-other if operation == ROR else other) & 31
-        if operation == LSHIFT:
-            bits <<= other
-        elif operation == RSHIFT:
-            bits >>= other
-        elif operation == ARSHIFT:
-            bits = <int32_t>bits >> <int>other
-        else:
-            bits = bits << other | bits >> (-other & 31)
-    api.pushnumber(lua, <int32_t>bits)
-    return 1

@@ -71,6 +71,9 @@ class Calls(Protocol):
     def may_call(self, argv: list[bytes]) -> bool | None:
         """Returns whether the script's ACL user may run the command, or None if it is unknown."""
 
+    def is_logged(self, level: int) -> bool:
+        """Returns whether `loglevel` lets redis.log() write at this level."""
+
     def log(self, level: int, text: str) -> None:
         """Implements redis.log()."""
 
@@ -113,7 +116,8 @@ class Runtime:
         # These are C functions, so compiling does not trigger the instruction hook.
         self._load, self._dump = self._lua.execute(b"return loadstring, string.dump")
         self.bridge = Bridge(self._lua, calls)
-        fail, native = self._load_builtin("fail")(), native_functions(self._lua)
+        native = self._load_builtin("native")(native_functions(self._lua, calls))
+        fail = self._load_builtin("fail")(native)
         libraries = {
             name.encode(): self._load_builtin(name, b" " + name.encode())(fail, native) for name in _LIBRARIES
         }

@@ -4,7 +4,7 @@ local floor, format, frexp, getinfo = math.floor, string.format, math.frexp, deb
 local select, sub, tonumber, type, upper = select, string.sub, tonumber, type, string.upper
 
 local fail = (...)(getinfo(1, 'S').source)
-local native = select(2, ...) -- fast paths in C, which return nothing for rare or invalid input; see native.py
+local native = select(2, ...) -- fast paths in C; see native.py
 local WORD = 2 ^ 32
 local HALF = 2 ^ 31
 
@@ -141,9 +141,6 @@ function bit.tohex(...)
   return digits < 8 and sub(text, 9 - digits) or text
 end
 
-for name, in_lua in next, bit do
-  local in_c = native[name]
-  if in_c then bit[name] = function(...) return in_c(...) or in_lua(...) end end
-end
+native.accelerate(bit, 'bit')
 
 return bit

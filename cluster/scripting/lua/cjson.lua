@@ -7,8 +7,7 @@ local setmetatable, tonumber, tostring, type = setmetatable, tonumber, tostring,
 local rawget, raw_metatable = rawget, debug.getmetatable
 
 local fail = (...)(getinfo(1, 'S').source)
-local native = select(2, ...) -- fast paths in C, which return nothing for rare or invalid input; see native.py
-local native_encode, native_decode = native.encode_json, native.decode_json
+local native = select(2, ...) -- fast paths in C; see native.py
 local INT_MAX = 2 ^ 31 - 1
 local PRECISION_MAX = 14
 
@@ -59,6 +58,9 @@ local function written_key(keys, lead, key)
   return text
 end
 
+local NUMBER_FORMATS = {}
+for precision = 1, PRECISION_MAX do NUMBER_FORMATS[precision] = '%.' .. precision .. 'g' end
+
 local function number_text(value)
   if value - value ~= 0 then
     local invalid = settings.encode_invalid_numbers
@@ -66,7 +68,7 @@ local function number_text(value)
     if invalid == 'null' then return 'null' end
     return value ~= value and 'nan' or value > 0 and 'inf' or '-inf'
   end
-  return format(settings.number_format, value)
+  return format(NUMBER_FORMATS[settings.encode_number_precision], value)
 end
 
 -- Returns the length of a sparse table that is encoded as an array, or 0 if it is an object. As in Redis,
@@ -123,7 +125,7 @@ function put(out, n, value)
     if match(value, PLAIN) <= #value then value = gsub(value, SPECIAL, ESCAPES) end
     out[n + 1] = '"' .. value .. '"'
   elseif kind == 'number' then
-    if settings.plain_numbers and value - value == 0 then
+    if settings.encode_number_precision == PRECISION_MAX and value - value == 0 then
       out[n + 1] = value -- table.concat formats it with the default precision
     else
       out[n + 1] = number_text(value)
@@ -463,8 +465,6 @@ local function new()
     encode_keep_buffer = true,
     encode_max_depth = 1000,
     encode_number_precision = PRECISION_MAX,
-    number_format = '%.14g',
-    plain_numbers = true,
     sparse_convert = false,
     sparse_ratio = 2,
     sparse_safe = 10,
@@ -473,9 +473,6 @@ local function new()
 
   function cjson.encode(...)
     if select('#', ...) ~= 1 then fail('expected 1 argument', 1) end
-    local text = native_encode
-      and native_encode((...), null, ARRAY, own.encode_max_depth, own.encode_number_precision)
-    if text then return text end
     settings, depth, slots = own, 0, 1
     local out = pieces
     if not own.encode_keep_buffer then out = {} end
@@ -486,10 +483,6 @@ local function new()
   function cjson.decode(...)
     if select('#', ...) ~= 1 then fail('expected 1 argument', 1) end
     local text = ...
-    if native_decode then
-      local value = native_decode(text, null, own.decode_array_with_array_mt and ARRAY, own.decode_max_depth)
-      if value ~= nil then return value end
-    end
     if type(text) == 'number' then text = tostring(text) end
     if type(text) ~= 'string' then fail('string expected, got ' .. type(text), 1) end
     local zero = find(text, '\0', 1, true)
@@ -533,8 +526,6 @@ local function new()
   function cjson.encode_number_precision(...)
     check_count(select('#', ...), 1)
     local precision = integer_option(own, 'encode_number_precision', 1, (...), 1, PRECISION_MAX)
-    own.number_format = '%.' .. precision .. 'g'
-    own.plain_numbers = precision == PRECISION_MAX
     return precision
   end
 
@@ -560,6 +551,7 @@ local function new()
   cjson.null = null
   cjson._NAME = 'cjson'
   cjson._VERSION = '2.1.0'
+  native.accelerate(cjson, 'cjson', own, null, ARRAY)
   return cjson
 end
 

@@ -6,8 +6,7 @@ local next, select = next, select
 local sub, tonumber, tostring, type, unpack = string.sub, tonumber, tostring, type, unpack
 
 local fail = (...)(getinfo(1, 'S').source)
-local native = select(2, ...) -- fast paths in C, which return nothing for rare or invalid input; see native.py
-local native_pack, native_unpack = native.pack, native.unpack
+local native = select(2, ...) -- fast paths in C; see native.py
 local WORD = 2 ^ 32
 local DEPTH_MAX = 16
 
@@ -301,19 +300,12 @@ local function unpack_all(data, argc)
   return unpack(results, 1, count)
 end
 
-local function unpacked_or_retried(data, is_unpacked, ...)
-  if is_unpacked then return ... end
-  return unpack_all(data, 1)
-end
-
 local cmsgpack = {} -- filled in the same order as in Redis, for scripts that iterate over it
 
 function cmsgpack.pack(...)
   local argc = select('#', ...)
   if argc == 0 then fail('MessagePack pack needs input.', 0) end
   if argc > SLOTS_MAX / 2 then fail('Too many arguments for MessagePack pack.', 0) end
-  local packed = native_pack and native_pack(...)
-  if packed then return packed end
   local out, n = {}, 0
   if argc == 1 then
     n = pack_value(out, n, (...), 0)
@@ -327,7 +319,6 @@ end
 function cmsgpack.unpack(...)
   local argc = select('#', ...)
   local data = text_argument(argc, (...))
-  if native_unpack and argc == 1 then return unpacked_or_retried(data, native_unpack(data)) end
   return unpack_all(data, argc)
 end
 
@@ -353,5 +344,7 @@ cmsgpack._NAME = 'cmsgpack'
 cmsgpack._VERSION = 'lua-cmsgpack 0.4.0'
 cmsgpack._COPYRIGHT = 'Copyright (C) 2012, Salvatore Sanfilippo'
 cmsgpack._DESCRIPTION = 'MessagePack C implementation for Lua'
+
+native.accelerate(cmsgpack, 'cmsgpack')
 
 return cmsgpack

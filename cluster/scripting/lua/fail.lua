@@ -1,6 +1,7 @@
 -- Lets the bundled libraries raise errors as C functions do, with the line of the script that called them.
 
 local error, format, getinfo = error, string.format, debug.getinfo
+local entry_level = (...).entry_level
 
 -- Takes a library's chunk name and returns its fail(text, number) function. `number` is the position of the
 -- offending argument, if the error is about one.
@@ -23,6 +24,7 @@ return function(source)
       step = step / 2
       if is_own(entry + step) then entry = entry + step end
     end
+    entry = entry_level(entry)
     local level = entry + 1
     local frame = getinfo(level, 'S')
     while frame and frame.what == 'tail' do

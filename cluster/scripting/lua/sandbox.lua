@@ -6,8 +6,8 @@
 -- C functions raise errors in the same way, with the caller's position.
 --
 -- `host` holds the Python callbacks, and `libraries` holds cjson, cmsgpack, struct and bit. `native` holds
--- their C functions, if there are any. Every HOOK_STEPS instructions, host.tick() decides whether the script may
--- continue.
+-- the fast paths in C: a check that is added here is also needed in native_sandbox.pyx. Every HOOK_STEPS
+-- instructions, host.tick() decides whether the script may continue.
 
 local host, libraries, native, HOOK_STEPS = ...
 
@@ -19,6 +19,7 @@ local find, gsub, byte, len, rep, concat = string.find, string.gsub, string.byte
 local floor, getinfo, sethook = math.floor, debug.getinfo, debug.sethook
 local create, resume = coroutine.create, coroutine.resume
 local host_call, host_clock, tick = host.call, host.clock, host.tick
+local accelerate, entry_level = native.accelerate, native.entry_level
 
 local READ_ONLY = 'Attempt to modify a readonly table'
 local UNPACKED_MAX = 7998
@@ -56,6 +57,11 @@ local function missing(_, name)
   error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
 end
 
+-- Lua's virtual machine gives these errors no position if they occur in a C function.
+local function is_from_vm(reason)
+  return find(reason, '^invalid key to ') or find(reason, '^table index is ') or find(reason, '^attempt to compare ')
+end
+
 -- Returns the results of a pcall'ed C function, or re-raises its error. A "bad argument" error is rewritten
 -- to use the name by which the script called the function, which pcall hides.
 
@@ -64,13 +70,14 @@ local function passed(good, ...)
   local reason = ...
   if type(reason) == 'string' then
     reason = gsub(reason, '^%[C%]:%d+: ', '') -- strip a position inside one of our wrappers
-    if not find(reason, '^[^\n]-:%d+: ') then
-      local called = getinfo(2, 'n')
+    if not find(reason, '^[^\n]-:%d+: ') and not is_from_vm(reason) then
+      local entry = entry_level(2)
+      local called = getinfo(entry, 'n')
       error(gsub(reason, "^bad argument #(%d+) to '[^']*'", function(number)
         if called.namewhat == 'method' then number = number - 1 end
         local name = "'" .. (called.name or '?') .. "'"
         return number == 0 and 'calling ' .. name .. ' on bad self' or 'bad argument #' .. number .. ' to ' .. name
-      end), 3)
+      end), entry + 1)
     end
   end
   error(reason, 0)
@@ -89,7 +96,9 @@ end
 
 -- Lua matches patterns recursively in C, so a very long one would overflow the stack.
 local function short_pattern(_, pattern)
-  if type(pattern) == 'string' and #pattern > PATTERN_BYTES_MAX then error('pattern too complex', 3) end
+  if type(pattern) == 'string' and #pattern > PATTERN_BYTES_MAX then
+    error('pattern too complex', entry_level(2) + 1)
+  end
 end
 
 local strings, tables, maths = {}, {}, {}
@@ -129,20 +138,25 @@ for _, name in ipairs({'remove', 'sort', 'setn'}) do
     return passed(pcall(f, ...))
   end
 end
+accelerate(strings, 'string', PATTERN_BYTES_MAX, TEXT_BYTES_MAX)
+accelerate(tables, 'table')
 
 -- math.random: the drand48 sequence, starting from the state of an unseeded C program
 
-local low, high = 0xCD330E, 0x1234AB -- 24 bits each, so that their products fit exactly in a double
+local random_state = {0x1234AB * 16777216 + 0xCD330E} -- 48 bits, in a table that the fast paths share
 
 local function seed(number)
   number = number % 4294967296
-  low, high = number % 256 * 65536 + 0x330E, floor(number / 256)
+  random_state[1] = (number == number and number or 0) * 65536 + 0x330E
 end
 
 local function draw()
+  -- The halves have 24 bits each, so that their products fit exactly in a double.
+  local low, high = random_state[1] % 16777216, floor(random_state[1] / 16777216)
   local product = low * 0xECE66D + 0xB
   high = (high * 0xECE66D + low * 0x5DE + floor(product / 16777216)) % 16777216
   low = product % 16777216
+  random_state[1] = high * 16777216 + low
   return (high * 128 + floor(low / 131072)) % 2147483647 / 2147483647
 end
 
@@ -152,26 +166,28 @@ maths.random = function(...)
   passed(pcall(checked_random, ...))
   local first, last = ...
   if not last then first, last = 1, first end
+  first, last = maths.modf(first), maths.modf(last)
   return floor(draw() * (last - first + 1)) + first
 end
 maths.randomseed = function(...)
   passed(pcall(maths.floor, ...))
   seed(maths.modf((...)))
 end
+accelerate(maths, 'math', random_state)
 
 -- Errors: a failed redis.call raises a table, which pcall converts to its message
 
 -- Returns the "source:line: " prefix for an error at the given stack level. A wrapper and the C functions
 -- that it calls count as one level, as they are a single C function in Redis.
 local function position(level)
-  local at, of_c = 3, 0
+  local at, of_c = entry_level(2) + 1, 0
   repeat
     local info = getinfo(at, 'Sl')
     if not info then return '' end
     if info.what == 'C' then
       of_c = of_c + 1
     elseif find(info.source, '=[C]', 1, true) then
-      level, of_c = level - 1, 0
+      at, level, of_c = entry_level(at), level - 1, 0
     else
       level, of_c = level - of_c - 1, 0
       if level == 0 then return info.short_src .. ':' .. info.currentline .. ': ' end
@@ -312,8 +328,12 @@ REDIS.error_reply = text_reply('err', function(text)
   if not find(text, ' ', 1, true) then text = 'ERR ' .. text end
   return (gsub(text, '^([^ ]* )[\r\n]+', '%1'))
 end)
+accelerate(REDIS, 'redis')
 
 -- Globals
+
+local OS = {clock = function() return host_clock() end}
+accelerate(OS, 'os')
 
 local array_metatable = native.array_metatable
 local array_proxy = make_proxy(array_metatable)
@@ -321,7 +341,7 @@ local array_proxy = make_proxy(array_metatable)
 local function globals(redis)
   local G = {_VERSION = _VERSION, redis = make_proxy(redis)}
   G.server = G.redis
-  G.os = make_proxy({clock = function() return host_clock() end})
+  G.os = make_proxy(OS)
   for name, library in next, libraries do G[name] = make_proxy(library) end
   G.string, G.table, G.math = make_proxy(strings), make_proxy(tables), make_proxy(maths)
   G.assert, G.error, G.gcinfo, G.rawequal, G.select, G.tonumber, G.tostring =
@@ -370,7 +390,7 @@ local function globals(redis)
     if type(t) == 'table' then
       first, last = tonumber(first) or 1, tonumber(last) or #t
       if not (last - first < UNPACKED_MAX and first < INT_END and last >= -INT_END) then
-        error('too many results to unpack', 2)
+        error('too many results to unpack', entry_level(1) + 1)
       end
     end
     return passed(pcall(unpack, ...))
@@ -394,8 +414,11 @@ local function globals(redis)
 
   -- Reject bytecode: Lua does not verify it, so it could escape the sandbox.
   function G.loadstring(...)
-    passed(pcall(len, ...))
-    local text, name = tostring((...)), select(2, ...)
+    local text, name = ...
+    if type(text) ~= 'string' then
+      passed(pcall(len, ...))
+      text = tostring(text)
+    end
     if byte(text) == 27 then return nil, 'attempt to load chunk with wrong mode' end
     if #text > TEXT_BYTES_MAX then return nil, 'chunk too large' end -- the parser uses int lengths
     local f, reason = loadstring(text, name or text)
@@ -427,15 +450,19 @@ local function globals(redis)
     if good then return ... end
     error(internal((...)), 3)
   end
-  G.coroutine = make_proxy({
+  local function wrapped(f)
+    local thread = hooked(f)
+    return function(...) return going(resume(thread, ...)) end
+  end
+  local coroutines = {
     create = function(...) return passed(pcall(hooked, ...)) end,
     resume = function(...) return resumed(passed(pcall(resume, ...))) end,
     running = coroutine.running, status = coroutine.status, yield = coroutine.yield,
-    wrap = function(...)
-      local thread = passed(pcall(hooked, ...))
-      return function(...) return going(resume(thread, ...)) end
-    end,
-  })
+    wrap = function(...) return passed(pcall(wrapped, ...)) end,
+  }
+  G.coroutine = make_proxy(coroutines)
+  accelerate(coroutines, 'coroutine', internal, hooked, wrapped)
+  accelerate(G, '_G', internal, proxied, array_metatable, UNPACKED_MAX, (pairs(G)), (ipairs(G)))
   return G, environment
 end
 

@@ -6,6 +6,7 @@ local match, min, rep, reverse, select, sub = string.match, math.min, string.rep
 local tonumber, tostring, type, unpack = tonumber, tostring, type, unpack
 
 local fail = (...)(getinfo(1, 'S').source)
+local native = select(2, ...) -- fast paths in C; see native.py
 local WORD = 2 ^ 32
 local INT_MAX = 2 ^ 31 - 1
 local INTEGER_SIZE_MAX = 32
@@ -317,5 +318,7 @@ function struct.size(...)
   end
   return total
 end
+
+native.accelerate(struct, 'struct')
 
 return struct

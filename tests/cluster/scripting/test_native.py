@@ -1,10 +1,11 @@
-"""Tests the C fast paths of cjson, cmsgpack and bit against the libraries' Lua code.
+"""Tests the C fast paths against the Lua code that they stand in for.
 
 tests/parity/test_lua_libraries.py compares the libraries with Redis.
 """
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from random import Random
 
@@ -14,7 +15,7 @@ from lupa.lua51 import LuaRuntime
 from starling.cluster.scripting import runtime
 from starling.hot_path import IS_COMPILED
 from starling.protocol.resp.types import ErrorReply
-from tests.parity.test_lua_libraries import SHOW, number, quoted
+from tests.parity.test_lua_libraries import GENERATORS, SHOW, number, quoted
 from tests.support.local import Local
 
 pytestmark = pytest.mark.skipif(not IS_COMPILED, reason="only the compiled build has C functions")
@@ -74,7 +75,7 @@ def random_calls(random: Random) -> list[str]:
 def test_c_and_lua_give_the_same_results_and_errors(monkeypatch: pytest.MonkeyPatch) -> None:
     with_c, without_c, random = Local(), Local(), Random(1)
     with_c.server.scripting.runtime()
-    monkeypatch.setattr(runtime, "native_functions", lambda lua: lua.table())
+    monkeypatch.setattr(runtime, "native_functions", lambda lua, _calls: lua.table())
     for _ in range(500):
         # Long strings are compared by their digest, because show() is slow.
         calls = [f"redis.sha1hex({call})" if "rep" in call else call for call in random_calls(random)]
@@ -83,6 +84,44 @@ def test_c_and_lua_give_the_same_results_and_errors(monkeypatch: pytest.MonkeyPa
         )
         reply = with_c.call("EVAL", script, 0)
         assert type(reply) is list and reply == without_c.call("EVAL", script, 0), calls
+
+
+SANDBOX_FUNCTIONS = """
+    type pairs ipairs next rawget rawset setmetatable getmetatable unpack error pcall xpcall
+    string.find string.match string.gmatch string.gfind string.gsub string.rep ('ab'):find ('ab'):rep
+    table.insert table.remove table.sort math.random math.randomseed coroutine.wrap coroutine.resume
+    redis.status_reply redis.error_reply redis.sha1hex redis.log redis.acl_check_cmd redis.set_repl
+    struct.pack struct.unpack struct.size bit.tohex bit.band cmsgpack.unpack_one cmsgpack.unpack_limit
+    cjson.new().encode_sparse_array cjson.new().encode_number_precision cjson.new().encode_keep_buffer
+"""
+ARGUMENTS = r"""
+    nil true 0 1 2 3 -1 2.5 2^31 -2^31 2^53 1/0 '2' '' 'get' '-a\32b' 'a\r\n' 'Bc0' 'c4294967297' '!3i' 's'
+    {} {3,1,2} {err='e'} os cjson.null all ('a'):rep(4001) coroutine.create(function(e)error(e)end)
+"""
+
+
+def sandbox_call(random: Random) -> str:
+    name = random.choice(SANDBOX_FUNCTIONS.split())
+    return f"{name}({', '.join(random.choices(ARGUMENTS.split(), k=random.randrange(4)))})"
+
+
+@pytest.mark.slow
+def test_c_and_lua_agree_on_arguments_of_every_kind(monkeypatch: pytest.MonkeyPatch) -> None:
+    with_c, without_c, random = Local(), Local(), Random(2)
+    with_c.server.scripting.runtime()
+    monkeypatch.setattr(runtime, "native_functions", lambda lua, _calls: lua.table())
+    differences = []
+    for _ in range(60):
+        calls = [sandbox_call(random) for _ in range(150)] + [each(random) for each in GENERATORS * 3]
+        script = "\n".join(
+            (SHOW, *(f"try(function() return {call} end)" for call in calls), "return results")
+        )
+        in_c, in_lua = (
+            [re.sub(rb"0x\w+", b"", result) for result in local.call("EVAL", script, 0)]
+            for local in (with_c, without_c)
+        )
+        differences += [each for each in zip(calls, in_c, in_lua, strict=True) if each[1] != each[2]]
+    assert not differences
 
 
 @pytest.mark.parametrize("depth", [99, 100, 101, 900])
@@ -102,6 +141,10 @@ def test_deep_values_are_left_to_lua(depth: int) -> None:
         "local t = {} for i = 1, 15 do t = {t, t, t, t, t, t} end cmsgpack.pack(t)",
         "cjson.decode('\"' .. ('a'):rep(1e6) .. '\"')",
         "cmsgpack.unpack('\\219\\0\\16\\0\\0' .. ('a'):rep(2 ^ 20))",
+        "struct.size(('b'):rep(1e5))",
+        "struct.pack('s', ('a'):rep(1e6))",
+        "string.gsub(('a'):rep(1000), '.', type)",
+        "for i = 1, 300 do string.find('a', 'b') end",
     ],
 )
 def test_a_script_can_be_killed_inside_a_c_function(work: str, monkeypatch: pytest.MonkeyPatch) -> None:
