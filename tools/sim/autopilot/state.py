@@ -13,7 +13,7 @@ Invariant = Literal[
     "linearizability", "clean-removal", "memory-limit", "stable-restart", "convergence", "idle-traffic",
     "quorum-overlap", "one-writer", "shared-changes", "deleted-users", "shared-versions",
 ]  # fmt: skip
-"""docs/internals/simulator.md defines these. Add new ones at the end: the JSON output has their numbers."""
+"""The package's docstring defines these. Add new ones at the end: the JSON output has their numbers."""
 
 
 def label(invariant: Invariant) -> str:

@@ -1,4 +1,11 @@
-"""The kinds of admin operations and faults that `starling sim history` and `autopilot` draw from."""
+"""The kinds of admin operations and faults that `starling sim history` and `autopilot` draw from.
+
+In `sim autopilot`, `crash` includes `quick-restart`. During a `partition`, a client writes on a successor and
+then reads on the old primary. Up to three atomic migrations run at once, most with a fault or cancellation at
+a chosen step. `events` aims up to four faults at the node that reached an event, or at its primary. With
+`memory`, one shard has 60% of the data. `all-sick` lasts 8 s, in which no shard may fail over twice.
+`hanging-resolver` does not simulate the real resolver's threads.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
 """Decides which faults a cluster can be expected to survive.
 
 No system survives the loss of every copy of a write, or the loss of a majority of its voters for good.
+
+About 40% of the runs keep `appendfsync always` and their files, and may crash all nodes at once. In the
+others, no primary is killed while an in-sync replica is gone without a successor.
 """
 
 from __future__ import annotations
