@@ -2,6 +2,21 @@
 
 The node reads its files whenever the shared state changes, so what it finds new in them later is later. That
 needs no clock. Where it could not watch, as with flags, a value is later unless the cluster has replaced it.
+
+A modification time would not do: it covers a whole file, and clocks differ.
+
+A directive is one *part*. A user has three: `on` or `off`, its passwords, and its permissions. `requirepass`
+rivals the passwords of `default`. The *date* of a part is the version of the shared entry that it was written
+after. It wins while the entry has that version.
+
+A node reads its files before it applies a shared change, around `CONFIG REWRITE` and `ACL SAVE`, and when it
+shuts down. It waits up to 250 ms for that, or 2 s after a save. If it cannot read a save back, it dates the
+local changes that it wrote. What it finds is only dated, and applies at the next start or `ACL LOAD`.
+
+A shared change outdates the parts that it alters or names. On a node that has missed versions, it outdates
+all parts. The first change of a user starts from its author's definition, so it also outdates a loaded part
+if the node's files have the author's by then, or if a command has replaced it on that node or on the author.
+Of `requirepass` and the `default` line, it outdates the one that the other overrides.
 """
 
 from __future__ import annotations

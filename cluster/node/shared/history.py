@@ -1,4 +1,11 @@
-"""The internal entries that list the members' edits, and the values that the cluster has replaced."""
+"""The internal entries that list the members' edits, and the values that the cluster has replaced.
+
+A running node cannot see its next flags and variables, or the template from which a start script writes its
+files. For those, and for blank nodes, the shared state has fingerprints of each entry's last 256 replaced
+passwords and 16 other values. They include what the author of a change had in its own files. A value in that
+history is outdated, unless the node's previous value was itself the latest change. A user or password that is
+first seen at a start always gets this check, and can return only to what the node's last edit has replaced.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The file nodes.conf.own, in which a node remembers when the values of its configuration were written."""
+"""The file nodes.conf.own, in which a node remembers when the values of its configuration were written.
+
+It is JSON with mode 0600. It has the fingerprints and dates of what the node has loaded and of what its files
+held, and the fields that 1.0 reads. A node with a damaged file acts as a blank one.
+"""
 
 from __future__ import annotations
 
