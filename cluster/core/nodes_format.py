@@ -19,6 +19,14 @@ An editor may drop the final newline, so its absence does not prove that the var
 therefore announces that `end` closes the line. It comes before lastVoteEpoch, where Redis's line ends.
 
 Source: https://redis.io/docs/latest/commands/cluster-nodes/
+
+- `clusterId`: the cluster's id.
+- `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
+  give it up.
+- `setAside`: the node's former id during its removal.
+- `voters`: an unsharded cluster's list of voters, with its ballot and version.
+- `autopilot`: in Base64, the shape, the drained and the last 4,096 removed nodes, the term, the record and
+  the node's last step.
 """
 
 from __future__ import annotations

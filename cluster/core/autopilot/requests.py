@@ -3,6 +3,10 @@
 A request names the revision that its member had when the client asked. It changes a setting only if no later
 revision has set that setting, so neither a duplicate nor a delayed request can undo a later one. An
 accepted request sets its setting even if it changes nothing: `resume` must also beat a delayed `pause`.
+
+Requests that change nothing share one revision for 2 s. Those of another term are ignored, and for a new
+coordinator, earlier revisions have set everything. The answer waits up to 500 ms for the members to have the
+revision, or the client's next request, on another member, would look delayed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,15 @@
-"""Measures a node's memory and load for the coordinator, without pausing its clients."""
+"""Measures a node's memory and load for the coordinator, without pausing its clients.
+
+The method depends on cluster-balance:
+
+- With `memory`, a primary *sweeps* all its keys, 64 per step, because a sample would miss large values. It
+  then pauses ten times as long, unless most keys vanish. It starts again if keys have changed, or once a
+  minute while hash fields have TTLs.
+- With `load`, it samples the slots' CPU counters six times per window, and clips a sudden rise, which is
+  usually a wait for a CPU.
+- Otherwise it reads `used_memory` once a second. With `maxmemory` and at most 2,000 keys it also sweeps,
+  since that figure is then mostly overhead.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,26 @@ the shards as cluster-balance says.
 
 The functions take primaries. `staying` are those of the wanted shape, including new ones without slots, and
 `leaving` those that are to lose all their slots.
+
+A shard reports its total weight, its heaviest slot, the sum of the slots below 1%, and the lightest other
+slot. That shows whether any slot fits, so a huge or hot slot gives a warning instead of a failed step.
+
+The record stores why slots are moving: `IDLE`, `EVENING` or `RESHAPING`. Outside `IDLE` the lower threshold
+applies. Only `RESHAPING` continues with `cluster-balance off` or without data, and takes slots that have
+moved recently.
+
+- Evening out leaves both shards lighter than the source was, by at least half the lower threshold. That
+  prevents passing a slot back and forth.
+- A shard whose heaviest slot exceeds the mean aims for that weight, and the others for their own mean. That
+  prevents chasing an unreachable mean.
+- Thresholds widen by twice the growth between two sweeps, or by the distance between the average and median
+  load. That prevents mistaking measurements from different moments for imbalance.
+- A report must cover as many slots as the primary owns now. That prevents repeating a move.
+- The first move into an empty shard leaves the source a slot. That prevents changing two voters at once.
+- The source measures the chosen slots again, and the target checks its `maxmemory`. That prevents overfilling
+  the target with newer data.
+- A cache reports no memory limit, and moves at most a quarter of its `maxmemory`, halved after each refusal.
+  That prevents a full cache that cannot shrink, or evicts everything.
 """
 
 from __future__ import annotations

@@ -2,6 +2,26 @@
 
 It remembers nothing between calls, so a new coordinator carries on from whatever state it finds. Each rule
 yields the steps that it could take now. The first step that nothing forbids is the plan.
+
+In order of priority:
+
+1. Attach to a shard with no live replica, or fewer than `cluster-write-acks`. Without a spare, first free a
+   surplus member or one of a shard without slots.
+2. Reattach a member that has missed a failover, or replicates a replica.
+3. Replace a dead member that has been given up, and then remove it.
+4. Release a leaving member, after a failover if it is the primary.
+5. Release a surplus member likewise, but no seed while a shard is retiring.
+6. Release a replica of a leftover shard. Release one without a primary only if all slots are served, since it
+   may hold the last copy.
+7. Attach a spare that improves the zones. Rule 5 completes the exchange.
+8. Attach to a shard that is short of members that stay.
+9. Form a missing shard, if there are nodes for a whole one.
+10. Fail over out of a zone with too many primaries.
+11. Move slots for a retiring, new or uneven shard, if every primary is up and no replica is syncing.
+
+Only rule 1 acts before the cluster has settled, or while a member is PFAIL or has not reported. Only attach
+steps start during a migration. A member leaves a shard with slots only if the shape's number of other
+replicas is in sync. A node whose step failed recently is skipped.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""What the planner's rules need to know about a snapshot, computed once."""
+"""What the planner's rules need to know about a snapshot, computed once.
+
+A shard with slots is *kept* or *retiring*. One without is *forming*, from nodes that the kept shards do not
+need, or *leftover*. The shards with the most leaving members retire. Ties go to one that has clearly fewer
+slots, lies within one zone, has a dead member, has the fewest seeds, or has the fewest keys. The planner's
+own steps only confirm this order, so the choice holds from call to call.
+"""
 
 from __future__ import annotations
 

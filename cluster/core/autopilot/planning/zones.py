@@ -1,4 +1,13 @@
-"""The rules that spread shards and primaries over the zones. spread.py defines the goal."""
+"""The rules that spread shards and primaries over the zones. spread.py defines the goal.
+
+The *risk* is the number of shards that still exceed its limits once the free nodes are put to their best use.
+
+- A spare joins where it adds no risk, preferably from the zone of the member that it replaces.
+- A surplus member is chosen by the lowest risk, and then by the latest arrival.
+- Exchanges must lower the risk, and run one at a time.
+- The risk ignores roles, so failovers cannot undo exchanges. They follow the shortest chain from a zone with
+  too many primaries to one with room, starting at its far end.
+"""
 
 from __future__ import annotations
 
