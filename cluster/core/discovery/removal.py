@@ -1,4 +1,17 @@
-"""Notifies a node that its cluster has removed it for good, and lets that node start again as a spare."""
+"""Notifies a node that its cluster has removed it for good, and lets that node start again as a spare.
+
+The removed node:
+
+1. Forgets its members and slots, takes a new node id, and fsyncs `nodes.conf` with `setAside` and the old id.
+   It keeps the cluster id, so it can neither found nor join another cluster.
+2. If it has keys, renames its RDB file and AOF directory into the first free `removed-N/`. The file
+   `removed-N/node-id` is written first, so that a restart continues in the same directory.
+3. Empties its dataset, clears `setAside`, and joins as a spare through its seeds or the member that notified
+   it.
+
+Each rename is atomic, and a node that starts with `setAside` repeats steps 2 and 3 without claiming slots for
+its keys.
+"""
 
 from __future__ import annotations
 

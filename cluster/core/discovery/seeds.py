@@ -1,4 +1,9 @@
-"""Resolves the seed names, sends Hello to their addresses in rounds, and keeps the answers."""
+"""Resolves the seed names, sends Hello to their addresses in rounds, and keeps the answers.
+
+- A node tries UDP before TCP, and IPv4 before IPv6. The answer goes to the announced address too, because the
+  source may be a proxy.
+- A node recognizes its own name by its returning `Hello`, or by its `cluster-announce-ip` and bus port.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,10 @@ A member gets all data and passwords, and can change them. So a node's Meet, Wel
 no effect until it has answered a PasswordRequest. All of those are repeated, so this needs no timer.
 
 It stops only nodes that follow the protocol. Without cluster-secret or tls-cluster, messages can be forged.
+
+- A member sends no proof to a node outside its cluster.
+- A member that is catching up admits no node, because its passwords may be retired. Without any sign of a
+  shared password, it waits only 5 s.
 """
 
 from __future__ import annotations
