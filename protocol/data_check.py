@@ -1,7 +1,24 @@
-"""The requests and results of `starling check --data`, which docs/internals/data-check.md describes.
+"""The requests and results of `starling check --data`.
 
 Keys are spread over buckets by a hash of their name. A node returns either a *summary*, with the key count
 and digest of every bucket, or a *listing*, with the digest of every key in some buckets.
+
+1. The tool prepares the primary and its replicas with a random token.
+2. Between two requests, the primary forks and appends `REPLCONF capa data-check:TOKEN:TIME` to the
+   replication stream. Redis and older releases ignore this marker. It is not written to the AOF, and does not
+   count as a write.
+3. A replica that was given the token forks when it has applied exactly the commands before the marker.
+4. Each child spreads its keys over 16,384 buckets by a hash of database and name, and returns a key count and
+   a 64-bit digest per bucket: 192 kB in all. It skips what had expired at `TIME`, so the nodes' clocks need
+   not agree.
+5. If buckets differ, a second round lists the digests of their keys. The tool asks for about 5,000 keys, and
+   a node lists at most 20,000.
+
+The tool's `REPLCONF data-check` requests (`cluster/node/replication/data_check.py`) are internal and may
+change. A node runs one job at a time, which ends when its connection closes.
+
+A repair is a full sync. Its snapshot follows the replica's last acknowledgement, so the replica lacks
+acknowledged writes only while it loads, when it cannot be elected.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A node's side of `starling check --data`, which docs/internals/data-check.md describes.
+"""A node's side of `starling check --data`, which protocol/data_check.py describes.
 
 The primary forks and puts a marker into the replication stream. Each replica forks when it reaches the
 marker, so all children digest the data of the same offset, however far the replicas lag.
