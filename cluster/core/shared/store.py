@@ -1,4 +1,8 @@
-"""This node's copy of the shared state, and the format of its file."""
+"""This node's copy of the shared state, and the format of its file.
+
+The file holds `STARLING-SHARED1`, the agreed and the staged content, each after its 32-bit length, and the
+SHA-256 of all that. `cluster/core/data/shared_content.py` defines the encoding.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,14 @@
 
 There is no agreement without disks, so the last writer wins. Each change of a directive has a *serial*, which
 is stored with it. An unstored value is in force until a value with the same or a higher serial is stored.
+
+So an earlier change that a slow disk completes late does not undo a later one.
+
+1. A member whose change is late asks the voters to test their disks. If none fails, it keeps waiting.
+2. It sends the value to all members, with a *serial*: its Unix time, raised above every serial that it knows
+   for that directive. The highest serial wins. Each member repeats its values to a random one every second,
+   and to any that catches up.
+3. The coordinator submits them as an ordinary change until that succeeds.
 """
 
 from __future__ import annotations
