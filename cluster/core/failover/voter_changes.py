@@ -14,6 +14,13 @@ majorities overlap, for these reasons:
   which would otherwise be lost along with the voters that stored them. The read lease is counted again.
 
 This is Raft's single-server change without a log, as in MongoDB: https://arxiv.org/abs/2102.11960
+
+The primary takes the first of these changes that applies:
+
+1. It removes a voter that has left the shard.
+2. It removes a FAIL voter if the list is longer than the shape, or would be with a waiting replica.
+3. It adds a replica that has synced.
+4. It removes the member that the autopilot is about to release or remove.
 """
 
 from __future__ import annotations
