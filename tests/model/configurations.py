@@ -1,4 +1,14 @@
-"""The bounded configurations of failover.pml, and the outcome that each must have."""
+"""The bounded configurations of failover.pml, and the outcome that each must have.
+
+- Each `without-` configuration turns off one rule, and must lose a write or elect two winners. Every rule has
+  one. Three rules matter only beside a primary of release 1.0, which counts acks from any epoch.
+- The `old-` configurations have the rules of release 0.4, without a list of voters. They lose a write when
+  two voters change at once, but not when one does.
+- The `reaches-` configurations show that the rules do not block everything, such as a successor's write.
+
+To save states, `search.pml` sorts interchangeable voters, clears state that no rule reads again, lets idle
+voters adopt a list early, and without restarts skips the writes of the last epoch's primary.
+"""
 
 from __future__ import annotations
 
