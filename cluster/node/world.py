@@ -280,6 +280,11 @@ class World(Protocol):
         process exits, because the code waiting for that timer would hang.
         """
 
+    def call_soon(self, callback: Callable[[], None]) -> None:
+        """Calls `callback` once the current batch of socket reads is over and its output is sent. Unlike a
+        timer, this lets no other connection in between. Outside a batch, it is a timer that is due now.
+        """
+
     def use_tls(self, options: ServerOptions, *, is_automatic: bool = False) -> TlsChange:
         """Applies the current tls-* directives to new connections; established connections stay open. On
         TlsError the previous settings remain. An automatic reload also raises it if the new files would fail

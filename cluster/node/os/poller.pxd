@@ -15,7 +15,8 @@ cdef class Poller:
     cdef public bint is_in_batch
     cdef public LoopStatistics statistics
     cdef Clock _clock
-    cdef list _writing, _unserved
+    cdef bint _is_in_cycle
+    cdef list after_batch, _writing, _unserved
     cdef Py_ssize_t cycle_bytes
 
     cpdef will_write(self, SocketLink link)
@@ -25,6 +26,8 @@ cdef class Poller:
     cpdef _run_cycle(self)
     @cython.locals(ready=list)
     cpdef _run_batches(self)
+    @cython.locals(callbacks=list)
+    cdef _run_after_batch(self)
     @cython.locals(link=SocketLink, index=Py_ssize_t, events=cython.int)
     cdef _serve(self, list ready)
     @cython.locals(link=SocketLink, writing=list)

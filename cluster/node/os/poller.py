@@ -73,6 +73,9 @@ class Poller:
         self.is_in_batch = False
         self.before: Callable[[], None] = _nothing
         self.after: Callable[[], None] = _nothing
+        self.after_batch: list[Callable[[], None]] = []
+        """The callbacks that run once, when the output of the current batch has been sent."""
+        self._is_in_cycle = False
         self.statistics = LoopStatistics()
         self._clock = Clock(0, time.perf_counter_ns)
         self._writing: list[SocketLink] = []
@@ -91,7 +94,7 @@ class Poller:
 
     def will_write(self, link: SocketLink) -> None:
         """Schedules a connection's output for after this batch of reads, or the next loop iteration."""
-        if not self.is_in_batch and not self._writing:
+        if not self._is_in_cycle and not self._writing:
             self.loop.call_soon(self._flush)
         self._writing.append(link)
 
@@ -106,7 +109,13 @@ class Poller:
 
     def _run_cycle(self) -> None:
         began_ns = self._clock.stopwatch_ns()
-        self._run_batches()
+        self._is_in_cycle = True
+        try:
+            self._run_batches()
+        finally:
+            self._is_in_cycle = False
+            if self._writing:
+                self.loop.call_soon(self._flush)
         self.statistics.add_cycle(self._clock.stopwatch_ns() - began_ns)
 
     def _run_batches(self) -> None:
@@ -128,8 +137,20 @@ class Poller:
             finally:
                 self.is_in_batch = False
                 self._flush()
-            if self.cycle_bytes >= _CYCLE_BYTES_MAX:
+                if self.after_batch:
+                    self._run_after_batch()
+            # With a single active connection, another poll would hardly ever find anything.
+            if self.cycle_bytes >= _CYCLE_BYTES_MAX or len(ready) == 1:
                 return
+
+    def _run_after_batch(self) -> None:
+        callbacks, self.after_batch = self.after_batch, []
+        for callback in callbacks:
+            try:
+                callback()
+            except Exception as error:
+                self.loop.call_exception_handler({"message": "a callback failed", "exception": error})
+        self._flush()
 
     def _serve(self, ready: list[tuple[int, int]]) -> None:
         """Serves connections up to _CYCLE_BYTES_MAX, and moves the other events out of `ready`."""
@@ -385,7 +406,7 @@ class SocketLink:
         self._queued_bytes += len(data)
         self._poller.cycle_bytes += len(data)
         if self._queued_bytes > _MERGE_BYTES_MAX and not (self._is_full or self._poller.is_in_batch):
-            self.flush()
+            self._poller._flush()  # All connections in order, so that no reply overtakes the stream.
 
     def _join_first(self) -> None:
         """Merges the small items at the front of the queue, so that one system call sends them."""

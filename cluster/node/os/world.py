@@ -50,6 +50,7 @@ from starling.cluster.node.os.system import (
     peak_resident_bytes,
     raise_descriptor_limit,
 )
+from starling.cluster.node.os.timers import Timers
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.os.tls_listener import TlsListener
@@ -85,37 +86,6 @@ def _ignore(_chunk: bytes) -> None:
     """The output callback for a child that writes to a file, and so sends no chunks."""
 
 
-class OsTimer:
-    """A timer that never fires early. It is set again if uvloop's coarser clock calls it too soon."""
-
-    def __init__(self, world: OsWorld, when_ms: int, callback: Callable[[], None]) -> None:
-        self._world = world
-        self._when_ms = when_ms
-        self._callback = callback
-        self._handle: asyncio.Handle | None = None
-        self._arm()
-
-    def cancel(self) -> None:
-        if self._handle is not None:
-            self._handle.cancel()
-
-    def _arm(self) -> None:
-        delay_ms = max(0, self._when_ms - self._world.now_ms())
-        try:
-            self._handle = self._world.loop.call_later(delay_ms / 1000, self._fire)
-        except MemoryError:
-            self._world.log("Out of memory allocating a timer. Exiting.")
-            self._world.abort(1)
-
-    def _fire(self) -> None:
-        # Break the reference cycle, which would keep the callback alive until a garbage collection.
-        self._handle = None
-        if self._world.now_ms() < self._when_ms:
-            self._arm()
-        else:
-            self._world.run_cycle(self._callback)
-
-
 class OsWorld:
     """Does a node's real I/O (sockets, files, timers and fork) on uvloop. The `World` protocol in
     node/world.py documents the methods. run() is the process's main loop.
@@ -142,12 +112,15 @@ class OsWorld:
         self._oom_score = OomScore()
         self._forks = self._last_fork_us = 0
         self._system_memory_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-        self._epoch_ms = self.unix_ms() - time.monotonic_ns() // 1_000_000
         self._listeners: list[Acceptor | TlsListener] = []
         self._datagram_ports: WeakSet[OsDatagramPort] = WeakSet()
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls = TlsStore()
         self._poller = Poller(self.loop)
+        timers = Timers(self._poller, self.unix_ms(), self._exit_without_timer)
+        # These are bound directly, so that the compiled build runs no interpreted code for them.
+        self.now_ms, self.call_at, self.call_soon = timers.now_ms, timers.call_at, timers.call_soon
+        self.run_cycle = timers.run_cycle
         self._resolver = Resolver(self.loop)
         self._record_latency: Callable[[str, int], None] = lambda _event, _spent_ns: None
         self.on_error: Callable[[str, Exception], None] = self._log_error
@@ -197,11 +170,9 @@ class OsWorld:
     def report_timings(self, loop: LoopStatistics, record_latency: Callable[[str, int], None]) -> None:
         self._poller.statistics, self._record_latency = loop, record_latency
 
-    def run_cycle(self, callback: Callable[[], None]) -> None:
-        """Runs a callback of the event loop, and counts it as a cycle."""
-        began_ns = time.perf_counter_ns()
-        callback()
-        self._poller.statistics.add_cycle(time.perf_counter_ns() - began_ns)
+    def _exit_without_timer(self) -> None:
+        self.log("Out of memory allocating a timer. Exiting.")
+        self.abort(1)
 
     def _maintain(self) -> None:
         self.call_at(self.now_ms() + _MAINTAIN_EVERY_MS, self._maintain)
@@ -252,9 +223,6 @@ class OsWorld:
 
         self.loop.call_soon(listen)
 
-    def now_ms(self) -> int:
-        return self._epoch_ms + time.monotonic_ns() // 1_000_000
-
     def unix_ms(self) -> int:
         return time.time_ns() // 1_000_000
 
@@ -263,9 +231,6 @@ class OsWorld:
 
     def secret(self, size_bytes: int) -> bytes:
         return secrets.token_bytes(size_bytes)
-
-    def call_at(self, when_ms: int, callback: Callable[[], None]) -> OsTimer:
-        return OsTimer(self, when_ms, callback)
 
     def use_tls(self, options: ServerOptions, *, is_automatic: bool = False) -> TlsChange:
         return self._tls.load(options, is_automatic=is_automatic)

@@ -445,6 +445,9 @@ class SimWorld:
             when_ms += _SCRIPT_SLICE_MS
         return self.later(max(0, when_ms * 1000 - self.simulation.now_us), "timer", callback)
 
+    def call_soon(self, callback: Callable[[], None]) -> None:
+        self.call_at(self.now_ms(), callback)
+
     def use_tls(self, options: ServerOptions, *, is_automatic: bool = False) -> TlsChange:
         """Does nothing, because the simulated network has no TLS."""
         del options, is_automatic
