@@ -100,8 +100,7 @@ class OsFileCalls:
     def read(self, descriptor: int, size_bytes: int) -> bytes:
         return os.read(descriptor, size_bytes)
 
-    def write(self, descriptor: int, data: bytes | bytearray | memoryview) -> int:
-        return os.write(descriptor, data)
+    write = staticmethod(os.write)  # Every batch of writes calls this, so it has no Python wrapper.
 
     def ftruncate(self, descriptor: int, size_bytes: int) -> None:
         os.ftruncate(descriptor, size_bytes)

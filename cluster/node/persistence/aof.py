@@ -62,6 +62,7 @@ class AofWriter:
         self._log = log
         self._server = server
         self._options = server.options
+        self._loop = server.statistics.loop
         self._aof_buffer = server.aof_buffer
         self._positions = PositionAnnotations(server)
         self._log_throttled = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
@@ -238,7 +239,7 @@ class AofWriter:
 
     # Writing
 
-    def flush(self, *, force: bool = False) -> None:
+    def flush(self, force: bool = False) -> None:
         """Writes the AOF buffer to the file, with `force` even during a background fsync."""
         file, aof_buffer = self._file, self._aof_buffer
         if file is None and self.state == WAITING:
@@ -295,7 +296,7 @@ class AofWriter:
     def _record_write(self, spent_ns: int) -> None:
         """Records the duration of a write, for the latency monitor also under its likely cause."""
         server = self._server
-        server.statistics.loop.aof_ns += spent_ns
+        self._loop.aof_ns += spent_ns
         if self._options.latency_monitor_threshold:
             cause = "pending-fsync" if self._syncing else "active-child" if self.has_child() else "alone"
             server.record_latency(f"aof-write-{cause}", spent_ns)
@@ -312,7 +313,7 @@ class AofWriter:
         """Whether to postpone writing the AOF buffer because an `everysec` fsync is still running. The write
         would block behind it and stall all clients. It is postponed for at most 2 seconds.
         """
-        if self._options.appendfsync != "everysec" or not self._syncing:
+        if not self._syncing or self._options.appendfsync != "everysec":
             self._postponed_since_ms = None
             return False
         now_ms = self._world.now_ms()
@@ -382,7 +383,7 @@ class AofWriter:
             )
             self._world.abort(1)
         spent_ns = self._server.clock.stopwatch_ns() - began_ns
-        self._server.statistics.loop.aof_ns += spent_ns
+        self._loop.aof_ns += spent_ns
         self._server.record_latency("aof-fsync-always", spent_ns)
         self._unsynced_bytes = 0
         self._synced_ms = self._world.now_ms()

@@ -59,7 +59,7 @@ def test_a_partial_write_is_truncated(
         return write(descriptor, data[: free_bytes.pop()])
 
     with monkeypatch.context() as patch:
-        patch.setattr(os, "write", full)
+        patch.setattr(world.file_calls, "write", full)
         with pytest.raises(OSError, match="No space left"):
             file.write(b"second")
     assert (tmp_path / "file").read_bytes() == b"first"

@@ -10,7 +10,7 @@ import pytest
 from starling.cluster.core.failover.read_lease import ReadLease
 from starling.cluster.core.failover.voter_agreement import VoterAgreement
 from starling.cluster.engine import write_acks
-from starling.cluster.node.persistence.aof import AofWriter
+from starling.cluster.node.server import ServerNode
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history import aiming
 from starling.tools.sim.history.events import LOG_TEXTS, event_in
@@ -23,13 +23,13 @@ five_shards = partial(try_history, shards=5)
 
 
 def acknowledge_before_the_first_aof(monkeypatch):
-    wait_for_base = AofWriter.wait_for_base
+    data_replaced = ServerNode.data_replaced
 
-    def claim_an_fsync(self):
-        wait_for_base(self)
-        self._server.replication.synced_offset = 0
+    def claim_an_fsync(node):
+        data_replaced(node)
+        node.replication.synced_offset = 0
 
-    monkeypatch.setattr(AofWriter, "wait_for_base", claim_an_fsync)
+    monkeypatch.setattr(ServerNode, "data_replaced", claim_an_fsync)
 
 
 def answer_scripts_at_once(monkeypatch):

@@ -1,0 +1,26 @@
+cimport cython
+
+from starling.cluster.server.aof_buffer cimport AofBuffer
+from starling.cluster.server.event_loop cimport LoopStatistics
+from starling.cluster.server.server cimport Server
+
+
+@cython.final
+cdef class AofWriter:
+    cdef Server _server
+    cdef AofBuffer _aof_buffer
+    cdef LoopStatistics _loop
+    cdef object _options, _positions, _file, _next, _postponed_since_ms, _written
+    cdef list _syncing
+    cdef str _write_error
+    cdef long long _unsynced_bytes
+    cdef public long long size_bytes
+    cdef public object on_written
+    cdef dict __dict__
+
+    @cython.locals(aof_buffer=AofBuffer, began_ns=cython.longlong, size=Py_ssize_t)
+    cpdef flush(self, bint force=*)
+    cdef _sync_if_always(self)
+    cdef _record_write(self, long long spent_ns)
+    cdef _clear_write_error(self)
+    cdef bint _is_busy(self) except -1

@@ -1,0 +1,9 @@
+cimport cython
+
+from starling.cluster.replication.replication cimport Replication
+
+
+@cython.final
+cdef class SavedWrites:
+    cdef Replication _replication
+    cdef object _world, _core, _reported_links
