@@ -25,7 +25,7 @@ REPLY_OVERHEAD_BYTES = 448
 """The approximate memory of a held reply beyond its bytes. It is nearly all that a +OK takes."""
 
 
-@dataclass(slots=True)
+@dataclass
 class AckRequirement:
     """The condition under which a reply delayed by `cluster-write-acks` may be sent.
 

@@ -44,7 +44,8 @@ class ReplicaProgress:
         self, members: Iterable[str], written: int, now_ms: int, late_ms: int, stalled_ms: int
     ) -> None:
         """Recomputes which of `members` are late or stalled. `written` is the offset of the latest write."""
-        self.late, self.stalled = set(), set()
+        self.late.clear()
+        self.stalled.clear()
         for each in members:
             offset, since_ms = self._awaited.get(each, (-1, now_ms))
             if each not in self._assumed and self.has_acked(each, offset):

@@ -38,6 +38,7 @@ cases all connected replicas count as in sync.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Protocol
 
 from starling.cluster.core.admin_commands import ProposeInSync
@@ -117,6 +118,22 @@ class WriteAcks:
         self._script_had_slots = False
         self._waiting: dict[WaitingConnection, None] = {}
         self._now_ms = 0
+        self._tracked: set[str] = set()
+        """The replicas that are in sync or connected."""
+        self._late_ms = self._stalled_ms = 0
+        self._stable_set: tuple[str, ...] = ()
+        """The in-sync set, while it is large enough and no ack of a member can change it."""
+        # What requests need of the core. It holds until the core's next input.
+        self._core_inputs = -1
+        self._can_be_failed_over = self._is_replica = False
+        self._lease_ends_ms = 0
+
+    def _follow_core(self) -> None:
+        core = self._core
+        if core is not None and core.inputs != self._core_inputs:
+            self._core_inputs, self._stable_set = core.inputs, ()
+            self._can_be_failed_over = core.slot_map.can_be_failed_over()
+            self._is_replica, self._lease_ends_ms = core.me.is_replica, core.read_lease_ends_ms()
 
     # Held replies
 
@@ -132,7 +149,7 @@ class WriteAcks:
         if session.kind not in CLIENT_KINDS or self._replication.primary is not None:
             return None
         self._update_slot_ownership(now_ms)
-        if is_unused(self._server) and self._was_without_slots():
+        if self._was_without_slots() and is_unused(self._server):
             return None
         deadline_ms = max(now_ms, self._timeouts_from_ms) + self._server.options.cluster_write_acks_timeout_ms
         if session.write_offset != before:
@@ -192,11 +209,12 @@ class WriteAcks:
         The read lease is the other primaries' promise that no replacement for this node can acknowledge
         writes before that time. Until then, reads on this node cannot be stale.
         """
-        if self._core is None or self._core.me.is_replica:
+        self._follow_core()
+        if self._core is None or self._is_replica:
             return 0  # A running script delays the demotion, but the successor is already serving.
         if self._has_no_successor():
             return self._now_ms + self._server.options.cluster_write_acks_timeout_ms
-        return self._core.read_lease_ends_ms()
+        return self._lease_ends_ms
 
     def wait(self, connection: WaitingConnection) -> None:
         """Registers a connection whose replies wait for acknowledgements, so that release() notifies it."""
@@ -206,7 +224,7 @@ class WriteAcks:
         """Unregisters a client connection that no longer has replies waiting for replica acknowledgements."""
         self._waiting.pop(connection, None)
 
-    def release(self, *, abort: bool = False) -> None:
+    def release(self, abort: bool = False) -> None:
         """Makes each waiting connection send its acknowledged replies. With `abort`, the rest are errors."""
         for connection in list(self._waiting):
             connection.release(abort=abort)
@@ -230,8 +248,32 @@ class WriteAcks:
             return False
         had_stalled = node_id in self._progress.stalled
         self._progress.acked(node_id, offset)
-        (self.tick if had_stalled else self.update)(self._now_ms)
+        self._follow_core()
+        if had_stalled:
+            self.tick(self._now_ms)
+        elif node_id in self._stable_set and not self._replication.awaits_aof:
+            self._update_offsets()
+        else:
+            self.update(self._now_ms)
         return had_stalled
+
+    def _update_offsets(self) -> None:
+        """The part of update() that remains while the in-sync set is stable."""
+        self._update_progress(self._now_ms)
+        safe = self._offset_of_all(self._stable_set)
+        if safe > self.acknowledged:
+            self.acknowledged, self.confirmed = safe, max(self.confirmed, safe)
+            self.release()
+
+    def _update_progress(self, now_ms: int) -> None:
+        self._written = max(self._written, self._server.slot_state.write_offset)
+        self._progress.update(self._tracked, self._written, now_ms, self._late_ms, self._stalled_ms)
+
+    def _offset_of_all(self, node_ids: Iterable[str]) -> int:
+        offset = self._replication.offset
+        for each in node_ids:
+            offset = min(offset, self._progress.offset_of(each))
+        return offset
 
     def _tell_epoch(self) -> None:
         """Puts our claim into the stream, if a replica needs it and it is on disk."""
@@ -311,6 +353,7 @@ class WriteAcks:
 
     def _start_over(self, now_ms: int) -> None:
         self._progress, self._unconfirmed = ReplicaProgress(), None
+        self._stable_set = ()
         self._written = self._client_offset = self._start_offset = self._replication.offset
         self._getack_offset = 0
         self.acknowledged = self.confirmed = -1
@@ -323,27 +366,33 @@ class WriteAcks:
         The in-sync replicas are those that must acknowledge each write. If a replica should join or leave
         that set, this method also proposes the change to the other primaries.
         """
-        core = self._core
+        self._follow_core()
+        core, self._stable_set = self._core, ()
         if core is None or not self.is_on or core.me.is_replica or self._replication.primary is not None:
             return
         if self._epoch < core.reelected_epoch <= core.me.config_epoch:
             self._epoch = core.reelected_epoch
             self._progress.forget_beyond(self.confirmed)
-        self._written = max(self._written, self._server.slot_state.write_offset)
         before = self.acknowledged, self.confirmed
         agreed, proposed = self._agreed(), core.proposed_in_sync or ()
         timeout_ms = self._server.options.cluster_write_acks_timeout_ms
-        stalled_ms = max(timeout_ms, core.settings.node_timeout_ms)
+        self._late_ms, self._stalled_ms = timeout_ms // 4, max(timeout_ms, core.settings.node_timeout_ms)
         members = {*(agreed or ())} - {core.me.node_id}
-        self._progress.update(members | self._online(), self._written, now_ms, timeout_ms // 4, stalled_ms)
+        self._tracked = members | self._online()
+        self._update_progress(now_ms)
         if agreed is not None:
             others = members.union(proposed) - {core.me.node_id}
-            safe = min(map(self._progress.offset_of, others), default=self._replication.offset)
+            safe = self._offset_of_all(others)
             self.confirmed = max(self.confirmed, safe)
             if self._enough():
                 self.acknowledged = max(self.acknowledged, safe)
                 if self._must_report_writable and members <= self._online():
                     self._report_writable()
+                is_settled = (
+                    proposed == agreed and self._can_be_failed_over and not self._must_report_writable
+                )
+                if is_settled and self._progress.late.isdisjoint(members):
+                    self._stable_set = tuple(sorted(members))
         self._list_unconfirmed_keys(members)
         if core.proposed_in_sync == core.agreed_in_sync:
             self._propose(now_ms)
@@ -372,7 +421,8 @@ class WriteAcks:
         self._unconfirmed.parse_up_to(self._written)  # Now, before the backlog drops these writes.
 
     def _update_slot_ownership(self, now_ms: int) -> None:
-        if self._core is not None and self._core.slot_map.can_be_failed_over():
+        self._follow_core()
+        if self._can_be_failed_over:
             if self._was_without_slots():
                 self._started_ms = now_ms
             self._owned_ms = now_ms
@@ -387,16 +437,15 @@ class WriteAcks:
 
         If so, any delayed reply from the time when it owned slots has already been sent or has timed out.
         """
-        timeout_ms = self._server.options.cluster_write_acks_timeout_ms
-        return self._owned_ms is None or self._now_ms - self._owned_ms > timeout_ms
+        if self._owned_ms is None:
+            return True
+        without_ms = self._now_ms - self._owned_ms
+        return without_ms > 0 and without_ms > self._server.options.cluster_write_acks_timeout_ms
 
     def _has_no_successor(self) -> bool:
         """Returns whether no replica could be elected to replace this primary, because it has no slots."""
-        return (
-            self._core is not None
-            and not self._core.slot_map.can_be_failed_over()
-            and self._was_without_slots()
-        )
+        self._follow_core()
+        return self._core is not None and not self._can_be_failed_over and self._was_without_slots()
 
     def _agreed(self) -> tuple[str, ...] | None:
         """Returns the node IDs of the replicas that must acknowledge each write, or None if there is no such
@@ -406,7 +455,7 @@ class WriteAcks:
         it uses its connected replicas instead.
         """
         if self._has_no_successor():
-            return tuple(sorted(filter(self._progress.has_acked, self._online()))) or None
+            return tuple(sorted(each for each in self._online() if self._progress.has_acked(each))) or None
         agreed = self._core.agreed_in_sync if self._core is not None else None
         return agreed or None
 

@@ -59,6 +59,9 @@ cdef class ClientConnection:
     cdef bytearray _adopt(self, ReplyBuilder reply, bytearray out)
     @cython.locals(size=Py_ssize_t)
     cdef _encode(self, object reply, bytearray out, References references)
+    cdef _serve_holding(self, bytearray out)
+    cdef _flush_aof(self)
+    @cython.locals(is_held=cython.bint, start=Py_ssize_t, size=Py_ssize_t)
     cdef bint _reply(self, object reply, list argv, bytearray out, References references) except -1
     cpdef deliver(self, object value)
     cpdef write(self, object data)

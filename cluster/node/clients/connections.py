@@ -621,7 +621,7 @@ class ClientConnection:
         """Encodes a reply into `out`. A reply that must wait for replica acks is held back instead. So are
         all replies after it, to preserve their order. Returns False if the reply exceeded an output limit.
         """
-        acks, now_ms = self._acks, self._clients.host.world.now_ms()
+        acks, now_ms = self._acks, self._clients.now_ms()
         need = acks.requirement_for(self.session, argv, reply, self._began_offset, now_ms)
         is_held = need is not None or self._held.size_bytes > 0
         if is_held:
@@ -641,7 +641,7 @@ class ClientConnection:
         or timed out. With `abort`, the remaining ones time out at once.
         """
         acks = self._acks
-        now_ms = self._clients.host.world.now_ms()
+        now_ms = self._clients.now_ms()
         was_full = self._held.size_bytes >= HELD_BYTES_PAUSE
         ends_ms = sys.maxsize if abort else now_ms
         references = References()
@@ -649,7 +649,7 @@ class ClientConnection:
             acks.acknowledged, acks.confirmed, acks.read_lease_ends_ms(), ends_ms, references
         )
         if data:
-            self._clients.host.before_reply()
+            self._flush_aof()
             self._write_replies(data, references)
         if was_full and self._held.size_bytes < HELD_BYTES_PAUSE and not self.session.close_after_reply:
             self._clients.host.world.call_at(now_ms, self._resume)
@@ -658,6 +658,11 @@ class ClientConnection:
         acks.forget(self)
         if self.session.close_after_reply:
             self.close()
+
+    def _flush_aof(self) -> None:
+        """Called before a delayed reply. A batch writes the AOF once, before any of its output is sent."""
+        if not self._clients.is_in_batch:
+            self._clients.host.before_reply()
 
     def _refuse_protocol(self, error: ProtocolError, out: bytearray) -> None:
         """Reports a protocol error and closes the connection, because the rest of the input cannot be
@@ -695,7 +700,7 @@ class ClientConnection:
         if self._link is None:
             return
         if reply is not NO_REPLY:
-            self._clients.host.before_reply()
+            self._flush_aof()
             self._deliver_late(reply)
         self._link.resume_reading()
         self._waiting = False

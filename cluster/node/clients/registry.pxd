@@ -10,7 +10,7 @@ from starling.protocol.resp.reader cimport Limits
 
 @cython.final
 cdef class Clients:
-    cdef public object host
+    cdef public object host, now_ms
     cdef readonly Server server
     cdef readonly Engine engine
     cdef readonly WriteAcks write_acks
@@ -25,4 +25,5 @@ cdef class Clients:
     cdef object __weakref__
 
     cpdef wait_for_stream(self, object connection)
+    cpdef stream_flushed(self)
     cpdef bint admit(self, object origin) except -1

@@ -62,6 +62,7 @@ class Clients:
         self.host = host
         # The compiled build reads these without a lookup by name.
         self.server, self.engine, self.write_acks = host.server, host.engine, host.write_acks
+        self.now_ms = host.world.now_ms
         self.log_throttled = Throttle(host.log, host.world.now_ms)
         self.limits = Limits()
         self.connections: dict[int, OpenConnection] = {}

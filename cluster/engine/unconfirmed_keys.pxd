@@ -1,0 +1,1 @@
+cdef bint _reads_any_key(object spec) except -1
