@@ -182,6 +182,8 @@ class CommandStream:
             self._at += len(raw)
             return argv, raw
         start = self._at
+        if start == len(self._data):
+            return None
         found = self._line(start)
         if found is None:
             return None

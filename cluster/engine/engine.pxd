@@ -9,6 +9,7 @@ from starling.cluster.engine.propagate cimport Propagation
 from starling.cluster.engine.scripts cimport ScriptCalls
 from starling.cluster.engine.sessions cimport Sessions
 from starling.cluster.replication.replication cimport Replication
+from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.server.server cimport Server
 from starling.cluster.server.slot_stats cimport SlotStats
 from starling.cluster.session.acl.user cimport User
@@ -35,7 +36,9 @@ cdef class Engine:
     cdef bytearray _serving_slots
     cdef Clock _clock
     cdef SlotStats _slot_stats
+    cdef LoopStatistics _loop
     cdef object _core
+    cdef public object on_ack
     cdef dict __dict__
     cdef object __weakref__
 
@@ -57,5 +60,7 @@ cdef class Engine:
     cpdef _forget_client(self, Session session)
     cpdef apply(self, list argv)
     cpdef object _serve_checked(self, Session session, list argv)
+    @cython.locals(entry=CommandEntry, user=User, began_ns=cython.longlong, spent_ns=cython.longlong)
+    cdef bint _serve_ack(self, Session session, list argv) except -1
     @cython.locals(entry=CommandEntry, found=CommandEntry, request=Request, server=Server)
     cpdef object _run_checks(self, Session session, list argv)

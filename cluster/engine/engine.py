@@ -41,6 +41,7 @@ from starling.protocol.resp.types import LATER, NO_REPLY, QUEUED, ErrorReply, Re
 
 _NO_KEYS, _SEVERAL_SLOTS = NO_KEYS, SEVERAL_SLOTS
 """C constants in the compiled build."""
+_REPLICA = Kind.REPLICA
 
 _ROUTING_ERRORS = (b"MOVED ", b"ASK ", b"TRYAGAIN ", b"CLUSTERDOWN ", b"CROSSSLOT ", b"REDIRECT ")
 """The errors that EXEC returns as they are, without EXECABORT, so that the client can act on them."""
@@ -62,6 +63,9 @@ class Engine:
         self._serving_slots = server.core.serving if server.core is not None else None
         self._slot_stats = server.slot_stats
         self._primary_id: str | None = None
+        self._loop = server.statistics.loop
+        self.on_ack: Callable[[Session, list[bytes]], None] | None = None
+        """Takes a replica's REPLCONF ACK in place of the handler."""
         self._postponed: dict[Session, list[bytes]] = {}
         self._lost_slots = LostSlots(server.core, server.tracking) if server.core is not None else None
 
@@ -277,6 +281,8 @@ class Engine:
         """Serves a request on the slow path, which runs every pre-execution check. Also suppresses the reply
         as CLIENT REPLY demands, and clears the client's ASKING flag after one request or transaction.
         """
+        if session.kind is _REPLICA and self._serve_ack(session, argv):
+            return NO_REPLY
         if session.has_deferred_pushes:
             self._server.tracking.send_deferred()
             self._server.pubsub.send_deferred()
@@ -299,6 +305,30 @@ class Engine:
         elif suppress_reply:
             return NO_REPLY
         return reply
+
+    def _serve_ack(self, session: Session, argv: list[bytes]) -> bool:
+        """Serves REPLCONF ACK if no check can fail, and returns whether it did. With cluster-write-acks,
+        every replica sends one for each batch of writes.
+        """
+        if self.on_ack is None or len(argv) not in (3, 5) or argv[1] != b"ACK":
+            return False
+        entry, user = self._table.find(argv), session.restricted_user
+        if entry is None or entry.name != "replconf" or session.queue is not None:
+            return False
+        if not (self._server.read_fast_path_allowed and session.authenticated):
+            return False
+        if user is not None and not user.allows(entry.spec, argv):
+            return False
+        session.last_command, session.last_interaction_ms = entry.name, self._clock.monotonic_ms()
+        began_ns = self._clock.stopwatch_ns()
+        self.on_ack(session, argv)
+        self.executor.ended_ns = self._clock.stopwatch_ns()
+        spent_ns = self.executor.ended_ns - began_ns
+        self._loop.commands += 1
+        entry.stats.calls += 1
+        entry.stats.spent_ns += spent_ns
+        entry.stats.count(spent_ns // 1000)
+        return True
 
     def _run_checks(self, session: Session, argv: list[bytes]) -> Reply:
         """Looks up the command and runs the pre-execution checks, then rejects, postpones, queues or executes
@@ -324,7 +354,7 @@ class Engine:
             return self._reject(session, found, ErrorReply(b"ERR Command not allowed inside a transaction"))
         scripting = self._server.scripting
         # A replica whose acks waited for a script could not join the in-sync set, and so not take over.
-        is_ack = session.kind is Kind.REPLICA and found.name == "replconf"
+        is_ack = session.kind is _REPLICA and found.name == "replconf"
         if scripting.is_suspended and not (scripting.is_busy or is_sentinel or is_ack):
             # Redis would not read the request until the script ends or becomes busy.
             self._postponed[session] = session.context.argv = argv

@@ -47,6 +47,7 @@ from starling.cluster.node.persistence.set_aside import DataArchiver
 from starling.cluster.node.replication.admission import describe_data
 from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
+from starling.cluster.node.request_hooks import NodeRequestHooks
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.cron import TICKS_PER_SECOND, Cron, Step
 from starling.cluster.node.runtime.defrag import ActiveDefrag
@@ -97,16 +98,15 @@ class ServerNode:
         process: ProcessInfo | None = None,
     ) -> None:
         """Creates the components and loads any nodes.conf, but opens no port yet. Raises StartError."""
-        self.world = world
-        self.options = options
-        process = process or ProcessInfo()
-        self.service = service or Service()
+        self.world, self.options = world, options
+        process, self.service = process or ProcessInfo(), service or Service()
         self.log = log or Log(world.log, world.unix_ms, world.pid)
         self.log.configure(options)
         self.log.role = "M"
         self.errors = ErrorLog(self.log, world.now_ms)
         world.on_error = self.errors.report
         self.clock = Clock(world.unix_ms(), world.stopwatch_ns, world.unix_ms, world.now_ms)
+        self._bind_hooks()
         self.background = Background(world, self.clock, self.after_requests)
         self.engine_host = NodeEngineHost(world, self.log, options, self.background, process)
         self.replication = Replication(options, world.random)
@@ -148,6 +148,13 @@ class ServerNode:
         self._build_standalone_port()
         self._attach_engine_host(process)
         self._build_shared(precedence, folder, acl_text)
+
+    def _bind_hooks(self) -> None:
+        """Binds the methods directly, because an interpreted wrapper would cost more than they do."""
+        hooks = self._hooks = NodeRequestHooks()
+        self.before_requests, self.after_requests = hooks.before_requests, hooks.after_requests
+        self.before_reply = hooks.before_reply
+        self.replica_acked, self.replication_advanced = hooks.replica_acked, hooks.replication_advanced
 
     def _preset_shared(self, folder: AofFolder, process: ProcessInfo) -> Precedence | None:
         """Applies the stored shared directives, which decide among other things which file is loaded."""
@@ -249,6 +256,7 @@ class ServerNode:
             # Until the next cron, a node whose save has failed would still accept a hand-over.
             driver.on_save_failed = self.rdb.on_failed = self.health.update
             self.data_proof = DataProof(world, log, self.server, self.aof, self.aof_rewriter, driver)
+        self._hooks.attach(self)
 
     def _build_standalone_port(self) -> None:
         # Even without the port, a primary serves the clients that other nodes relay.
@@ -417,47 +425,6 @@ class ServerNode:
 
     # Hooks for client and replication connections
 
-    def before_requests(self) -> None:
-        """Brings the cluster state up to date before client requests run, if its timers are overdue by more
-        than the node timeout.
-
-        A process that was suspended (SIGSTOP) may have lost its slots, and may read client requests before
-        its timers fire. It must not serve them based on its old view of the cluster.
-        """
-        core, driver = self.core, self.driver
-        if self.data_set.is_loaded and core is not None and driver is not None:
-            driver.catch_up()
-            if self.world.now_ms() > core.stalls_at_ms:
-                driver.tick()
-
-    def after_requests(self) -> None:
-        """Writes the AOF, saves nodes.conf and sends pending cluster bus messages. Runs after a batch of
-        requests, before their replies are sent.
-        """
-        if self.transfers.begun:
-            self.transfers.await_begun()
-        self.before_reply()
-        if self.server.tracking.is_used:
-            self.server.tracking.flush_invalidations()
-        if self.server.pubsub.deferred:
-            self.server.pubsub.send_deferred()
-        if self.driver is not None:
-            self.driver.settle()
-
-    def before_reply(self) -> None:
-        """Flushes the AOF buffer, which must happen before a write is acknowledged."""
-        if self.server.aof_buffer.pending:
-            if self.replication.primary is not None and self.driver is not None:
-                self.driver.settle()  # Slot claims from the stream are saved before the writes behind them.
-            if self.options.appendfsync == "always" and self.driver is not None:
-                # These writes block for the disk anyway, and a restart must know whose they are.
-                self.driver.wait_for_data_layout()
-                self.aof.flush()
-                self._update_data_proof()
-                self.driver.wait_for_data_layout()
-            else:
-                self.aof.flush()
-
     def _update_data_proof(self) -> None:
         if self.data_proof is not None:
             self.data_proof.update()
@@ -487,15 +454,6 @@ class ServerNode:
         of the last save is compared too.
         """
         return self._loaded_changes == (self.server.dirty, self.rdb.last_save_ms)
-
-    def replication_advanced(self) -> None:
-        """Called when a replica has acknowledged more of the replication stream. Replies to the CLUSTER
-        SETSLOT commands that were waiting for that ack, and advances atomic slot migrations.
-        """
-        if self.open_slots is not None:
-            self.open_slots.check()
-        if self.migrations is not None:
-            self.migrations.replication_advanced()
 
     # Periodic work
 

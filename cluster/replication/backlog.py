@@ -32,7 +32,11 @@ class Backlog:
         return self.next_offset - self.first_offset
 
     def append(self, data: bytes | bytearray) -> None:
+        used = (self.next_offset - self._blocks_offset) % BLOCK_BYTES
         self.next_offset += len(data)
+        if used and used + len(data) < BLOCK_BYTES:
+            self._blocks[-1] += data
+            return
         rest = memoryview(data)
         while rest:
             if not self._blocks or type(self._blocks[-1]) is bytes:
@@ -65,9 +69,8 @@ class Backlog:
         """
         if offset == self.next_offset:
             return b""
-        index, skipped = divmod(offset - self._blocks_offset, BLOCK_BYTES)
-        block = self._blocks[index]
-        return bytes(memoryview(block)[skipped:] if skipped else block)
+        start = offset - self._blocks_offset
+        return bytes(self._blocks[start // BLOCK_BYTES][start % BLOCK_BYTES :])
 
     def since(self, offset: int) -> bytes:
         """Returns all stream bytes from `offset` on. `offset` must still be in the backlog."""

@@ -136,7 +136,10 @@ class Replicas:
         """Returns the offset of the oldest stream byte that some replica has yet to be sent. The backlog must
         keep everything from that offset on. Returns `end` if no replica is being sent the stream.
         """
-        return min((each.next_offset for each in self.attached if each.next_offset is not None), default=end)
+        for each in self.attached:
+            if each.next_offset is not None:
+                end = min(end, each.next_offset)
+        return end
 
     def acknowledged_by(self, offset: int) -> int:
         """Returns the number of online replicas that have acknowledged `offset`."""

@@ -1,16 +1,54 @@
 cimport cython
 
+from starling.cluster.replication.replication cimport Replication
+from starling.cluster.store.values.integers cimport integer_text
 from starling.protocol.psync cimport CommandStream
+from starling.protocol.resp.large_bulks cimport join_small
+from starling.protocol.resp.primitives cimport encode_command
+
+cdef str _PAYLOAD, _LOADING, _STREAM
+
+
+@cython.final
+cdef class Write:
+    cdef readonly bytes data
+
+
+@cython.final
+cdef class AckDue:
+    pass
+
+
+@cython.final
+cdef class Apply:
+    cdef readonly list commands
+    cdef readonly object offset
+    cdef readonly bytes marker
+    cdef readonly Py_ssize_t marker_index
 
 
 @cython.final
 cdef class PrimaryLink:
+    cdef Replication _replication
     cdef CommandStream _stream
-    cdef list _batch, _raw
+    cdef list _batch, _raw, _effects
     cdef Py_ssize_t _batch_bytes, _raw_bytes
-    cdef tuple _transaction
+    cdef tuple _transaction, _marker
+    cdef str _phase
+    cdef object _link
+    cdef long long _acked_ms, _awake_ms, _stalled_at_ms, _drained_ms
+    cdef bint _ack_requested
     cdef dict __dict__
 
+    cpdef list take_effects(self)
+    cpdef received(self, object now_ms, object data)
+    cdef _update_data_age(self, long long now_ms)
+    cdef _detect_stall(self, long long now_ms)
+    cpdef acknowledge(self, long long now_ms)
+    cdef _consume(self, object data)
+    cdef _on_stream(self, object data)
     @cython.locals(name=bytes)
     cdef _on_command(self, list argv, bytes raw)
     cdef _in_transaction(self, bytes name, list argv, bytes raw)
+    cdef _flush(self)
+    cdef _acknowledge(self, long long now_ms)

@@ -9,12 +9,13 @@ transaction's EXEC, the partial data is discarded and not counted, so the primar
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from starling.cluster.replication import replication as states
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
+from starling.cluster.store.values.integers import integer_text
 from starling.protocol import slot_records
 from starling.protocol.error_texts import (
     LINK_FAILED,
@@ -51,7 +52,7 @@ socket buffer, so they do not prove that the replica is up to date.
 """
 
 
-@value
+@dataclass
 class Write:
     """Asks the caller of PrimaryLink to send `data` to the primary."""
 
@@ -107,12 +108,12 @@ class FailoverAnswered:
     accepted: bool
 
 
-@value
+@dataclass
 class AckDue:
     """The primary sent REPLCONF GETACK. The caller must flush the AOF and then call acknowledge()."""
 
 
-@value
+@dataclass
 class Apply:
     """The caller must execute these commands in order. `offset` is the replication offset after them.
 
@@ -303,7 +304,7 @@ class PrimaryLink:
     # The handshake
 
     def _consume(self, data: bytes) -> None:
-        if self._phase in _LINES:
+        if self._phase != _STREAM and self._phase in _LINES:
             self._lines += data
             while self._phase in _LINES and (line := self._next_line()) is not None:
                 self._on_line(line)
@@ -549,7 +550,7 @@ class PrimaryLink:
             self._raw.append(raw)
             self._raw_bytes += len(raw)
             if name == b"replconf":
-                if [each.lower() for each in argv[1:2]] == [b"getack"]:
+                if len(argv) > 1 and argv[1].lower() == b"getack":
                     self._ack_requested = True
                 elif slot_records.is_record(argv):
                     self._batch.append(argv)
@@ -591,7 +592,7 @@ class PrimaryLink:
             offset = (
                 replication.offset + self._batch_bytes if self._batch_bytes else replication.written_offset
             )
-            self._effects.append(Apply(self._batch, offset, *self._marker))
+            self._effects.append(Apply(self._batch, offset, self._marker[0], self._marker[1]))
             self._batch, self._batch_bytes, self._marker = [], 0, (b"", 0)
         for piece in join_small(self._raw):
             self._replication.feed_verbatim(piece)
@@ -604,8 +605,10 @@ class PrimaryLink:
         synced = -1 if self._replication.has_outdated_proof else self._replication.synced_offset
         # FACK -1 keeps the ack from counting for cluster-write-acks.
         is_reported = synced >= 0 or (self._replication.node_id and self._replication.awaits_aof)
-        fack = (b"FACK", b"%d" % synced) if is_reported else ()
-        self._write(b"REPLCONF", b"ACK", b"%d" % self._replication.offset, *fack)
+        argv = [b"REPLCONF", b"ACK", integer_text(self._replication.offset)]
+        if is_reported:
+            argv += (b"FACK", integer_text(synced))
+        self._effects.append(Write(encode_command(argv)))
 
     # Helpers
 

@@ -124,6 +124,8 @@ class CoreDriver:
         self._resumes_ms = 0
         self._role: RoleChanged | None = None
         self._settling = False
+        self.settled_inputs = -1
+        """The value of `Core.inputs` after the last settle(), or -1 while work is deferred."""
         self._stopped = False
         self._is_busy = self._has_deferred = self._is_loading = False
         self._deferred_messages: list[tuple[Address, Message]] = []
@@ -237,7 +239,7 @@ class CoreDriver:
         if self._settling or self._stopped or self._is_loading:
             return
         if not self._has_deferred:
-            self._has_deferred = True
+            self._has_deferred, self.settled_inputs = True, -1
             self._world.call_at(self._world.now_ms(), self.catch_up)
         self._is_busy = True
         try:
@@ -311,6 +313,7 @@ class CoreDriver:
         finally:
             self._settling = False
         self._set_timer()
+        self.settled_inputs = -1 if self._has_deferred else self._core.inputs
 
     def stop(self) -> None:
         """Stops all gossip and failover activity at shutdown: no further message is handled or sent."""

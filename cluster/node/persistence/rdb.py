@@ -64,7 +64,7 @@ class RdbPersistence:
         """Whether a child is rewriting the append only file."""
         self._child_since_ms = 0
         self._child_dirty = 0
-        self._flush_is_due = False
+        self.flush_is_due = False
         self._thread_snapshot: int | None = None
         """The number of the snapshot that a thread is writing, or 0 if that has been cancelled."""
         self._attempted_ms = self._failed_ms = 0
@@ -264,13 +264,13 @@ class RdbPersistence:
         if self._child is not None:
             self._child.kill()
             self._child_dirty = 0
-        self._flush_is_due = bool(self._options.save)
+        self.flush_is_due = bool(self._options.save)
         if saves_now:
             self._server.runner.after_request(self.save_after_flush)
 
     def save_after_flush(self) -> None:
         """Performs any save that FLUSHALL left pending. A replica calls it after each batch of commands."""
-        is_due, self._flush_is_due = self._flush_is_due, False
+        is_due, self.flush_is_due = self.flush_is_due, False
         if not is_due or self._server.replication.data_discarded:
             return
         if not self._options.appendonly:

@@ -36,7 +36,7 @@ class ReplicaHost(ReceiverHost, Protocol):
     def data_replaced(self) -> None:
         """Called after a full sync has replaced the dataset."""
 
-    def replication_advanced(self) -> None:
+    def replica_acked(self) -> None:
         """Called when a replica has acknowledged more of the replication stream."""
 
     def primary_link_changed(self) -> None:

@@ -14,6 +14,7 @@ each time that the primary's snapshot cannot be loaded.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from starling.cluster.node.clients.addresses import format_address
 from starling.cluster.node.migration.atomic.handshake import unsaved_report
@@ -79,6 +80,8 @@ class PrimaryConnection:
         connection.
         """
         self._host = host
+        self._server, self._replication, self._engine = host.server, host.replication, host.engine
+        self._clock, self._traffic = host.clock, host.clients.traffic
         self._connect_again = connect_again
         self._drop_replicas = drop_replicas
         self._primary = primary
@@ -124,7 +127,7 @@ class PrimaryConnection:
         """Whether a whole snapshot has yet to be loaded, and this node has no other data."""
         if self._receiver is None or not self._has_whole_snapshot:
             return False
-        return has_dropped_data(self._host.replication) or not self._host.server.stored_count()
+        return has_dropped_data(self._replication) or not self._server.stored_count()
 
     @property
     def _has_held_writes(self) -> bool:
@@ -136,14 +139,14 @@ class PrimaryConnection:
 
         Writes that CLIENT PAUSE has held back are applied first, because no other node may have them.
         """
-        server = self._host.server
+        server = self._server
         if self._after_load or (self._holds_only_copy and server.loading and not server.async_loading):
             self._after_load.append(change_role)
             self.is_stopped = True
             self._close_rdb_channel()
             self.kill()
         elif self._has_held_writes:
-            self._host.engine.after_request(lambda: self._apply_held_writes(then=change_role))
+            self._engine.after_request(lambda: self._apply_held_writes(change_role))
         else:
             change_role()
 
@@ -177,7 +180,7 @@ class PrimaryConnection:
         if self._over:
             return
         now_ms = self._host.world.now_ms()
-        silent_ms = now_ms - self._host.replication.link.last_io_ms
+        silent_ms = now_ms - self._replication.link.last_io_ms
         if self._has_held_writes and silent_ms > self._host.options.repl_timeout * 1000:
             self.kill()  # The protocol's own timeout would discard them.
             return
@@ -209,10 +212,10 @@ class PrimaryConnection:
         self._run_effects()
 
     def received(self, data: bytes) -> None:
-        self._host.clients.traffic.count_primary_read(len(data))
+        self._traffic.count_primary_read(len(data))
         if self._over or self.is_stopped:
             return
-        if self._host.server.is_paused_for("client") and self._link is not None and holds_stream(self._host):
+        if self._server.is_paused_for("client") and self._link is not None and holds_stream(self._host):
             self._was_paused = True
             self._machine.received(self._host.world.now_ms(), b"")  # The primary is alive.
             if self._buffer is None:
@@ -220,20 +223,22 @@ class PrimaryConnection:
                 self._drain_soon(self._buffer)
         if self._buffer is not None:
             self._buffer.append(data)
+        elif self._server.scripting.is_suspended:
+            self._engine.when_idle(partial(self._take, data))
         else:
-            self._host.engine.when_idle(lambda: self._take(data))
+            self._take(data)
 
     def _take(self, data: bytes) -> None:
         if self._over or self.is_stopped:
             return
-        self._host.clock.refresh()
+        self._clock.refresh()
         if self._session is not None:
-            self._session.last_interaction_ms = self._host.clock.monotonic_ms()
-        self._machine.received(self._host.clock.monotonic_ms(), data)
+            self._session.last_interaction_ms = self._clock.monotonic_ms()
+        self._machine.received(self._clock.monotonic_ms(), data)
         self._run_effects()
         self._host.after_requests()
-        if self._host.server.publications.held:
-            self._host.server.publications.release(self._host.world.now_ms())
+        if self._server.publications.held:
+            self._server.publications.release(self._host.world.now_ms())
 
     def closed(self, reason: str) -> None:
         """Schedules a reconnect after the connection to the primary has closed or failed. If a received
@@ -245,7 +250,7 @@ class PrimaryConnection:
         if is_draining or self._holds_only_copy:
             self._ended = reason
         elif not self._over:
-            self._end(reason, at_once=self._host.replication.link_up)
+            self._end(reason, at_once=self._replication.link_up)
 
     def _end(self, reason: str, *, at_once: bool = False) -> None:
         self._over = True
@@ -279,7 +284,7 @@ class PrimaryConnection:
 
     def _report_link(self) -> None:
         self._report_unsaved()
-        is_up = self._host.replication.link_up
+        is_up = self._replication.link_up
         if is_up != self._was_up:
             self._was_up = is_up
             if is_up:
@@ -287,10 +292,10 @@ class PrimaryConnection:
             else:
                 self._close_session()
             self._host.primary_link_changed()
-        if self._was_behind and not self._host.replication.is_behind:
+        if self._was_behind and not self._replication.is_behind:
             self._host.primary_link_changed()
-        self._was_behind = self._host.replication.is_behind
-        if self._host.replication.link.is_comparing != self._was_comparing:
+        self._was_behind = self._replication.is_behind
+        if self._replication.link.is_comparing != self._was_comparing:
             self._was_comparing = not self._was_comparing
             self._host.primary_link_changed()
 
@@ -298,7 +303,7 @@ class PrimaryConnection:
         """Reports which request to save imported keys this replica is working on. The report must precede the
         ack of that request, which would otherwise mean that there is nothing to save.
         """
-        server = self._host.server
+        server = self._server
         number = server.slot_state.unsaved_request
         if number == self._reported_request or self._link is None or not server.replication.link_up:
             return
@@ -310,26 +315,26 @@ class PrimaryConnection:
     def _open_session(self) -> None:
         link = self._link
         local, peer = (link.local_address, link.peer_address) if link is not None else (("", 0), ("", 0))
-        self._session = self._host.engine.open_primary(format_address(peer), format_address(local), self.kill)
+        self._session = self._engine.open_primary(format_address(peer), format_address(local), self.kill)
 
     def _close_session(self) -> None:
         if self._session is not None:
             self._session = None
-            self._host.engine.close_primary()
+            self._engine.close_primary()
 
     def _execute(self, effect: Effect) -> None:
         match effect:
             case Apply():
                 self._apply(effect)
                 self._report_unsaved()
-            case FailoverAnswered(accepted):
-                self._host.failover.answered(accepted=accepted)
             case AckDue():
                 self._host.before_reply()
                 self._machine.acknowledge(self._host.world.now_ms())
-            case Write(data):
-                if self._active_link is not None:
-                    self._active_link.write(data)
+            case Write():
+                if (link := self._active_link) is not None:
+                    link.write(effect.data)
+            case FailoverAnswered(accepted):
+                self._host.failover.answered(accepted=accepted)
             case OpenRdbChannel():
                 self._open_rdb_channel()
             case Log(level, text):
@@ -350,19 +355,18 @@ class PrimaryConnection:
                 self._hang_up()
 
     def _apply(self, batch: Apply) -> None:
-        host, replication, commands = self._host, self._host.replication, batch.commands
+        host, replication, commands = self._host, self._replication, batch.commands
         was_consistent = not replication.divergence.error
         try:
-            if self._session is not None:
+            if self._session is not None and len(commands) > 1:
                 self._session.context.prefetch_keys(commands)
-            apply = host.engine.apply
             if batch.marker:
                 for argv in commands[: batch.marker_index]:
-                    apply(argv)
+                    self._engine.apply(argv)
                 replication.on_marker(batch.marker)
                 commands = commands[batch.marker_index :]
             for argv in commands:
-                apply(argv)
+                self._engine.apply(argv)
         except Exception as error:
             # The replication offset already counts the whole batch, so the data no longer matches it.
             replication.apply_failed(repr(error), host.clock.monotonic_ms())
@@ -377,7 +381,8 @@ class PrimaryConnection:
                 host.primary_link_changed()
         replication.written_offset = batch.offset
         # Save only after the whole batch, because the RDB file records the offset at the end of the batch.
-        host.rdb.save_after_flush()
+        if host.rdb.flush_is_due:
+            host.rdb.save_after_flush()
 
     def _hang_up(self) -> None:
         if self._link is not None:
@@ -443,7 +448,7 @@ class PrimaryConnection:
             )
 
     def _load_failed(self, error: CorruptFile | LoadError) -> None:
-        link = self._host.replication.link
+        link = self._replication.link
         link.back_off(str(error), is_unsupported=isinstance(error.__cause__ or error, UnsupportedFile))
         self._retry_ms = link.retry_delay_ms
         self._machine.full_sync_failed(
@@ -454,7 +459,7 @@ class PrimaryConnection:
     def _abandon(self) -> None:
         self._close_rdb_channel()
         if self._buffer is not None:
-            self._buffer, self._host.replication.sync_buffer_bytes = None, 0
+            self._buffer, self._replication.sync_buffer_bytes = None, 0
         receiver, self._receiver = self._receiver, None
         if receiver is not None:
             receiver.abandon()
@@ -518,7 +523,7 @@ class PrimaryConnection:
             if self._buffer is buffer and self._link is not None and holds_stream(self._host):
                 self._was_paused = True
                 self._drain_soon(buffer, PAUSE_POLL_MS)
-            elif not self._host.replication.link_up or not run_guarded(world, "the buffered stream", drain):
+            elif not self._replication.link_up or not run_guarded(world, "the buffered stream", drain):
                 self._hang_up()
 
-        world.call_at(world.now_ms() + delay_ms, lambda: self._host.engine.when_idle(step))
+        world.call_at(world.now_ms() + delay_ms, lambda: self._engine.when_idle(step))

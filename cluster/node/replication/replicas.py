@@ -54,7 +54,9 @@ class ReplicaLinks:
 
     def __init__(self, host: ReplicaHost) -> None:
         self._host = host
-        self._replication = host.replication
+        self._replication, self._clients, self._write_acks = host.replication, host.clients, host.write_acks
+        self._call_soon = host.world.call_soon
+        host.engine.on_ack = self._take_ack
         self._replication.on_outgoing = self._flush_soon
         self._replication.on_synced = self._synced
         self._replication.describe_data = lambda: describe_data(host.server).encode()
@@ -209,18 +211,17 @@ class ReplicaLinks:
 
     def _flush_soon(self) -> None:
         # With cluster-write-acks, replies to writes already wait for the replicas' acks.
-        self._host.clients.is_stream_due = (
-            bool(self._replication.replicas) and not self._host.write_acks.is_on
-        )
-        self._host.world.call_at(self._host.world.now_ms(), self.flush)
+        self._clients.is_stream_due = bool(self._replication.replicas) and not self._write_acks.is_on
+        self._call_soon(self.flush)
 
     def flush(self) -> None:
         """Sends the pending replication stream to each replica."""
-        if self._host.write_acks.wants_acks():
+        if self._write_acks.wants_acks():
             self._replication.ask_for_acks()
         self._replication.take_outgoing()
-        self._feed_all()
-        self._host.clients.stream_flushed()
+        if self._channels:
+            self._feed_all()
+        self._clients.stream_flushed()
 
     def _feed_all(self) -> None:
         are_behind = [self._feed(channel) for channel in list(self._channels.values())]
@@ -418,7 +419,7 @@ class ReplicaLinks:
         self._host.log("warning", f"Connection with replica {channel.replica.address} lost.")
         self._sync_sender.remove(channel)
         if not channel.is_dropped:
-            self._host.write_acks.disconnected(channel.replica.node_id)
+            self._write_acks.disconnected(channel.replica.node_id)
 
     def _drop(self, channel: ReplicaChannel, why: str) -> None:
         channel.is_dropped = True
@@ -439,8 +440,7 @@ class ReplicaLinks:
         for name, value in zip(argv[1::2], argv[2::2], strict=True):
             option = name.lower()
             if option == b"ack":
-                synced = _integer(argv[4]) if len(argv) > 4 and argv[3].lower() == b"fack" else None
-                return self._acknowledged(channel, value, synced)
+                return self._acknowledged(channel, value, argv)
             if option == b"getack":
                 if self._primary_connection is not None:
                     self._primary_connection.acknowledge()
@@ -482,8 +482,14 @@ class ReplicaLinks:
             return b"Unrecognized REPLCONF option: " + option[:128]
         return b""
 
-    def _acknowledged(self, channel: ReplicaChannel, value: bytes, synced: int | None) -> Reply:
-        """`synced` is the FACK offset: None without an AOF, and -1 while the replica awaits its AOF."""
+    def _take_ack(self, session: Session, argv: list[bytes]) -> None:
+        channel = self._channels.get(session.id)
+        if channel is not None:
+            self._acknowledged(channel, argv[2], argv)
+
+    def _acknowledged(self, channel: ReplicaChannel, value: bytes, argv: list[bytes]) -> Reply:
+        # The FACK offset is None without an AOF, and -1 while the replica awaits its AOF.
+        synced = _integer(argv[4]) if len(argv) > 4 and argv[3].lower() == b"fack" else None
         offset = _integer(value)
         if offset is None or channel.replica not in self._replication.replicas:
             return NO_REPLY
@@ -495,9 +501,9 @@ class ReplicaLinks:
             self._host.world.now_ms(),
             synced_offset=-1 if synced is None else synced,
         )
-        if synced != -1 and self._host.write_acks.acked(channel.replica, offset):
+        if synced != -1 and self._write_acks.acked(channel.replica, offset):
             self._host.engine.retry_soon()
-        self._host.replication_advanced()
+        self._host.replica_acked()
         return NO_REPLY
 
     def _go_online(self, channel: ReplicaChannel) -> None:

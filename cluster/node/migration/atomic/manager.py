@@ -360,6 +360,10 @@ class Migrations:
         if not error:
             self._engine.when_idle(self._engine.executor.unblocker.redirect)
 
+    @property
+    def awaits_acks(self) -> bool:
+        return bool(self._core.slot_map.migrations or self._jobs) or not self._records.are_reported
+
     def replication_advanced(self) -> None:
         """Called when replicas have acknowledged more of the stream, and by the cron."""
         if self._core.slot_map.migrations:

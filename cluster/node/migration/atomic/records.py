@@ -37,10 +37,14 @@ class MigrationRecords:
         self._new_copies: dict[str, int] = {}
         """For each import that has become ready and is not yet durable, the version that says so."""
 
+    @property
+    def are_reported(self) -> bool:
+        return self._core.slot_map.migrations_version == self._reported_version
+
     def update(self) -> None:
         """Writes the records if they have changed, and reports those that have become durable."""
         core = self._core
-        if core.slot_map.migrations_version == self._reported_version:
+        if self.are_reported:
             return
         if core.me.is_replica:
             self._written.clear()

@@ -140,6 +140,10 @@ class OpenSlots:
         batch.commands.append(request)
         return LATER
 
+    @property
+    def awaits_acks(self) -> bool:
+        return bool(self._batches or self._core.slot_map.marks.accepted or self._state.in_doubt.by_slot)
+
     def check(self) -> None:
         """Replies to the blocked SETSLOT commands that replicas have acknowledged or that have timed out."""
         core = self._core

@@ -46,6 +46,7 @@ class Script:
         self.current_epoch = 7
         self.outbox = make_core().outbox
         self.is_settled = False
+        self.inputs = 0
         self._ticks = list(ticks)
         self._effects: list[Effect] = []
         self.driver = CoreDriver(self.world, cast(Core, self), cast(Bus, self), self, "nodes.conf")

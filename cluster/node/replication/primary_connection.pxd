@@ -1,0 +1,33 @@
+cimport cython
+
+from starling.cluster.engine.engine cimport Engine
+from starling.cluster.node.clients.traffic cimport Traffic
+from starling.cluster.replication.replica cimport AckDue, Apply, PrimaryLink, Write
+from starling.cluster.replication.replication cimport Replication
+from starling.cluster.server.server cimport Server
+from starling.cluster.session.session cimport Session
+from starling.cluster.store.clock cimport Clock
+
+
+@cython.final
+cdef class PrimaryConnection:
+    cdef Server _server
+    cdef Replication _replication
+    cdef Engine _engine
+    cdef Clock _clock
+    cdef Traffic _traffic
+    cdef PrimaryLink _machine
+    cdef Session _session
+    cdef public object _link
+    cdef object _host, _buffer, _rdb_channel, _reported_request
+    cdef public bint is_stopped
+    cdef bint _over, _was_up, _was_comparing, _was_behind
+    cdef dict __dict__
+
+    cpdef _take(self, object data)
+    cdef _run_effects(self)
+    @cython.locals(is_up=cython.bint)
+    cdef _report_link(self)
+    cdef _report_unsaved(self)
+    cdef _execute(self, object effect)
+    cdef _apply(self, Apply batch)

@@ -1,0 +1,29 @@
+cimport cython
+
+from starling.cluster.engine.write_acks cimport WriteAcks
+from starling.cluster.node.clients.connections cimport ClientConnection
+from starling.cluster.node.clients.registry cimport Clients
+from starling.cluster.replication.backlog cimport Backlog
+from starling.cluster.replication.replication cimport Replication
+from starling.cluster.session.session cimport Session
+from starling.cluster.store.values.integers cimport parse_integer
+
+
+@cython.final
+cdef class ReplicaLinks:
+    cdef Replication _replication
+    cdef Clients _clients
+    cdef WriteAcks _write_acks
+    cdef dict _channels
+    cdef object _host, _call_soon
+    cdef dict __dict__
+
+    cdef _feed_all(self)
+    @cython.locals(connection=ClientConnection, backlog=Backlog)
+    cdef bint _feed(self, object channel) except -1
+    cdef bint _can_apply(self, object channel, object offset) except -1
+    cpdef _take_ack(self, Session session, list argv)
+    cdef object _acknowledged(self, object channel, bytes value, list argv)
+
+
+cdef object _integer(object text)
