@@ -9,7 +9,11 @@ in common. So there is one rule: **a vote moves only when a majority of the vote
   shards, so any may propose, and the next list may differ by any number of nodes.
 - A voter that accepts a proposal stops voting, and replies with all that it knows (voter_state.py). Once a
   majority has, the old list can decide nothing more, and the replies include all that it has decided.
-- A list is passed on only together with that state.
+- A list is passed on only together with that state: records, fences, slot claims, epochs, read leases and the
+  autopilot's record. If the proposer dies, a voter that has accepted completes the change.
+- A majority of a new list must answer before it is proposed, because an old view could list dead nodes.
+- An election's winner waits up to 300 ms to be listed. The failover would otherwise look complete while one
+  more failure still cost the majority.
 
 An empty list means that the slot owners vote as such, which is all that older releases know.
 
