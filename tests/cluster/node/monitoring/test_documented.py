@@ -18,7 +18,6 @@ from tests.cluster.node.simulated import formed_cluster
 from tests.support.managed import coordinator_of, stable_cluster
 
 DOCS = Path(__file__).parents[4] / "docs"
-GUIDE = (DOCS / "monitoring.md").read_text()
 REFERENCE = (DOCS / "reference/monitoring.md").read_text()
 DASHBOARD = json.loads((DOCS / "grafana-dashboard.json").read_text())
 NAME = re.compile(r"\b(?:redis|starling)_[a-z_]+")
@@ -108,7 +107,6 @@ def test_the_dashboard_works_with_any_data_source() -> None:
 
 
 def test_the_alerts_use_only_exported_metrics() -> None:
-    blocks = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", GUIDE, re.DOTALL)]
-    found = [query for block in blocks for query in queries(block)]
+    found = list(queries(yaml.safe_load((DOCS / "alerts.yml").read_text())))
     assert len(found) > 8
     assert unknown(found) == set()

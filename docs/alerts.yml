@@ -1,0 +1,65 @@
+# Prometheus alerting rules for nodes that are scraped in a job named "starling".
+groups:
+  - name: starling
+    rules:
+      - alert: NodeDown
+        expr: up{job="starling"} == 0
+        for: 1m
+      - alert: ClusterDown  # some slots are not served, or the node is in a minority partition
+        expr: redis_cluster_state == 0
+        for: 30s
+      - alert: MemberFailed  # a majority marked a node as FAIL, and it has not come back
+        expr: max(starling_members{state="fail"}) > 0
+        for: 5m
+      - alert: PrimaryWithoutReplica  # its slots would become unavailable if it died
+        expr: >
+          redis_connected_slaves == 0 and on (instance) redis_instance_info{role="master"}
+          unless on (instance) starling_autopilot_is_spare == 1
+        for: 5m
+      - alert: NoVoterMayFail  # one more failure would stop an unsharded cluster
+        expr: 2 * (starling_voters_reachable - 1) <= starling_voters
+        for: 5m
+      - alert: ClientsFindNoPrimary  # connections to standalone-port get MASTERDOWN
+        expr: increase(starling_relay_wait_timeouts_total[5m]) > 0
+      - alert: AutopilotStuck  # `starling status` gives the reason
+        expr: max by (state) (starling_autopilot_state{state=~"founding|no-coordinator|waiting"}) == 1
+        for: 15m
+      - alert: AutopilotPaused  # failed nodes are not replaced
+        expr: max(starling_autopilot_state{state="paused"}) == 1
+        for: 1h
+      - alert: AutopilotStepsFailing  # `starling events` gives the errors
+        expr: sum(increase(starling_autopilot_steps_total{outcome="failed"}[30m])) > 3
+      - alert: AutopilotWarning  # such as a shard within one zone, or a seed of another cluster
+        expr: max(starling_autopilot_warnings) > 0
+        for: 30m
+      - alert: ReplicaLinkDown
+        expr: redis_master_link_up == 0
+        for: 1m
+      - alert: MemoryNearlyFull
+        expr: redis_memory_used_bytes / (redis_memory_max_bytes > 0) > 0.9
+        for: 5m
+      - alert: ConnectionsRejected
+        expr: increase(redis_rejected_connections_total[5m]) > 0
+      - alert: PersistenceFailing
+        expr: redis_rdb_last_bgsave_status == 0 or redis_aof_last_write_status == 0
+      - alert: NodeSick
+        expr: starling_node_sick == 1
+      - alert: SettingsNotStored
+        expr: starling_unstored_settings > 0
+        for: 5m
+      - alert: CertificateRefused  # the node keeps its previous one; `starling check` says why
+        expr: starling_tls_reload_failed == 1
+        for: 5m
+      - alert: BackgroundErrors  # search the log for "Unhandled error in"
+        expr: increase(starling_background_errors_total[5m]) > 0
+      - alert: ClusterConfigNotSaved  # the node cannot vote
+        expr: starling_cluster_config_save_status == 0
+      - alert: EventLoopLag  # a slow command, or too little CPU
+        expr: starling_loop_lag_seconds > 0.5
+        for: 1m
+      - alert: ClusterViewsDiffer  # gossip is not getting through: look for a firewall between nodes
+        expr: rate(starling_gossip_view_mismatch_seconds_total[5m]) > 0.5
+        for: 10m
+      - alert: UnauthenticatedBusTraffic  # an outside host, or a node with a different cluster-secret
+        expr: rate(starling_bus_frames_unauthenticated_total[5m]) > 0
+        for: 5m
