@@ -1,4 +1,10 @@
-"""The coordinator's side of an open step: commands its participants, and decides when it is over."""
+"""The coordinator's side of an open step: commands its participants, and decides when it is over.
+
+A silent participant may only be suspended, with a command waiting in its socket. So the coordinator sends
+commands only while a majority has answered within a *lease* of 3 s. A command also echoes the participant's
+clock from its last report, and is ignored once that is a lease old. An unanswered step can therefore be
+closed one lease after the last command, or two after a change of coordinator.
+"""
 
 from __future__ import annotations
 
