@@ -6,4 +6,8 @@ waits nor is waited for.
 
 The target's save records the migration as `importing`. A target that restarts from it keeps the keys if
 `nodes.conf` says that it owns the slots.
+
+Apart from the writes that are buffered during the snapshot, at most 4 MB are unapplied and 16 MB unreplicated
+at a time. In a self-managing cluster, a target without slots deletes its function libraries before it gets
+the source's, because clients have not kept them up to date.
 """
