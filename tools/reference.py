@@ -58,6 +58,8 @@ optional config file, then [directives](configuration.md) such as `--port 7000`.
 """
 
 _ANY_NODE = "- `HOST:PORT`: Any node of the cluster, also as a redis:// URL."
+_FAULT_NAMES = re.compile(r": all, operations, faults, .*")
+_FAULTS_LINK = ". `--help` lists them, and [kinds.py](../tools/sim/history/kinds.py) describes them."
 _PORTS = (0, 65535)
 
 
@@ -218,7 +220,7 @@ def _parameter_item(parameter: Any) -> str:
         if isinstance(parameter.default, Enum):
             notes.append("|".join(each.value for each in type(parameter.default)))
         name = ", ".join((name, *others))
-    return _item(f"`{name}`", parameter.help or "", notes)
+    return _item(f"`{name}`", _FAULT_NAMES.sub(_FAULTS_LINK, parameter.help or ""), notes)
 
 
 def _item(term: str, text: str, notes: Iterable[str] = ()) -> str:
