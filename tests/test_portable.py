@@ -79,7 +79,7 @@ import os, psutil, select
 from starling.cluster.node.os.readiness import new_poll_set
 from starling.cluster.node.os.system import c_function
 print(hasattr(select, "epoll"), hasattr(os, "fdatasync"), os.path.exists("/proc/self"))
-print(c_function("mallinfo2"), type(new_poll_set(None)._selector).__name__)
+print(c_function("mallinfo2"), type(new_poll_set()._selector).__name__)
 print(psutil.Process().memory_info().rss > 0)
 """
 PARENT = """

@@ -1,4 +1,4 @@
-"""`World`, the interface through which a node does all I/O. node/os implements it with uvloop and the
+"""`World`, the interface through which a node does all I/O. node/os implements it with asyncio and the
 operating system, and tools/sim simulates it.
 
 All events arrive as callbacks. `unix_ms()` is the wall clock. `now_ms()` is a monotonic clock that starts at

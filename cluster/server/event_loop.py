@@ -6,8 +6,7 @@ from __future__ import annotations
 class LoopStatistics:
     """Counts event loop cycles and the time spent in them, since startup or CONFIG RESETSTAT.
 
-    uvloop does not report its iterations. A cycle is therefore one callback of the loop that serves the
-    ready connections, the waiting datagrams or a timer.
+    A cycle serves either the ready connections, the waiting datagrams or a timer.
     """
 
     __slots__ = (

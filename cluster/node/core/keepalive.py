@@ -70,7 +70,9 @@ The listed modules call compiled code for slow work: saving, loading and applyin
 Compiled code has no stack frames, so that work appears to run in the calling module.
 """
 
-_CALLED_BY_SOCKET_CODE = frozenset(("ssl", "socket", "contextlib", "enum", "typing", "abc"))
+_CALLED_BY_SOCKET_CODE = frozenset(
+    ("ssl", "socket", "contextlib", "enum", "typing", "abc", "asyncio", "selectors")
+)
 """The standard library modules that the socket code calls. Their frames count as part of their caller.
 Otherwise a link could be flushed again in the middle of its own TLS write, and lose its position.
 """
@@ -135,11 +137,15 @@ class KeepAlive:
             self._world.poll_links((IncomingLink, OutgoingLink))
 
 
+def _package_of(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__")).partition(".")[0]
+
+
 def is_interruptible(frame: FrameType) -> bool:
     """Whether a signal handler that interrupted the call stack at `frame` may safely process cluster bus
     messages. It may not if the interrupted code is itself using the cluster state or sockets.
     """
-    while frame.f_back is not None and frame.f_globals.get("__name__") in _CALLED_BY_SOCKET_CODE:
+    while frame.f_back is not None and _package_of(frame) in _CALLED_BY_SOCKET_CODE:
         frame = frame.f_back
     innermost = frame.f_globals.get("__name__", "")
     if innermost.startswith(_NODE_LAYER) and not innermost.startswith(_INTERRUPTIBLE_IN_NODE_LAYER):

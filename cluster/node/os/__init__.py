@@ -1,4 +1,4 @@
-"""A node's real I/O (sockets, files, timers and fork), built on uvloop. It implements the `World` interface,
+"""A node's real I/O (sockets, files, timers and fork), built on asyncio. It implements the `World` interface,
 which the simulator replaces in tests.
 
 On macOS, system frameworks and kqueues do not survive fork(). So children neither poll nor set a title, and a

@@ -196,8 +196,6 @@ def _run_child(
 ) -> NoReturn:
     code = 1
     try:
-        # A signal sent to the child must not reach the parent through their shared wakeup pipe.
-        signal.set_wakeup_fd(-1)
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, signal.SIG_DFL)
         time.sleep(_HEAD_START_S)

@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.node.os.transmit cimport ready_in, receive, send
+from starling.cluster.node.os.transmit cimport Readiness, receive, send
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.store.clock cimport Clock
 
@@ -15,17 +15,22 @@ cdef class Poller:
     cdef public bint is_in_batch
     cdef public LoopStatistics statistics
     cdef Clock _clock
-    cdef bint _is_in_cycle
+    cdef Readiness _readiness
+    cdef long long _returns_ns
     cdef list after_batch, _writing, _unserved
     cdef Py_ssize_t cycle_bytes
 
     cpdef will_write(self, SocketLink link)
     @cython.locals(link=SocketLink)
     cpdef poll(self, tuple endpoint_types)
-    @cython.locals(began_ns=cython.longlong)
-    cpdef _run_cycle(self)
-    @cython.locals(ready=list)
-    cpdef _run_batches(self)
+    @cython.locals(now_ns=cython.longlong, began_ns=cython.longlong, wait_ms=cython.int, late_batches=cython.int,
+                   ready=list)
+    cpdef run(self, long long wait_ns)
+    @cython.locals(due_ns=cython.longlong)
+    cpdef return_within(self, long long wait_ns)
+    @cython.locals(event=tuple)
+    cdef bint _has_link(self, list ready) except -1
+    cdef _run_batch(self, list ready)
     @cython.locals(callbacks=list)
     cdef _run_after_batch(self)
     @cython.locals(link=SocketLink, index=Py_ssize_t, events=cython.int)

@@ -1,4 +1,4 @@
-"""Serves stream connections in batches, using a private poll set (epoll or kqueue) nested in the event loop.
+"""Serves stream connections in batches, while the event loop waits (event_loop.py).
 
 Each batch reads all ready connections and sends their output only after all have been served. One AOF fsync
 thus covers the whole batch. A peer with many connections is also woken once instead of once per connection,
@@ -13,11 +13,12 @@ import select
 import socket
 import time
 from collections.abc import Callable
+from functools import partial
 
 from starling.cluster.node.os.readiness import READING, WRITING, new_poll_set
 from starling.cluster.node.os.sockets import addresses
 from starling.cluster.node.os.tls import reason_of
-from starling.cluster.node.os.transmit import READ_BYTES, SEND_BYTES, ready_in, receive, send
+from starling.cluster.node.os.transmit import READ_BYTES, SEND_BYTES, Readiness, receive, send
 from starling.cluster.node.world import Endpoint
 from starling.cluster.server.event_loop import LoopStatistics
 from starling.cluster.server.host import SocketState
@@ -26,9 +27,7 @@ from starling.cluster.store.clock import Clock
 _READING, _WRITING = READING, WRITING
 _new_tuple = tuple.__new__
 _BATCHES_MAX = 4
-"""The most rounds of polling and serving all ready connections before the event loop gets to run its timers
-and other sockets.
-"""
+"""The most rounds of polling and serving all ready connections while the event loop has work of its own."""
 _CYCLE_BYTES_MAX = 512 << 10
 """After reading or queueing this much, the batch ends and the other ready connections wait for the next loop
 iteration. Replies, the AOF buffer and the replication stream would otherwise outgrow the CPU cache and the
@@ -67,7 +66,9 @@ class Poller:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
-        self.poll_set = new_poll_set(loop)
+        self.poll_set = new_poll_set()
+        self._readiness = Readiness(self.poll_set)
+        self._returns_ns = 0
         self.links: dict[int, SocketLink] = {}
         """The open connections, keyed by file descriptor."""
         self.is_in_batch = False
@@ -75,27 +76,20 @@ class Poller:
         self.after: Callable[[], None] = _nothing
         self.after_batch: list[Callable[[], None]] = []
         """The callbacks that run once, when the output of the current batch has been sent."""
-        self._is_in_cycle = False
         self.statistics = LoopStatistics()
         self._clock = Clock(0, time.perf_counter_ns)
         self._writing: list[SocketLink] = []
         self._unserved: list[tuple[int, int]] = []
         """The events that the last batch left. They come first, because a new poll could starve them."""
         self.cycle_bytes = 0
-        loop.add_reader(self.poll_set.fileno(), self._run_cycle)
 
     def close(self) -> None:
-        """Aborts all connections and closes the poll set."""
+        """Aborts all connections."""
         for link in list(self.links.values()):
             link.abort()
-        if not self.poll_set.closed:
-            self.loop.remove_reader(self.poll_set.fileno())
-            self.poll_set.close()
 
     def will_write(self, link: SocketLink) -> None:
-        """Schedules a connection's output for after this batch of reads, or the next loop iteration."""
-        if not self._is_in_cycle and not self._writing:
-            self.loop.call_soon(self._flush)
+        """Schedules a connection's output for after this batch of reads, or else before the next poll."""
         self._writing.append(link)
 
     def poll(self, endpoint_types: tuple[type, ...]) -> None:
@@ -107,41 +101,57 @@ class Poller:
                 link.serve(_READING)
                 link.flush()
 
-    def _run_cycle(self) -> None:
-        began_ns = self._clock.stopwatch_ns()
-        self._is_in_cycle = True
-        try:
-            self._run_batches()
-        finally:
-            self._is_in_cycle = False
-            if self._writing:
-                self.loop.call_soon(self._flush)
-        self.statistics.add_cycle(self._clock.stopwatch_ns() - began_ns)
-
-    def _run_batches(self) -> None:
-        self.cycle_bytes = 0
-        for _ in range(_BATCHES_MAX):
-            ready = self._unserved or ready_in(self.poll_set)
-            if not ready:
-                return
-            self.is_in_batch = True
-            try:
-                self.before()
-                self._serve(ready)
-                self.after()
-            except Exception:
-                # `after` writes the AOF and nodes.conf. If it did not run, the queued replies would
-                # acknowledge unsaved changes.
-                self._abort_served(ready)
-                raise
-            finally:
-                self.is_in_batch = False
+    def run(self, wait_ns: int) -> None:
+        """Serves the connections for this long, or until the event loop has something else to do."""
+        now_ns = self._clock.stopwatch_ns()
+        self._returns_ns, self.cycle_bytes, late_batches = now_ns + wait_ns, 0, 0
+        while late_batches < _BATCHES_MAX and self.cycle_bytes < _CYCLE_BYTES_MAX:
+            while self._writing:
                 self._flush()
-                if self.after_batch:
-                    self._run_after_batch()
-            # With a single active connection, another poll would hardly ever find anything.
-            if self.cycle_bytes >= _CYCLE_BYTES_MAX or len(ready) == 1:
+            wait_ms = max(0, (self._returns_ns - now_ns + 999_999) // 1_000_000)
+            ready = self._unserved or self._readiness.wait(wait_ms)
+            if not self._has_link(ready):
+                self._unserved = []
                 return
+            began_ns = self._clock.stopwatch_ns()
+            self._run_batch(ready)
+            now_ns = self._clock.stopwatch_ns()
+            self.statistics.add_cycle(now_ns - began_ns)
+            if now_ns >= self._returns_ns:
+                late_batches += 1
+            elif not self._unserved:
+                self.cycle_bytes = 0
+
+    def return_within(self, wait_ns: int) -> None:
+        """Shortens the current run()."""
+        due_ns = self._clock.stopwatch_ns() + wait_ns if wait_ns > 0 else 0
+        self._returns_ns = min(self._returns_ns, due_ns)
+
+    def _has_link(self, ready: list[tuple[int, int]]) -> bool:
+        for event in ready:  # noqa: SIM110 - a generator is slow
+            if event[0] in self.links:
+                return True
+        return False
+
+    def _run_batch(self, ready: list[tuple[int, int]]) -> None:
+        self.is_in_batch = True
+        try:
+            self.before()
+            self._serve(ready)
+            self.after()
+        except Exception as error:
+            # `after` writes the AOF and nodes.conf. If it did not run, the queued replies would acknowledge
+            # unsaved changes.
+            self._abort_served(ready)
+            self._report(error)
+        finally:
+            self.is_in_batch = False
+        self._flush()
+        if self.after_batch:
+            self._run_after_batch()
+
+    def _report(self, error: Exception) -> None:
+        self.loop.call_exception_handler({"message": "a callback failed", "exception": error})
 
     def _run_after_batch(self) -> None:
         callbacks, self.after_batch = self.after_batch, []
@@ -149,7 +159,7 @@ class Poller:
             try:
                 callback()
             except Exception as error:
-                self.loop.call_exception_handler({"message": "a callback failed", "exception": error})
+                self._report(error)
         self._flush()
 
     def _serve(self, ready: list[tuple[int, int]]) -> None:
@@ -164,6 +174,8 @@ class Poller:
             link = self.links.get(descriptor)
             if link is not None:
                 link.serve(events)
+            else:
+                self._returns_ns = 0  # The descriptor is one of the event loop.
 
     def _abort_served(self, ready: list[tuple[int, int]]) -> None:
         served = [self.links[descriptor] for descriptor, _ in ready if descriptor in self.links]
@@ -171,6 +183,8 @@ class Poller:
             link.abort()
 
     def _flush(self) -> None:
+        if not self._writing:
+            return
         writing, self._writing = self._writing, []
         for link in writing:
             try:
@@ -370,7 +384,10 @@ class SocketLink:
         self._queue.clear()
         self._queued_bytes = 0
         del self._poller.links[self._descriptor]
-        self._poller.loop.call_soon(endpoint.closed, reason)
+        if self._poller.is_in_batch:
+            self._poller.after_batch.append(partial(endpoint.closed, reason))
+        else:
+            self._poller.loop.call_soon(endpoint.closed, reason)
 
     # Helpers
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import os
 import select
 import selectors
 from typing import Final, Protocol
@@ -19,20 +17,13 @@ _TO_SELECTOR: Final = {
     WRITING: selectors.EVENT_WRITE,
     READING | WRITING: selectors.EVENT_READ | selectors.EVENT_WRITE,
 }
-_FROM_SELECTOR: Final = {theirs: ours for ours, theirs in _TO_SELECTOR.items()}
+FROM_SELECTOR: Final = {theirs: ours for ours, theirs in _TO_SELECTOR.items()}
 
 
 class PollSet(Protocol):
-    """A level-triggered set of descriptors, with the methods of select.epoll. Its own descriptor is readable
-    while any member is ready, so it can be nested in the event loop.
-    """
-
-    @property
-    def closed(self) -> bool: ...
+    """A level-triggered set of descriptors, with the methods of select.epoll."""
 
     def close(self) -> None: ...
-
-    def fileno(self) -> int: ...
 
     def register(self, descriptor: int, events: int, /) -> None: ...
 
@@ -44,18 +35,13 @@ class PollSet(Protocol):
 
 
 class SelectorPollSet:
-    """A `PollSet` on the `selectors` module, which uses kqueue on macOS and the BSDs."""
+    """A `PollSet` on the `selectors` module, which uses kqueue on macOS and the BSDs, or else poll()."""
 
     def __init__(self) -> None:
         self._selector = selectors.DefaultSelector()
-        self.closed = False
 
     def close(self) -> None:
-        self.closed = True
         self._selector.close()
-
-    def fileno(self) -> int:
-        return self._selector.fileno()
 
     def register(self, descriptor: int, events: int) -> None:
         self._selector.register(descriptor, _TO_SELECTOR[events])
@@ -71,68 +57,12 @@ class SelectorPollSet:
         ready: dict[int, int] = {}
         # kqueue reports reading and writing as two events.
         for key, events in self._selector.select(timeout_s):
-            ready[key.fd] = ready.get(key.fd, 0) | _FROM_SELECTOR[events]
+            ready[key.fd] = ready.get(key.fd, 0) | FROM_SELECTOR[events]
         return list(ready.items())
 
 
-class LoopPollSet:
-    """A `PollSet` on poll(), for a Python without epoll and kqueue.
-
-    poll() has no descriptor to nest in the event loop. The loop therefore watches each member itself, and
-    makes a pipe readable when one is ready.
-    """
-
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._loop = loop
-        self._poll = select.poll()
-        self._members: set[int] = set()
-        self._read_end, self._write_end = os.pipe()
-        self._is_signalled = self.closed = False
-
-    def close(self) -> None:
-        self.closed = True
-        for descriptor in list(self._members):
-            self.unregister(descriptor)
-        os.close(self._read_end)
-        os.close(self._write_end)
-
-    def fileno(self) -> int:
-        return self._read_end
-
-    def register(self, descriptor: int, events: int) -> None:
-        self._members.add(descriptor)
-        self._poll.register(descriptor, events)
-        if events & READING:
-            self._loop.add_reader(descriptor, self._signal)
-        if events & WRITING:
-            self._loop.add_writer(descriptor, self._signal)
-
-    def modify(self, descriptor: int, events: int) -> None:
-        self.unregister(descriptor)
-        self.register(descriptor, events)
-
-    def unregister(self, descriptor: int) -> None:
-        self._members.remove(descriptor)
-        self._poll.unregister(descriptor)
-        self._loop.remove_reader(descriptor)
-        self._loop.remove_writer(descriptor)
-
-    def poll(self, timeout_s: float, _count: int) -> list[tuple[int, int]]:
-        """Returns all ready descriptors. Dropping those beyond the count could starve them."""
-        ready = self._poll.poll(timeout_s * 1000)
-        if self._is_signalled and not ready:
-            self._is_signalled = False
-            os.read(self._read_end, 1)
-        return ready
-
-    def _signal(self) -> None:
-        if not self._is_signalled:
-            self._is_signalled = True
-            os.write(self._write_end, b"!")
-
-
-def new_poll_set(loop: asyncio.AbstractEventLoop) -> PollSet:
-    """Returns the best kind of poll set that this system has, to be nested in `loop`."""
+def new_poll_set() -> PollSet:
+    """Returns the best kind of poll set that this system has."""
     if MULTIPLEXING_API == "epoll":
         return select.epoll()
-    return SelectorPollSet() if MULTIPLEXING_API == "kqueue" else LoopPollSet(loop)
+    return SelectorPollSet()

@@ -163,7 +163,7 @@ async def _connected(source: IpAddress | None, address: IpAddress, port: int) ->
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
         if source:
             sock.bind(source.at(0))
-        # uvloop's sock_connect() would call getaddrinfo() again, in its thread pool.
+        # The loop's sock_connect() may call getaddrinfo() again, in its thread pool.
         code = sock.connect_ex(address.at(port))
         if code in (errno.EINPROGRESS, errno.EINTR):
             await _writable(sock)

@@ -39,7 +39,7 @@ class Timers:
 
 
 class OsTimer:
-    """A timer that never fires early. It is set again if uvloop's coarser clock calls it too soon."""
+    """A timer that never fires early. It is set again if the event loop calls it too soon."""
 
     def __init__(self, timers: Timers, when_ms: int, callback: Callable[[], None]) -> None:
         self._timers = timers
@@ -53,9 +53,11 @@ class OsTimer:
             self._handle.cancel()
 
     def _arm(self) -> None:
-        delay_ms = max(0, self._when_ms - self._timers.now_ms())
+        delay_ms, loop = self._when_ms - self._timers.now_ms(), self._timers.poller.loop
         try:
-            self._handle = self._timers.poller.loop.call_later(delay_ms / 1000, self._fire)
+            self._handle = (
+                loop.call_later(delay_ms / 1000, self._fire) if delay_ms > 0 else loop.call_soon(self._fire)
+            )
         except MemoryError:
             self._timers.out_of_memory()
 

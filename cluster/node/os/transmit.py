@@ -15,9 +15,15 @@ SEND_BYTES: Final = 1 << 19
 _EVENTS = 256
 
 
-def ready_in(poll_set: PollSet) -> list[tuple[int, int]]:
-    """Returns the ready descriptors and their events, without blocking."""
-    return poll_set.poll(0, _EVENTS)
+class Readiness:
+    """Polls a set of descriptors."""
+
+    def __init__(self, poll_set: PollSet) -> None:
+        self._poll_set = poll_set
+
+    def wait(self, timeout_ms: int) -> list[tuple[int, int]]:
+        """Returns the ready descriptors and their events. Signal handlers run meanwhile."""
+        return self._poll_set.poll(timeout_ms / 1000, _EVENTS)
 
 
 def receive(descriptor: int) -> bytes:

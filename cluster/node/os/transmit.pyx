@@ -2,7 +2,7 @@
 
 from cpython.bytearray cimport PyByteArray_AS_STRING
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from cpython.exc cimport PyErr_SetFromErrno
+from cpython.exc cimport PyErr_CheckSignals, PyErr_SetFromErrno
 
 import select
 
@@ -41,18 +41,24 @@ cdef enum:
 READ_BYTES = 1 << 16
 SEND_BYTES = SENT_BYTES_MAX
 
-cdef object EPOLL = getattr(select, "epoll", None)
-
 # Returned without a copy when a read fills it.
 cdef bytes buffer = PyBytes_FromStringAndSize(NULL, READ_BYTES)
 
 
-cpdef list ready_in(object poll_set):
-    if type(poll_set) is not EPOLL:
-        return poll_set.poll(0, EVENTS)
-    cdef epoll_event[EVENTS] found
-    cdef int at, count = epoll_wait(poll_set.fileno(), found, EVENTS, 0)
-    return [(found[at].data.fd, found[at].events) for at in range(count)]
+cdef class Readiness:
+    def __init__(self, poll_set):
+        self._poll_set = poll_set
+        self._epoll = poll_set.fileno() if type(poll_set) is getattr(select, "epoll", None) else -1
+
+    cpdef list wait(self, int timeout_ms):
+        if self._epoll < 0:
+            return self._poll_set.poll(timeout_ms / 1000.0, EVENTS)
+        cdef epoll_event[EVENTS] found
+        cdef int at, count
+        PyErr_CheckSignals()
+        with nogil:
+            count = epoll_wait(self._epoll, found, EVENTS, timeout_ms)
+        return [(found[at].data.fd, found[at].events) for at in range(count)]
 
 
 cpdef bytes receive(int descriptor):

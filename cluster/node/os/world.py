@@ -1,6 +1,4 @@
-"""`OsWorld`, which does a node's real I/O (sockets, files, timers and fork) with uvloop and the operating
-system.
-"""
+"""`OsWorld`, which does a node's real I/O (sockets, files, timers and fork)."""
 
 from __future__ import annotations
 
@@ -23,18 +21,17 @@ from pathlib import Path
 from typing import Any, NoReturn, TextIO
 from weakref import WeakSet
 
-import uvloop
-
 from starling.cluster.node.os import slabs
 from starling.cluster.node.os.acceptor import Acceptor
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.descriptors import RESERVE
+from starling.cluster.node.os.event_loop import EventLoop
 from starling.cluster.node.os.file_calls import OsFileCalls
 from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, partial_file_remover
 from starling.cluster.node.os.memory import OsMemory, ResidentMemory
 from starling.cluster.node.os.oom_score import OomScore
-from starling.cluster.node.os.poller import Poller, SocketLink
+from starling.cluster.node.os.poller import SocketLink
 from starling.cluster.node.os.resolver import Resolver
 from starling.cluster.node.os.sockets import (
     OsDatagramPort,
@@ -87,12 +84,12 @@ def _ignore(_chunk: bytes) -> None:
 
 
 class OsWorld:
-    """Does a node's real I/O (sockets, files, timers and fork) on uvloop. The `World` protocol in
+    """Does a node's real I/O (sockets, files, timers and fork) on asyncio. The `World` protocol in
     node/world.py documents the methods. run() is the process's main loop.
     """
 
     def __init__(self, *, keepalive_s: int = 300) -> None:
-        self.loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
+        self.loop = EventLoop()
         self._keepalive_s = keepalive_s
         self._tcp_listeners: WeakSet[socket.socket] = WeakSet()
         self.source_host = ""
@@ -116,7 +113,7 @@ class OsWorld:
         self._datagram_ports: WeakSet[OsDatagramPort] = WeakSet()
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls = TlsStore()
-        self._poller = Poller(self.loop)
+        self._poller = self.loop.poller
         timers = Timers(self._poller, self.unix_ms(), self._exit_without_timer)
         # These are bound directly, so that the compiled build runs no interpreted code for them.
         self.now_ms, self.call_at, self.call_soon = timers.now_ms, timers.call_at, timers.call_soon
@@ -212,16 +209,15 @@ class OsWorld:
         RESERVE.resize(sys.maxsize if limit == resource.RLIM_INFINITY else limit, has_bus=has_bus)
 
     def on_signal(self, number: signal.Signals, callback: Callable[[], None]) -> None:
-        """Runs `callback` on the loop for a signal, even one before the loop starts, which uvloop loses."""
-        came_early: list[int] = []
-        signal.signal(number, lambda number, _: came_early.append(number))
+        """Runs `callback` on the loop for a signal, even one before the loop starts."""
 
-        def listen() -> None:
-            self.loop.add_signal_handler(number, callback)
-            if came_early:
-                callback()
+        # add_signal_handler() would lose it once the CPU timer of a slow command has filled the wakeup pipe.
+        def schedule(*_args: object) -> None:
+            with contextlib.suppress(RuntimeError):  # The loop may have been closed.
+                self.loop.call_soon_threadsafe(callback)
 
-        self.loop.call_soon(listen)
+        signal.signal(number, schedule)
+        signal.siginterrupt(number, False)  # noqa: FBT003
 
     def unix_ms(self) -> int:
         return time.time_ns() // 1_000_000
