@@ -3,7 +3,7 @@
 A forked child takes the snapshot at the replication offset that `+FULLRESYNC` announces. A replica with an
 RDB channel gets later writes at once. For any other they stay in the backlog until the snapshot is sent. All
 replicas that are waiting at the time of the fork and want the same RDB contents and version share it.
-`repl-diskless-sync-delay` postpones the fork so that more can join; a late replica only costs another fork.
+The fork is postponed so that more can join (sync_sharing.py); a late replica waits for the next one.
 
 With `repl-diskless-sync`, the child's output goes straight to the replicas, at the pace of the slowest.
 Without it, or if a replica does not support the EOF marker, the child writes the RDB file, which is then sent
@@ -12,6 +12,7 @@ from disk. In both cases only a few megabytes per replica are buffered.
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Protocol
@@ -20,10 +21,11 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.persistence.child_progress import RDB
 from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.replication.sync_sharing import Lag, gathering_ms, is_server
 from starling.cluster.node.replication.version_probe import VersionProbe, can_probe
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, run_guarded
 from starling.cluster.node.runtime.log import Log
-from starling.cluster.node.world import Child, World
+from starling.cluster.node.world import Child, Timer, World
 from starling.cluster.replication.primary import (
     DATA,
     NO_PROBE,
@@ -45,6 +47,7 @@ UNSENT_BYTES_PAUSE = 8 << 20
 """Producing the snapshot pauses while a replica has more than this many unsent bytes."""
 POLL_MS = 10
 PART_BYTES = 256 * 1024
+SLOW_REPLICAS_MAX = 64
 
 
 class SenderHost(Protocol):
@@ -85,7 +88,11 @@ class SyncJob:
     functions or both), and the replicas that receive it. `version` is their RDB version, if known.
     """
 
-    def __init__(self, channels: list[ReplicaChannel], marker: bytes, parts: frozenset[str]) -> None:
+    def __init__(
+        self, channels: list[ReplicaChannel], marker: bytes, parts: frozenset[str], now_ms: int
+    ) -> None:
+        self.began_ms = now_ms
+        self.lags: defaultdict[ReplicaChannel, Lag] = defaultdict(Lag)
         self.channels = channels
         self.parts = parts
         self.version = channels[0].replica.snapshot_version
@@ -113,8 +120,13 @@ class SyncSender:
         self._flush = flush
         self._done = done
         self._job: SyncJob | None = None
+        self._timer: Timer | None = None
         self._is_scheduled = False
         self._waits_for_more = False
+        self._slow: deque[tuple[str, int]] = deque(maxlen=SLOW_REPLICAS_MAX)
+        """The replicas that were disconnected for holding up others. So that they cannot starve, their next
+        sync is apart from the others, and runs to its end.
+        """
 
     def begin_soon(self) -> None:
         """Schedules a full sync for the replicas that are waiting for one."""
@@ -130,18 +142,17 @@ class SyncSender:
         if self._waits_for_more:
             self.begin_soon()
 
-    def _should_wait(self, waiting: list[ReplicaChannel]) -> bool:
-        """Whether to wait for more replicas to share the fork (repl-diskless-sync-delay)."""
+    def _delay_ms(self, waiting: list[Replica]) -> int:
+        """Returns how long the first of these replicas waits for more to share the fork."""
         options = self._host.options
-        max_replicas = options.repl_diskless_sync_max_replicas
-        if not options.repl_diskless_sync or 0 < max_replicas <= len(waiting):
-            return False
-        if not all(each.replica.supports_eof for each in waiting):
-            return False  # The delay applies only to a diskless sync.
-        if any(each.replica.data is not None and each.replica.data.is_diverged for each in waiting):
-            return False  # What has damaged that copy may hit ours next.
-        waited_ms = self._host.world.now_ms() - min(each.progress_ms for each in waiting)
-        return waited_ms < options.repl_diskless_sync_delay * 1000
+        if 0 < options.repl_diskless_sync_max_replicas <= len(waiting):
+            return 0
+        if any(each.data is not None and each.data.is_diverged for each in waiting):
+            return 0  # What has damaged that copy may hit ours next.
+        is_diskless = options.repl_diskless_sync and all(each.supports_eof for each in waiting)
+        if is_diskless and options.repl_diskless_sync_delay:
+            return options.repl_diskless_sync_delay * 1000
+        return gathering_ms(self._host.server, waiting)
 
     def stop(self) -> None:
         """Kills the snapshot child at shutdown."""
@@ -188,31 +199,40 @@ class SyncSender:
         if not run_guarded(self._host.world, "the start of a full sync", self._begin_for_waiting):
             self._waits_for_more = True  # tick() tries again.
 
-    def _begin_for_waiting(self) -> None:
-        waiting = [
+    def _waiting(self) -> list[ReplicaChannel]:
+        return [
             each
             for each in self._channels.values()
             if each.replica.state == WAIT_BGSAVE
             and not each.awaits_rdb_channel
             and each.replica in self._host.replication.replicas
         ]
+
+    def _group(self, replica: Replica) -> tuple[object, ...]:
+        """Replicas with equal results can share a snapshot."""
+        return replica.rdb_parts, replica.snapshot_version, is_server(replica), replica.name in self._slow
+
+    def _begin_for_waiting(self) -> None:
+        waiting, world = self._waiting(), self._host.world
         self._waits_for_more = False
         # Replicas that asked before our own full sync began are disconnected when it ends.
         if not waiting or self._job is not None or self._host.replication.data_discarded:
             return
-        if self._should_wait(waiting):
+        due_ms = min(each.progress_ms for each in waiting) + self._delay_ms(
+            [each.replica for each in waiting]
+        )
+        if world.now_ms() < due_ms:
             self._waits_for_more = True
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer = world.call_at(due_ms, self.tick)  # The cron's period may be longer than the delay.
             return
         waiting = self._compatible(waiting)
         if not waiting:
             return
         self._flush()
         parts, version = waiting[0].replica.rdb_parts, waiting[0].replica.snapshot_version
-        waiting = [
-            each
-            for each in waiting
-            if (each.replica.rdb_parts, each.replica.snapshot_version) == (parts, version)
-        ]
+        waiting = [each for each in waiting if self._group(each.replica) == self._group(waiting[0].replica)]
         supports_eof = all(each.replica.supports_eof for each in waiting)
         # A snapshot that is filtered, or in a newer server's format, must not replace our own RDB file.
         is_foreign = version is not None and version > versions.REDIS_7_0
@@ -221,7 +241,9 @@ class SyncSender:
         streams = parts != RDB_PARTS or (
             supports_eof and (self._host.options.repl_diskless_sync or is_foreign or is_sick)
         )
-        job = SyncJob(waiting, b"%040x" % self._host.world.random.getrandbits(160), parts)
+        job = SyncJob(
+            waiting, b"%040x" % self._host.world.random.getrandbits(160), parts, self._host.world.now_ms()
+        )
         if streams:
             self._begin_stream(job)
         else:
@@ -335,6 +357,7 @@ class SyncSender:
         """Pauses the child while any replica's output is backed up, and resumes it once all have drained."""
         if job is not self._job or job.child is None:
             return
+        self._drop_laggards(job)
         is_behind = any(_is_behind(each) for each in job.channels)
         if is_behind and not job.is_paused:
             job.child.pause_reading()
@@ -343,6 +366,30 @@ class SyncSender:
         job.is_paused = is_behind
         if is_behind:
             self._host.world.call_at(self._host.world.now_ms() + POLL_MS, lambda: self._throttle(job))
+
+    def _drop_laggards(self, job: SyncJob) -> None:
+        """Disconnects the replicas that hold up another one, in this sync or waiting for the next."""
+        if self._host.options.repl_diskless_sync_delay:
+            return  # The operator prefers fewer forks to faster syncs.
+        is_one_idle = any(not each.rdb_connection.unsent_bytes() for each in job.channels)
+        for channel in list(job.channels):
+            replica, lag = channel.replica, job.lags[channel]
+            if not _is_behind(channel):
+                lag.resumed()
+                continue
+            if not is_server(replica) or replica.name in self._slow:
+                continue
+            lag.add(POLL_MS, channel.rdb_connection.unsent_bytes(), holds_others=is_one_idle)
+            if lag.is_excessive(self._host.world.now_ms() - job.began_ms) and (
+                is_one_idle or any(is_server(each.replica) for each in self._waiting())
+            ):
+                self._host.log(
+                    "warning",
+                    f"Disconnecting replica {replica.address}: it holds up another replica's full sync.",
+                )
+                self._slow.append(replica.name)
+                channel.is_dropped = True
+                channel.connection.abort()
 
     def _streamed(self, failure: str) -> None:
         job = self._job
@@ -354,6 +401,8 @@ class SyncSender:
         self._job = None
         self._host.log("notice", "Background RDB transfer terminated with success")
         for channel in list(job.channels):
+            if channel.replica.name in self._slow:
+                self._slow.remove(channel.replica.name)
             channel.rdb_connection.write(job.marker)
             self._host.log(
                 "notice",
