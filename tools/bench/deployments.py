@@ -42,13 +42,15 @@ class Machine:
 
 
 @contextmanager
-def deployment(program: Program, timeout_ms: int, *, is_durable: bool) -> Iterator[list[Machine]]:
+def deployment(
+    program: Program, timeout_ms: int, *overrides: str, is_durable: bool
+) -> Iterator[list[Machine]]:
     """Yields three machines with AOFs, the primary's first, once they are ready for a failover."""
     first = free_port(9)
     server = replace(program, command=(*_IGNORING_SIGXFSZ, *program.command))
     sentinel = replace(program, command=(*_AS_SENTINEL, *program.command))
     options = ["--appendonly", "yes", "--appendfsync", "always" if is_durable else "everysec"]
-    options += ["--save", "3600 1 300 100 60 10000", "--repl-diskless-sync-delay", "0"]
+    options += ["--save", "3600 1 300 100 60 10000", "--repl-diskless-sync-delay", "0", *overrides]
     machines = []
     with ExitStack() as stack:
         for cluster_port in range(first, first + 3):
@@ -67,9 +69,14 @@ def deployment(program: Program, timeout_ms: int, *, is_durable: bool) -> Iterat
                 own = unsharded_options(first, cluster_port)
                 nodes = [started(server, options + own, None, cluster_port, config)]
             machines.append(Machine(port, sentinel_port, [stack.enter_context(each) for each in nodes]))
-        wait_until("the replicas and Sentinels", lambda: _missing(machines), WAIT_TIMEOUT_S * 2)
-        primary_port = machines[0].primary_port()
-        yield sorted(machines, key=lambda each: each.port != primary_port)
+        yield when_ready(machines, WAIT_TIMEOUT_S * 2)
+
+
+def when_ready(machines: Sequence[Machine], timeout_s: float) -> list[Machine]:
+    """Waits until every server has the data in its AOF, and returns the machines with the primary's first."""
+    wait_until("the replicas and Sentinels", lambda: _missing(machines), timeout_s)
+    primary_port = machines[0].primary_port()
+    return sorted(machines, key=lambda each: each.port != primary_port)
 
 
 def _sentinel_config(first: int, timeout_ms: int) -> list[str]:

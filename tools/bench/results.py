@@ -50,6 +50,8 @@ def matches(row_id: str, pattern: str) -> bool:
 
 PER_SECOND, TIMES = "/s", "x"
 """The units for which a higher value is better."""
+COUNT = " in all"
+"""The unit of a number of events, which has no ratio."""
 
 
 @dataclass(frozen=True)
@@ -144,7 +146,7 @@ def ratio(ours: float | None, theirs: float | None, unit: str) -> float | None:
     """Returns how many times better Starling's result (`ours`) is than redis-server's (`theirs`), or None if
     either is missing or 0.
     """
-    if not ours or not theirs:
+    if not ours or not theirs or unit == COUNT:
         return None
     return ours / theirs if unit in (PER_SECOND, TIMES) else theirs / ours
 

@@ -26,6 +26,7 @@ from starling.tools.bench.outages import run_outages
 from starling.tools.bench.relay import run_relay
 from starling.tools.bench.replay import run_replay
 from starling.tools.bench.replica_cost import run_replica_cost
+from starling.tools.bench.restarts import run_restarts
 from starling.tools.bench.results import Plan, Rows
 from starling.tools.bench.scripts import run_scripts
 from starling.tools.bench.slots import run_slots
@@ -74,5 +75,6 @@ SECTIONS = {
     "start": Section("Startup", run_startup, 20),
     "replay": Section("Replaying an incremental AOF", run_replay, 120, is_optional=True),
     "relay": Section("The relay of standalone-port", run_relay, 300, is_optional=True),
+    "restarts": Section("Restarts, against Redis with Sentinel", run_restarts, 120, is_optional=True),
     "outages": Section("Outages, against Redis with Sentinel", run_outages, 2400, is_optional=True),
 }

@@ -14,7 +14,7 @@ import psutil
 
 from starling.cluster.node.os.system import pinned_to
 from starling.hot_path import VARIABLE
-from starling.tools.admin.client import NO_AUTH, AdminError, Client, as_dict, info
+from starling.tools.admin.client import NO_AUTH, AdminError, Arg, Client, as_dict, info
 from starling.tools.admin.common.slots import even_shares
 from starling.tools.admin.common.waiting import wait_until
 from starling.tools.admin.members.form import form, link_is_up
@@ -169,7 +169,7 @@ def wait_until_ready(client: Client) -> None:
     wait_until("a node to be ready", lambda: fetch_view(client).problem, WAIT_TIMEOUT_S)
 
 
-def error_of(client: Client, *request: str) -> str:
+def error_of(client: Client, *request: Arg) -> str:
     """A condition for wait_until(): returns "" once the request succeeds."""
     try:
         client.call(*request)

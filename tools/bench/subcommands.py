@@ -36,7 +36,18 @@ _WITH_PURE_PYTHON = 2
 """The benchmarks' time limits are multiplied by this factor when the slow pure-Python build is measured
 too.
 """
-_SIZED_BY_KEYS = ("memory", "snapshots", "shapes", "aged", "waits", "large", "growth", "flat")
+_SIZED_BY_KEYS = (
+    "memory",
+    "snapshots",
+    "replay",
+    "restarts",
+    "shapes",
+    "aged",
+    "waits",
+    "large",
+    "growth",
+    "flat",
+)
 
 Requests = Annotated[
     int | None,
@@ -50,9 +61,9 @@ Keys = Annotated[
     int | None,
     typer.Option(
         min=0,
-        help="Keys in the memory and snapshots sections; 0 leaves these out. The default is 1000000, or "
-        "30000 with --quick. In the workloads, it is the size of the largest collections (100000 with "
-        "--quick).",
+        help="Keys in the memory, snapshots, replay and restarts sections; 0 leaves these out. The default "
+        "is 1000000, or 30000 with --quick. In the workloads, it is the size of the largest collections "
+        "(100000 with --quick).",
     ),
 ]
 Only = Annotated[

@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 from typing import TypeAlias
 
-from starling.tools.bench.results import Row, ratio
+from starling.tools.bench.results import COUNT, Row, ratio
 from starling.tools.bench.servers import PURE_PYTHON, REFERENCE, STARLING
 
 Cells: TypeAlias = tuple[str, ...]
@@ -58,7 +58,7 @@ def _rounded(value: float | None) -> float | None:
 
 def figure(value: float | None, unit: str) -> str:
     """Formats a result with at least three significant digits."""
-    return "" if value is None else f"{value:,.{_decimals(value)}f}{unit}"
+    return "" if value is None else f"{value:,.{0 if unit == COUNT else _decimals(value)}f}{unit}"
 
 
 def _ratio(value: float | None) -> str:

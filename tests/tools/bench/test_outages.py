@@ -4,7 +4,7 @@ import resource
 
 import pytest
 
-from starling.tools.bench import outages
+from starling.tools.bench import outages, restarts
 from starling.tools.bench.servers import REFERENCE, STARLING, Program
 from tests.support.peers import peer_program
 
@@ -22,6 +22,13 @@ def test_a_replica_serves_the_right_data_after_a_fault(fault):
         pytest.skip("needs prlimit")
     (reading,) = outages.read(STARLING, fault, is_durable=False)
     assert reading.title == f"{fault}, everysec"
+
+
+def test_a_restart_reports_its_syncs_and_the_time_without_writes():
+    readings = restarts.read(STARLING, 1000, ["both replicas killed"])
+    found = {each.title.partition(": ")[2]: each.value for each in readings}
+    assert found["full syncs"] + found["partial syncs"] >= 2
+    assert found["without writes"] > found["lost writes"] == 0
 
 
 def test_the_time_includes_the_timeout_of_the_sentinels():
