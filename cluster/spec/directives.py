@@ -439,8 +439,8 @@ class Directives:
     repl_diskless_sync = Boolean(default=True)
     """Stream a full sync to the replicas instead of writing an RDB file first."""
     repl_diskless_sync_delay = Integer(0)
-    """Seconds to wait for more replicas before a diskless full sync. Redis defaults to 5, but most replicas
-    arrive alone, so waiting would only delay them."""
+    """Seconds to wait for more replicas before a diskless full sync. Redis defaults to 5. With 0, the wait
+    is a small share of the sync's duration, and a replica that holds up another is synced separately."""
     repl_diskless_sync_max_replicas = Integer(0)
     """Skip the rest of `repl-diskless-sync-delay` once this many replicas are waiting. 0 means unlimited."""
     repl_diskless_load = Choice(
