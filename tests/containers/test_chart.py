@@ -250,9 +250,9 @@ def maxmemory_of(manifests):
         (1 << 60, ["1Ei"]),
     ],
 )
-def test_a_new_install_gets_half_of_its_memory_limit_as_maxmemory(render, limit_bytes, quantities):
+def test_without_a_budget_maxmemory_is_half_of_the_memory_limit(render, limit_bytes, quantities):
     for quantity in quantities:
-        manifests = render(resources={"limits": {"memory": quantity}})
+        manifests = render(resources={"limits": {"memory": quantity}}, memoryBudget=False)
         assert maxmemory_of(manifests) == [str(limit_bytes // 2)], quantity
 
 
@@ -270,6 +270,23 @@ def test_a_new_install_gets_half_of_its_memory_limit_as_maxmemory(render, limit_
 )
 def test_maxmemory_is_derived_only_from_a_limit_and_without_an_explicit_value(render, values, expected):
     assert maxmemory_of(render(**{"resources": {"limits": {"memory": "1Gi"}}} | values)) == expected
+
+
+@pytest.mark.parametrize("limit_mb", [128, 256, 1024, 65536])
+def test_the_data_its_copy_and_all_buffers_fit_the_memory_limit(render, limit_mb):
+    options = options_of(render(resources={"limits": {"memory": f"{limit_mb}Mi"}}))
+    data = options.maxmemory + max(options.active_defrag_ignore_bytes, options.maxmemory // 10)
+    stream = options.client_output_buffer_limit["slave"][0]
+    buffers = [stream, options.maxmemory_clients, options.cluster_link_sendbuf_limit]
+    assert min(buffers) > 0
+    assert (options.replica_full_sync_buffer_limit or 64 << 20) <= stream
+    assert 0.75 < ((96 << 20) + 2 * data + sum(buffers)) / (limit_mb << 20) < 1
+
+
+def test_an_existing_release_can_opt_into_the_budget_and_override_parts_of_it(render):
+    values = {"resources": {"limits": {"memory": "396Mi"}}, "config": {"maxmemory-clients": 0}}
+    options = options_of(render("cache", "shop", "--is-upgrade", memoryBudget=True, **values))
+    assert (options.maxmemory, options.maxmemory_clients) == (90 << 20, 0)
 
 
 def test_an_upgrade_from_the_first_chart_changes_nothing_in_the_statefulset(render, tmp_path):

@@ -22,7 +22,7 @@ from tests.support import releases
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.xdist_group("kubernetes")]
 
-HALF_OF_LIMIT = str(1 << 29)
+MAXMEMORY = str(((1024 - 96) << 20) // 10 * 3)
 
 long = pytest.mark.skipif(
     os.environ.get("STARLING_KUBERNETES_ALL") != "1", reason="set STARLING_KUBERNETES_ALL=1 to run it"
@@ -210,7 +210,7 @@ def test_a_rolling_upgrade_spares_a_last_copy_and_after_the_repair_replaces_ever
     release.upgrade("updateStrategy=RollingUpdate")
     assert not release.pods().items() & pods.items()
     assert setting(release, "slowlog-max-len") == {"77"}
-    assert setting(release, "maxmemory") == {HALF_OF_LIMIT}
+    assert setting(release, "maxmemory") == {MAXMEMORY}
     assert sorted(map(sorted, release.shards())) == sorted(map(sorted, shards))
     assert_nothing_is_lost(report)
 
@@ -350,7 +350,7 @@ print([cluster.incr(key) for key in "abc"], len(cluster.get_primaries()))
         release.upgrade("shards=4")
         assert release.exec("python", "-c", client) == "[2, 2, 2] 4"
         assert release.exec("python", "-c", client.replace("two words $HOME", "new")) == "[3, 3, 3] 4"
-        assert f"maxmemory {HALF_OF_LIMIT}" in release.exec("cat", "/etc/starling/starling.conf")
+        assert f"maxmemory {MAXMEMORY}" in release.exec("cat", "/etc/starling/starling.conf")
     finally:
         print(release.diagnosis())
         release.helm("uninstall", NAME)

@@ -66,9 +66,13 @@ persistence:
   whenScaled: Retain
   whenDeleted: Retain
 
-# A node uses one core. If a new install has a memory limit, config.maxmemory defaults to half of it from then on.
+# A node uses one core.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
+# Divides resources.limits.memory among maxmemory (under a third), copy-on-write and buffers. With null, it is on
+# for a release that this chart installs with a limit and without config.maxmemory. With false, such a release
+# gets half of the limit as maxmemory, and no buffer limits.
+memoryBudget: null
 
 # Timing of the HTTP probes. A node answers both while it loads its data, but not during a long command.
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}

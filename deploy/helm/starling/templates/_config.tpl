@@ -47,11 +47,7 @@ cluster-write-acks 1
 {{- if not (include "starling.hasPassword" .) }}
 protected-mode no
 {{- end }}
-{{- $limit := include "starling.memoryLimit" . }}
-{{- if and $limit (kindIs "invalid" .Values.config.maxmemory) (include "starling.derivesMaxmemory" .) }}
-{{- /* A background save can double a node's memory. */}}
-maxmemory {{ div $limit 2 }}
-{{- end }}
+{{- include "starling.memoryConfig" . }}
 {{- $reserved := list "port" "tls-port" "dir" "daemonize" "metrics-port" "cluster-enabled" "cluster-port"
   "cluster-name" "cluster-seeds" "cluster-shards" "cluster-replicas" "cluster-ordinal" "cluster-announce-hostname"
   "availability-zone" "requirepass" "masterauth" "primaryauth" "cluster-secret" "requirepass-file"

@@ -1,6 +1,7 @@
 {{/*
 Not empty if the release takes its default maxmemory from the memory limit. Only a new install can begin to, and
 the ConfigMap records that for its upgrades. Existing data might exceed the default, and writes would then fail.
+The value is "budget" for a release that was installed with memoryBudget, and "yes" for one that takes half.
 */}}
 {{- define "starling.derivesMaxmemory" -}}
 {{- $name := include "starling.name" . -}}
@@ -8,11 +9,41 @@ the ConfigMap records that for its upgrades. Existing data might exceed the defa
 {{- if include "starling.memoryLimit" . | and .Release.IsInstall (kindIs "invalid" .Values.config.maxmemory) -}}
   {{- /* To `helm template` every release is new. Its users set existingSecret, and its lookups are empty. */ -}}
   {{- if or (not .Values.auth.existingSecret) (lookup "v1" "Secret" $namespace "") -}}
-    {{- if not (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name)) }}yes{{ end -}}
+    {{- if not (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name)) -}}
+      {{- eq (toString .Values.memoryBudget) "false" | ternary "yes" "budget" -}}
+    {{- end -}}
   {{- end -}}
 {{- else -}}
   {{- lookup "v1" "ConfigMap" $namespace $name | dig "data" "derives-maxmemory" "" -}}
 {{- end -}}
+{{- end -}}
+
+{{/* The directives that follow from the memory limit. Those in `config` come later, and so override them. */}}
+{{- define "starling.memoryConfig" -}}
+{{- with $limit := include "starling.memoryLimit" . }}
+{{- $derives := include "starling.derivesMaxmemory" $ }}
+{{- $isUnset := kindIs "invalid" $.Values.config.maxmemory }}
+{{- if kindIs "bool" $.Values.memoryBudget | ternary $.Values.memoryBudget (eq $derives "budget") }}
+{{- /*
+The interpreter and a forked child take 96 MiB. Of the rest, the data takes 30%, copy-on-write as much again,
+and the buffers 25%. That leaves 15% for fragmentation, which cannot be reduced while a child runs.
+*/}}
+{{- $rest := sub $limit 100663296 | max (div $limit 4) }}
+{{- $stream := div $rest 8 | min 268435456 }}
+{{- if $isUnset }}
+maxmemory {{ mul (div $rest 10) 3 }}
+{{- end }}
+active-defrag-ignore-bytes {{ div $rest 30 | min 104857600 }}
+client-output-buffer-limit replica {{ $stream }} {{ min $stream 67108864 }} 60
+{{- if lt $stream 67108864 }}
+replica-full-sync-buffer-limit {{ $stream }}
+{{- end }}
+maxmemory-clients {{ div $rest 12 }}
+cluster-link-sendbuf-limit {{ div $rest 24 }}
+{{- else if and $derives $isUnset }}
+maxmemory {{ div $limit 2 }}
+{{- end }}
+{{- end }}
 {{- end -}}
 
 {{/* The nodes' memory limit in bytes, from any Kubernetes quantity. Empty if there is none. */}}
