@@ -12,6 +12,7 @@ from starling.tools.admin.client import Client, ServerError, info
 from starling.tools.bench.results import Plan, Rows, row_of
 from starling.tools.bench.workloads.aging import Aging, agings
 from starling.tools.bench.workloads.connections import TIMEOUT_S, pipelines
+from starling.tools.bench.workloads.scripted_cache import SCRIPTED_ID, run_scripted_cache
 from starling.tools.bench.workloads.targets import Target, fresh_targets, send_to_all
 
 RESIDENT, ERROR = "resident", "error"
@@ -27,7 +28,7 @@ _STEADY_S = 1.5
 
 
 def aged_ids() -> list[str]:
-    return [f"{name}:{figure}" for name in agings(1) for figure in _UNITS]
+    return [f"{name}:{figure}" for name in agings(1) for figure in _UNITS] + [SCRIPTED_ID]
 
 
 def run_aged(plan: Plan) -> Rows:
@@ -43,6 +44,7 @@ def run_aged(plan: Plan) -> Rows:
                 for figure, values in _measure(aging, targets).items():
                     if plan.selects(row_id := f"{name}:{figure}"):
                         yield row_of(row_id, _UNITS[figure], values)
+    yield from run_scripted_cache(plan)
 
 
 def _measure(aging: Aging, targets: Sequence[Target]) -> dict[str, dict[str, float]]:
