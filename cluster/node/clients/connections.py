@@ -415,6 +415,14 @@ class ClientConnection:
         """Returns the memory of the replies that wait for replica acks."""
         return self._held.size_bytes - self._held.referenced_bytes
 
+    def waiting_reply_bytes(self) -> int:
+        """Returns the size of the replies that are not unsent output yet: those that wait for replica acks,
+        and a large batch that the link has not tried to send.
+        """
+        if is_large(self._replied_bytes) and not self.unsent_bytes() and self.socket_state().has_output:
+            return self._held.size_bytes + self._replied_bytes
+        return self._held.size_bytes
+
     def buffers(self) -> tuple[int, int]:
         """Returns the sizes of the unprocessed input and the unsent output."""
         return max(self._reader.pending_bytes, self._bytes_unread), self.output_bytes()

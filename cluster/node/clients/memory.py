@@ -32,6 +32,8 @@ class Connection(Protocol):
 
     def abort(self) -> None: ...
 
+    def waiting_reply_bytes(self) -> int: ...
+
 
 class MemoryHost(Protocol):
     log: Log
@@ -48,6 +50,8 @@ class ClientMemory:
         self._host = host
         self._log_throttled = log_throttled
         self._counted: dict[Connection, int] = {}
+        self._with_replies: set[Connection] = set()
+        """The clients whose counted usage includes replies that have probably been sent since."""
         self._total_bytes = 0
         self.limit_bytes = 0
 
@@ -62,6 +66,7 @@ class ClientMemory:
         wanted_bytes = limit if limit >= 0 else options.maxmemory * -limit // 100
         self.limit_bytes = max(wanted_bytes, LIMIT_BYTES_MIN) if is_limited else 0
         self._counted.clear()
+        self._with_replies.clear()
         self._total_bytes = 0
         if self.limit_bytes:
             for connection in connections:
@@ -78,16 +83,28 @@ class ClientMemory:
         """
         if connection not in self._counted:
             return False
-        size = connection.session.memory_bytes() if connection.session.kind in EVICTABLE_KINDS else 0
+        self._count(connection)
+        if self._total_bytes > self.limit_bytes:
+            outdated, self._with_replies = self._with_replies, set()
+            for each in outdated:
+                self._count(each)
+            if self._total_bytes > self.limit_bytes:
+                self._evict()
+        return connection in self._counted
+
+    def _count(self, connection: Connection) -> None:
+        size = 0
+        if connection.session.kind in EVICTABLE_KINDS:
+            if size := connection.waiting_reply_bytes():
+                self._with_replies.add(connection)
+            size += connection.session.memory_bytes()
         self._total_bytes += size - self._counted[connection]
         self._counted[connection] = size
-        if self._total_bytes > self.limit_bytes:
-            self._evict()
-        return connection in self._counted
 
     def forget(self, connection: Connection) -> None:
         """Stops tracking a disconnected client."""
         self._total_bytes -= self._counted.pop(connection, 0)
+        self._with_replies.discard(connection)
 
     def _evict(self) -> None:
         evictable = [

@@ -37,3 +37,17 @@ def test_a_stored_value_counts_while_a_held_reply_refers_to_it():
     cluster.until(lambda: server.databases[0].exists(b"large"), 1000)
     cluster.simulation.run_for(50)
     assert 0 < server.buffers.write_ack_bytes() < 10_000
+
+
+@pytest.mark.parametrize(("is_hung", "evicted"), [(True, 3), (False, 0)])
+def test_maxmemory_clients_counts_replies_for_as_long_as_they_are_held(is_hung, evicted):
+    cluster = unsharded()
+    cluster.until(lambda: len(cluster.primary.node.core.agreed_in_sync) == 2, 10_000)
+    cluster.primary.call("CONFIG", "SET", "maxmemory-clients", "2500k")
+    cluster.until(lambda: cluster.primary.node.clients.memory.limit_bytes, 10_000)
+    for host in cluster.replicas if is_hung else ():
+        host.node.replicas._primary_connection._link.pause_reading()
+    for _ in range(5):
+        Client(cluster, cluster.primary, PORT).send_all(("SET", "k", bytes(10_000)), *[("GET", "k")] * 100)
+        cluster.simulation.run_for(20)
+    assert cluster.primary.node.server.statistics.evicted_clients == evicted
