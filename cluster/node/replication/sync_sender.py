@@ -221,6 +221,9 @@ class SyncSender:
         due_ms = min(each.progress_ms for each in waiting) + self._delay_ms(
             [each.replica for each in waiting]
         )
+        # A sick node's other child may never end. Polling gets ahead of the next save, which the cron starts.
+        if not (self._host.server.health.is_sick or self._host.rdb.has_memory_for_child()):
+            due_ms = max(due_ms, world.now_ms() + POLL_MS)
         if world.now_ms() < due_ms:
             self._waits_for_more = True
             if self._timer is not None:
