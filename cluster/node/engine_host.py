@@ -299,6 +299,9 @@ class NodeEngineHost:
         if self._bus is not None:
             self._bus.close_links(host, bus_port, to=to, from_=from_)
 
+    def bus_link_count(self) -> int:
+        return self._bus.link_count() if self._bus is not None else 0
+
     def bus_links(self) -> list[BusLink]:
         return self._bus.describe() if self._bus is not None else []
 

@@ -31,6 +31,10 @@ class Bridge:
     def attach(self, entries: Any, to_reply: Callable[[Any, bytes], Reply]) -> None:
         """Takes the entry points of sandbox.lua, and the conversion of a script's outcome to a reply."""
         self._run, self._to_reply = entries[b"run_and_inspect"], to_reply
+        self._collect = entries[b"collectgarbage"]
+
+    def heap_bytes(self) -> int:
+        return int(self._collect(b"count") * 1024)
 
     def run(self, number: int, name: bytes, argv: list[bytes], key_count: int, is_function: bool) -> Reply:
         """Runs the script or function with this number. `name` appears in error messages."""

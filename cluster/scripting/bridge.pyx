@@ -55,6 +55,8 @@ cdef enum:
     RESULT_DEPTH_MAX = 10
     RESULT_ITEMS_MAX = 200_000
     BYTES_PER_ITEM = 64
+    COUNT_KB = 3  # the options of lua_gc()
+    COUNT_REST = 4
     CACHED_BLOCKS_MAX = 512  # of each size
     CACHED_BYTES_MAX = 1 << 20
 
@@ -73,6 +75,7 @@ cdef struct Request:
 
 cdef object ErrorReply = types.ErrorReply, Status = types.Status, UNCONVERTED = object()
 cdef double INT64_END = 9223372036854775808.0
+cdef int (*collect)(State, int, int) noexcept
 cdef void* library = dlopen(lua51.__file__.encode(), RTLD_NOW | RTLD_NOLOAD)
 
 
@@ -123,6 +126,7 @@ load(&api.getupvalue, b"lua_getupvalue")
 load(&api.insert, b"lua_insert")
 load(&api.objlen, b"lua_objlen")
 load(&api.where, b"luaL_where")
+load(&collect, b"lua_gc")
 load(&api.ref, b"luaL_ref")
 
 # lupa does not expose the lua_State pointer that the C API needs. But a coroutine is a lua_State, and
@@ -187,6 +191,9 @@ cdef class Bridge:
         self._take_outcome, self._to_reply = entries[b"take_outcome"], to_reply
         self._blocks.allocate = api.getallocf(self._lua, &self._blocks.context)
         api.setallocf(self._lua, allocate, &self._blocks)
+
+    def heap_bytes(self):
+        return (<size_t>collect(self._lua, COUNT_KB, 0) << 10) + collect(self._lua, COUNT_REST, 0)
 
     def __dealloc__(self):
         cdef size_t size

@@ -249,7 +249,7 @@ class Runtime:
     @property
     def memory_bytes(self) -> int:
         """The size of the Lua heap, as Lua reports it."""
-        return int(self._collect(b"count") * 1024)
+        return self.bridge.heap_bytes()
 
     def collect(self) -> bool:
         """Runs one step of Lua garbage collection, and returns whether more are needed.

@@ -39,6 +39,8 @@ class Buffers:
 
     def output_bytes(self) -> int:
         """Returns the memory of the output that clients have not read."""
+        if not self.slow_clients and not self.messages:
+            return 0
         total = 0
         for client_id, measure in list(self.slow_clients.items()):
             size = measure()

@@ -238,7 +238,9 @@ class Host(Protocol):
     def bus_links(self) -> list[BusLink]:
         """Returns the bus's TCP connections for CLUSTER LINKS. There may be none: small messages use UDP."""
 
+    def bus_link_count(self) -> int: ...
+
     def socket_state(self, session: Session) -> SocketState: ...
 
     def info_fields(self, section: str) -> dict[str, str | int]:
-        """Returns an INFO section's fields from the I/O layer, such as RDB status and network bytes."""
+        """Returns a new dict of an INFO section's fields from the I/O layer, such as RDB status."""

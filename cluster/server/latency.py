@@ -10,7 +10,7 @@ Source: http://hdrhistogram.org and the output of redis-server 7.0.
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections.abc import Iterable, Mapping
 from itertools import accumulate
 
@@ -58,15 +58,30 @@ def cumulative(durations: Mapping[int, int]) -> tuple[list[int], list[int]]:
     return ordered, list(accumulate(map(durations.__getitem__, ordered)))
 
 
-def percentiles_usec(durations: Mapping[int, int], percents: Iterable[float]) -> list[float]:
+def _sort(durations: dict[int, int]) -> int:
+    """Sorts a histogram in place, which lasts until it gets a new bin. Returns its number of calls."""
+    total, previous, is_sorted = 0, 0, True
+    for usec, calls in durations.items():
+        total, previous, is_sorted = total + calls, usec, is_sorted and previous <= usec
+    if not is_sorted:
+        ordered = {each: durations[each] for each in sorted(durations)}
+        durations.clear()
+        durations.update(ordered)
+    return total
+
+
+def percentiles_usec(durations: dict[int, int], percents: Iterable[float]) -> list[float]:
     """Returns the latency in microseconds at each percentile, or the minimum for 0.
     `durations` maps each duration to its number of calls, and must not be empty.
     """
-    ordered, calls = cumulative(durations)
-    found = []
+    total, found = _sort(durations), []
     for percent in percents:
-        index = bisect_left(calls, int(percent / 100 * calls[-1] + 0.5), hi=len(calls) - 1)
-        found.append((_highest_ns if percent else _lowest_ns)(ordered[index] * 1000) / 1000)
+        left = min(total, int(percent / 100 * total + 0.5))
+        for usec, calls in durations.items():
+            left -= calls
+            if left <= 0:
+                found.append((_highest_ns(usec * 1000) if percent else _lowest_ns(usec * 1000)) / 1000)
+                break
     return found
 
 

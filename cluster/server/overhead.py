@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from operator import attrgetter
 from typing import NamedTuple
 
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import SESSION_BYTES, Kind
 from starling.cluster.store.footprint import TABLE_SHARE_BYTES
 
-_EXPIRY, _REPLICA = attrgetter("expiry"), Kind.REPLICA
+_REPLICA = Kind.REPLICA
 
 MEASURED_CLIENTS_MAX = 64
 """With more clients, their memory is as the cron measured it within the last second, as in Redis."""
@@ -40,16 +39,18 @@ class Overhead(NamedTuple):
 
 def overhead(server: Server) -> Overhead:
     """Returns the memory that the server uses for things other than data."""
-    entries = sum(map(len, server.databases)) + sum(map(len, map(_EXPIRY, server.databases)))
+    entries = 0
+    for database in server.databases:
+        entries += len(database) + database.expiry.count
     return Overhead(
         backlog=min(server.replication.stream_bytes(), server.options.repl_backlog_size),
         replicas=server.replication.surplus_bytes(),
         clients=_client_bytes(server),
         append_only=len(server.aof_buffer.pending),
         tables=TABLE_SHARE_BYTES * entries,
-        cluster_links=SESSION_BYTES * len(server.host.bus_links()) + server.bus_bytes(),
+        cluster_links=SESSION_BYTES * server.host.bus_link_count() + server.bus_bytes(),
         scripts=server.scripting.scripts.text_bytes,
-        functions=sum(map(len, server.scripting.libraries.codes())),
+        functions=sum([len(each.code) for each in server.scripting.libraries.by_name.values()]),
         tracking=server.tracking.size_bytes(),
         write_acks=server.buffers.write_ack_bytes(),
     )
@@ -59,4 +60,8 @@ def _client_bytes(server: Server) -> int:
     if len(server.sessions) > MEASURED_CLIENTS_MAX:
         clients = len(server.sessions) - len(server.replication.replicas)
         return clients * SESSION_BYTES + server.statistics.client_excess_bytes
-    return sum([each.memory_bytes() for each in server.sessions.values() if each.kind is not _REPLICA])
+    total = 0
+    for session in server.sessions.values():
+        if session.kind is not _REPLICA:
+            total += session.memory_bytes()
+    return total

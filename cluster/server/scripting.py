@@ -140,15 +140,16 @@ class Scripting:
         runtime, whose memory is all reported as `used_memory_vm_eval`.
         """
         lua_bytes = self._runtime.memory_bytes if self._runtime is not None else 0
-        functions = sum([len(library.functions) for library in self.libraries.by_name.values()])
-        code_bytes = sum(map(len, self.libraries.codes()))
+        libraries, functions, code_bytes = self.libraries.by_name, 0, 0
+        for library in libraries.values():
+            functions, code_bytes = functions + len(library.functions), code_bytes + len(library.code)
         return {
             "used_memory_lua": lua_bytes,
             "used_memory_vm_eval": lua_bytes,
             "used_memory_scripts_eval": self.scripts.text_bytes,
             "number_of_cached_scripts": self.scripts.count,
             "number_of_functions": functions,
-            "number_of_libraries": len(self.libraries.by_name),
+            "number_of_libraries": len(libraries),
             "used_memory_vm_functions": 0,
             "used_memory_vm_total": lua_bytes,
             "used_memory_functions": code_bytes,

@@ -12,6 +12,7 @@ from starling.cluster.spec.command import CommandStats
 from starling.protocol.values import value
 
 CODE_BYTES_MAX = 30
+_CALLS = attrgetter("calls")
 _ONE_LINE = bytes.maketrans(b"\r\n", b"  ")
 ERROR_CODES_MAX = 128
 """The maximum number of distinct error codes in INFO errorstats. A limit is needed because scripts can return
@@ -79,6 +80,7 @@ class Statistics:
     latency: dict[str, deque[tuple[int, int]]] = field(default_factory=dict)
     latency_max_ms: dict[str, int] = field(default_factory=dict)
     _samples: deque[tuple[int, int, int, int]] = field(default_factory=lambda: deque(maxlen=OPS_SAMPLES))
+    _rates: Rates = field(default_factory=Rates)
 
     def of(self, name: str) -> CommandStats:
         """Returns the INFO commandstats counters of the command `name`, creating them on first use."""
@@ -90,7 +92,7 @@ class Statistics:
     @property
     def calls(self) -> int:
         """The total number of commands executed."""
-        return sum(map(attrgetter("calls"), self.commands.values()))
+        return sum(map(_CALLS, self.commands.values()))
 
     def count_error(self, reply: bytes) -> None:
         """Counts an error reply under its code (the first word), or under ERR if it has no code."""
@@ -118,15 +120,14 @@ class Statistics:
     def sample(self, now_ms: int) -> None:
         """Samples the counters for rates(). Called ten times a second."""
         self._samples.append((now_ms, self.calls, self.loop.cycles, self.loop.total_ns))
-
-    def rates(self) -> Rates:
-        """Returns the averages over the recent samples."""
-        if len(self._samples) < 2:
-            return Rates()
         first, last = self._samples[0], self._samples[-1]
         ms, calls, cycles, spent_ns = (max(0, new - old) for old, new in zip(first, last, strict=True))
         ms = max(1, ms)
-        return Rates(calls * 1000 // ms, cycles * 1000 // ms, spent_ns // 1000 // max(1, cycles))
+        self._rates = Rates(calls * 1000 // ms, cycles * 1000 // ms, spent_ns // 1000 // max(1, cycles))
+
+    def rates(self) -> Rates:
+        """Returns the averages over the recent samples."""
+        return self._rates
 
     def add_slowlog_entry(
         self,
@@ -169,6 +170,7 @@ class Statistics:
         self.errors.clear()
         self.cross_slot_requests = self.other_database_requests = 0
         self._samples.clear()
+        self._rates = Rates()
         self.loop.reset()
         self.connections = self.error_count = self.unexpected_errors = self.validated_payloads = 0
         self.evicted_keys = self.evicted_clients = self.evicted_scripts = 0

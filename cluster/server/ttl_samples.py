@@ -5,6 +5,7 @@ Samples are drawn only when a figure is needed, so that writes do not pay for it
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
 from itertools import compress
 from operator import attrgetter
@@ -56,10 +57,10 @@ class TtlSamples:
             or abs(keys - sample.keys) > keys // CHANGED_SHARE
             or not 0 <= now_ms - sample.drawn_ms < CACHE_MS
         ):
-            sample = _Sample(id(database.expiry), keys, now_ms, self._draw(database))
+            sample = _Sample(id(database.expiry), keys, now_ms, sorted(self._draw(database)))
             self._cached[database.index] = sample
-        ttls_ms = [at_ms - now_ms for at_ms in sample.times_ms if at_ms > now_ms]
-        return sum(ttls_ms) // max(1, len(ttls_ms))
+        live_ms = sample.times_ms[bisect_right(sample.times_ms, now_ms) :]
+        return sum(live_ms) // len(live_ms) - now_ms if live_ms else 0
 
     def expired_keys(self, database: Keyspace) -> int:
         """Estimates how many keys have expired but are still stored."""

@@ -95,6 +95,9 @@ class QuietHost:
     def socket_state(self, _session: Session) -> SocketState:
         return SocketState()
 
+    def bus_link_count(self) -> int:
+        return 0
+
     def bus_links(self) -> list[BusLink]:
         return []
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from starling.cluster.commands.clients.connection import greet
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.commands.sentinel.table import sentinel_command
-from starling.cluster.commands.server.info_text import info_text
+from starling.cluster.commands.server.info_text import InfoText
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import SENTINEL_COMMANDS
 from starling.cluster.spec.errors import CommandError
@@ -48,8 +48,12 @@ def info(ctx: Context, *sections: bytes) -> Reply:
     names = {name.decode(errors="replace").lower() for name in sections}
     wants_all = not names or not names.isdisjoint(("all", "everything", "default"))
     builders = {"Server": _server, "Clients": _clients, "Sentinel": _sentinel}
-    built = [(title, build(ctx)) for title, build in builders.items() if wants_all or title.lower() in names]
-    return info_text(built)
+    out = InfoText()
+    for title, build in builders.items():
+        if wants_all or title.lower() in names:
+            out.section(title)
+            out.extend(build(ctx))
+    return out.encoded()
 
 
 def _server(ctx: Context) -> dict[str, object]:

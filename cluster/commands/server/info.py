@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from functools import lru_cache
-from operator import attrgetter
+from collections.abc import Set as AbstractSet
 
-from starling.cluster.commands.server.info_text import info_text
+from starling.cluster.commands.server.info_text import InfoText, fixed
 from starling.cluster.server.client_info import ClientCounts
 from starling.cluster.server.context import Context
 from starling.cluster.server.host import Usage
@@ -23,63 +22,66 @@ from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
 from starling.hot_path import FORM
 from starling.protocol.resp.types import Reply, Verbatim
 
-Fields = dict[str, object]
+Fields = dict[str, str | int]
 
-_EXPIRED, _HITS, _MISSES = attrgetter("expired"), attrgetter("hits"), attrgetter("misses")
-_LOCAL_EXPIRIES = attrgetter("expiry.local")
-
+_ARCH_BITS = sys.maxsize.bit_length() + 1
 _FIELD_NAME_ESCAPES = str.maketrans("#:\r\n", "____")
 """Replaces the characters that would break the INFO format if they appeared in a field name."""
 
 
-def _server(ctx: Context) -> Fields:
+def _take(out: InfoText, hosted: Fields, defaults: Fields) -> None:
+    """Writes some of the host's fields where Redis has them. Those left in `hosted` end the section."""
+    for name, default in defaults.items():
+        out.add(name, hosted.pop(name, default))
+
+
+def _server(ctx: Context, out: InfoText) -> None:
     server, host = ctx.server, ctx.server.host
-    up_s = max(0, ctx.clock.monotonic_ms() - server.started_ms) // 1000
-    return {
-        "redis_version": REDIS_VERSION,
-        "redis_git_sha1": "00000000",
-        "redis_git_dirty": 0,
-        "redis_build_id": "0",
-        "redis_mode": "cluster" if ctx.shows_cluster() else "standalone",
-        "starling_version": STARLING_VERSION,
-        "starling_hot_path": FORM,
-        "os": host.os_name,
-        "arch_bits": sys.maxsize.bit_length() + 1,
-        "monotonic_clock": "POSIX clock_gettime",
-        "multiplexing_api": "none",
-        "atomicvar_api": "none",
-        "gcc_version": "0.0.0",
-        "process_id": host.pid,
-        "process_supervised": "no",
-        "run_id": host.run_id,
-        "tcp_port": _tcp_port(ctx),
-        "server_time_usec": host.unix_us(),
-        "uptime_in_seconds": up_s,
-        "uptime_in_days": up_s // 86400,
-        "hz": server.options.hz,
-        "configured_hz": server.options.hz,
-        "lru_clock": ctx.clock.monotonic_ms() // 1000 & 0xFFFFFF,
-        "executable": host.executable,
-        "config_file": host.config_path,
-        "io_threads_active": 0,
-        **_listeners(server.options),
-        **({"availability_zone": zone} if (zone := server.options.availability_zone) else {}),
-        **({"tls_reload_error": " ".join(error.split())} if (error := server.tls_reload_error) else {}),
-        **host.info_fields("server"),
-    }
+    hosted, now_ms = host.info_fields("server"), ctx.clock.monotonic_ms()
+    up_s = max(0, now_ms - server.started_ms) // 1000
+    out.add("redis_version", REDIS_VERSION)
+    out.add("redis_git_sha1", "00000000")
+    out.add("redis_git_dirty", 0)
+    out.add("redis_build_id", "0")
+    out.add("redis_mode", "cluster" if ctx.shows_cluster() else "standalone")
+    out.add("starling_version", STARLING_VERSION)
+    out.add("starling_hot_path", FORM)
+    out.add("os", host.os_name)
+    out.add("arch_bits", _ARCH_BITS)
+    out.add("monotonic_clock", "POSIX clock_gettime")
+    out.add("multiplexing_api", hosted.pop("multiplexing_api", "none"))
+    out.add("atomicvar_api", "none")
+    out.add("gcc_version", "0.0.0")
+    out.add("process_id", host.pid)
+    out.add("process_supervised", hosted.pop("process_supervised", "no"))
+    out.add("run_id", host.run_id)
+    out.add("tcp_port", _tcp_port(ctx))
+    out.add("server_time_usec", host.unix_us())
+    out.add("uptime_in_seconds", up_s)
+    out.add("uptime_in_days", up_s // 86400)
+    out.add("hz", server.options.hz)
+    out.add("configured_hz", server.options.hz)
+    out.add("lru_clock", now_ms // 1000 & 0xFFFFFF)
+    out.add("executable", host.executable)
+    out.add("config_file", host.config_path)
+    out.add("io_threads_active", 0)
+    _listeners(out, server.options)
+    if zone := server.options.availability_zone:
+        out.add("availability_zone", zone)
+    if error := server.tls_reload_error:
+        out.add("tls_reload_error", " ".join(error.split()))
+    out.extend(hosted)
 
 
-def _listeners(options: ServerOptions) -> Fields:
+def _listeners(out: InfoText, options: ServerOptions) -> None:
     """Describes where clients can connect. As in Redis, each kind of listener has a fixed number."""
     binds = "".join([f"bind={address}," for address in options.bind])
-    fields: Fields = {}
     if options.port:
-        fields["listener0"] = f"name=tcp,{binds}port={options.port}"
+        out.add("listener0", f"name=tcp,{binds}port={options.port}")
     if options.unixsocket:
-        fields["listener1"] = f"name=unix,bind={options.unixsocket}"
+        out.add("listener1", f"name=unix,bind={options.unixsocket}")
     if options.tls_port:
-        fields["listener2"] = f"name=tls,{binds}port={options.tls_port}"
-    return fields
+        out.add("listener2", f"name=tls,{binds}port={options.tls_port}")
 
 
 def _tcp_port(ctx: Context) -> int:
@@ -88,37 +90,39 @@ def _tcp_port(ctx: Context) -> int:
     return ctx.server.options.client_port()
 
 
-def _clients(ctx: Context) -> Fields:
+def _clients(ctx: Context, out: InfoText) -> None:
     counts, watches, waiters = ClientCounts(ctx.server), ctx.server.watches, ctx.server.waiters
-    return {
-        "connected_clients": counts.connected,
-        "cluster_connections": len(ctx.server.host.bus_links()),
-        "maxclients": ctx.server.options.maxclients,
-        "client_recent_max_input_buffer": 0,
-        "client_recent_max_output_buffer": 0,
-        "blocked_clients": counts.blocked,
-        "tracking_clients": len(ctx.server.tracking.clients),
-        "pubsub_clients": counts.pubsub,
-        "watching_clients": counts.watching,
-        "clients_in_timeout_table": waiters.timed_count,
-        "total_watched_keys": len(watches.sessions),
-        "total_blocking_keys": waiters.key_count,
-        "total_blocking_keys_on_nokey": waiters.deletion_key_count,
-        **ctx.server.host.info_fields("clients"),
-    }
+    hosted = ctx.server.host.info_fields("clients")
+    out.add("connected_clients", counts.connected)
+    out.add("cluster_connections", ctx.server.host.bus_link_count())
+    out.add("maxclients", ctx.server.options.maxclients)
+    out.add("client_recent_max_input_buffer", hosted.pop("client_recent_max_input_buffer", 0))
+    out.add("client_recent_max_output_buffer", hosted.pop("client_recent_max_output_buffer", 0))
+    out.add("blocked_clients", counts.blocked)
+    out.add("tracking_clients", len(ctx.server.tracking.clients))
+    out.add("pubsub_clients", counts.pubsub)
+    out.add("watching_clients", counts.watching)
+    out.add("clients_in_timeout_table", waiters.timed_count)
+    out.add("total_watched_keys", len(watches.sessions))
+    out.add("total_blocking_keys", waiters.key_count)
+    out.add("total_blocking_keys_on_nokey", waiters.deletion_key_count)
+    out.extend(hosted)
 
 
-@lru_cache(maxsize=64)
 def human(count: int) -> str:
     """Formats a byte count for INFO's *_human fields, such as 1.50M."""
     if count < 1024:
         return f"{count}B"
-    value, units = float(count), "KMGTP"
-    for unit in units:
+    value = float(count)
+    for unit in ("K", "M", "G", "T", "P"):
         value /= 1024
         if value < 1024:
-            return f"{value:.2f}{unit}"
+            return fixed(value, 2) + unit
     return f"{count}B"
+
+
+def _ratio(part: float, whole: float) -> str:
+    return fixed(part / max(1, whole), 2)
 
 
 _HUMAN_FIELDS = {
@@ -129,75 +133,71 @@ _HUMAN_FIELDS = {
 """Maps an INFO field to the *_human field that is printed after it."""
 
 
-def _scripts(ctx: Context) -> Fields:
-    fields: Fields = {}
-    for name, value in ctx.server.scripting.info_fields().items():
-        fields[name] = value
+def _scripts(ctx: Context, out: InfoText) -> None:
+    fields = ctx.server.scripting.info_fields()
+    for name, value in fields.items():
+        out.add(name, value)
         if name in _HUMAN_FIELDS:
-            fields[_HUMAN_FIELDS[name]] = human(value)
-    return fields
+            out.add(_HUMAN_FIELDS[name], human(value))
 
 
-def _memory(ctx: Context, usage: Usage | None = None) -> Fields:
+def _memory(ctx: Context, out: InfoText, usage: Usage) -> None:
     """Builds the Memory section.
 
     used_memory comes from the server's memory accounting. RSS is higher because it also includes the
     interpreter, Starling's code, and free memory that the allocators retain.
     """
-    usage, options = usage or ctx.server.host.usage(), ctx.server.options
+    rss, options = usage.rss_bytes, ctx.server.options
     used, peak = ctx.server.memory.reported_bytes(), ctx.server.memory.peak_bytes
-    active = ctx.server.memory.active_bytes(used, usage.rss_bytes)
-    overheads = overhead(ctx.server)
-    dataset = max(0, used - overheads.total)
-    spare = max(0, usage.rss_bytes - used)
-    ratio = f"{usage.rss_bytes / max(1, used):.2f}"
-    return {
-        "used_memory": used,
-        "used_memory_human": human(used),
-        "used_memory_rss": usage.rss_bytes,
-        "used_memory_rss_human": human(usage.rss_bytes),
-        "used_memory_peak": peak,
-        "used_memory_peak_human": human(peak),
-        "used_memory_peak_perc": f"{100 * used / max(1, peak):.2f}%",
-        "used_memory_overhead": overheads.total,
-        "used_memory_startup": 0,
-        "used_memory_dataset": dataset,
-        "used_memory_dataset_perc": f"{100 * dataset / max(1, used):.2f}%",
-        "allocator_allocated": used,
-        "allocator_active": active,
-        "allocator_resident": usage.rss_bytes,
-        "allocator_muzzy": 0,
-        "total_system_memory": usage.system_memory_bytes,
-        "total_system_memory_human": human(usage.system_memory_bytes),
-        **_scripts(ctx),
-        "maxmemory": options.maxmemory,
-        "maxmemory_human": human(options.maxmemory),
-        "maxmemory_policy": options.maxmemory_policy,
-        "allocator_frag_ratio": f"{active / max(1, used):.2f}",
-        "allocator_frag_bytes": max(0, active - used),
-        "allocator_rss_ratio": "1.00",
-        "allocator_rss_bytes": 0,
-        "rss_overhead_ratio": "1.00",
-        "rss_overhead_bytes": 0,
-        "mem_fragmentation_ratio": ratio,
-        "mem_fragmentation_bytes": spare,
-        "mem_not_counted_for_evict": ctx.server.waiting_bytes(),
-        "mem_replication_backlog": overheads.backlog,
-        "mem_total_replication_buffers": overheads.backlog + overheads.replicas,
-        "mem_replica_full_sync_buffer": ctx.server.replication.sync_buffer_bytes,
-        "mem_clients_slaves": overheads.replicas,
-        "mem_clients_normal": overheads.clients,
-        "mem_cluster_links": overheads.cluster_links,
-        "mem_aof_buffer": overheads.append_only,
-        "mem_tracking_table": overheads.tracking,
-        "mem_write_acks": overheads.write_acks,
-        "mem_allocator": "libc",
-        "mem_overhead_db_hashtable_rehashing": 0,
-        "active_defrag_running": 0,
-        "lazyfree_pending_objects": ctx.server.lazy_free.pending_objects,
-        "lazyfreed_objects": ctx.server.lazy_free.freed_objects,
-        **ctx.server.host.info_fields("memory"),
-    }
+    active = ctx.server.memory.active_bytes(used, rss)
+    overheads, hosted = overhead(ctx.server), ctx.server.host.info_fields("memory")
+    total = sum(overheads)
+    dataset = max(0, used - total)
+    out.add("used_memory", used)
+    out.add("used_memory_human", human(used))
+    out.add("used_memory_rss", rss)
+    out.add("used_memory_rss_human", human(rss))
+    out.add("used_memory_peak", peak)
+    out.add("used_memory_peak_human", human(peak))
+    out.add("used_memory_peak_perc", _ratio(100 * used, peak) + "%")
+    out.add("used_memory_overhead", total)
+    out.add("used_memory_startup", 0)
+    out.add("used_memory_dataset", dataset)
+    out.add("used_memory_dataset_perc", _ratio(100 * dataset, used) + "%")
+    out.add("allocator_allocated", used)
+    out.add("allocator_active", active)
+    out.add("allocator_resident", rss)
+    out.add("allocator_muzzy", 0)
+    out.add("total_system_memory", usage.system_memory_bytes)
+    out.add("total_system_memory_human", human(usage.system_memory_bytes))
+    _scripts(ctx, out)
+    out.add("maxmemory", options.maxmemory)
+    out.add("maxmemory_human", human(options.maxmemory))
+    out.add("maxmemory_policy", options.maxmemory_policy)
+    out.add("allocator_frag_ratio", _ratio(active, used))
+    out.add("allocator_frag_bytes", max(0, active - used))
+    out.add("allocator_rss_ratio", "1.00")
+    out.add("allocator_rss_bytes", 0)
+    out.add("rss_overhead_ratio", "1.00")
+    out.add("rss_overhead_bytes", 0)
+    out.add("mem_fragmentation_ratio", _ratio(rss, used))
+    out.add("mem_fragmentation_bytes", max(0, rss - used))
+    out.add("mem_not_counted_for_evict", ctx.server.waiting_bytes())
+    out.add("mem_replication_backlog", overheads.backlog)
+    out.add("mem_total_replication_buffers", overheads.backlog + overheads.replicas)
+    out.add("mem_replica_full_sync_buffer", ctx.server.replication.sync_buffer_bytes)
+    out.add("mem_clients_slaves", overheads.replicas)
+    out.add("mem_clients_normal", overheads.clients)
+    out.add("mem_cluster_links", overheads.cluster_links)
+    out.add("mem_aof_buffer", overheads.append_only)
+    out.add("mem_tracking_table", overheads.tracking)
+    out.add("mem_write_acks", overheads.write_acks)
+    out.add("mem_allocator", hosted.pop("mem_allocator", "libc"))
+    out.add("mem_overhead_db_hashtable_rehashing", 0)
+    out.add("active_defrag_running", hosted.pop("active_defrag_running", 0))
+    out.add("lazyfree_pending_objects", ctx.server.lazy_free.pending_objects)
+    out.add("lazyfreed_objects", ctx.server.lazy_free.freed_objects)
+    out.extend(hosted)
 
 
 _PERSISTENCE: Fields = {
@@ -226,72 +226,72 @@ _AOF: Fields = {
 }
 
 
-def _persistence(ctx: Context) -> Fields:
-    host_fields = ctx.server.host.info_fields("persistence")
-    return {**_persistence_defaults(tuple(host_fields)), **host_fields}
+def _persistence(ctx: Context, out: InfoText) -> None:
+    hosted = ctx.server.host.info_fields("persistence")
+    _take(out, hosted, _PERSISTENCE)
+    for name in list(hosted):
+        if name.startswith("rdb_"):
+            out.add(name, hosted.pop(name))
+    _take(out, hosted, _AOF)
+    out.extend(hosted)
 
 
-@lru_cache(maxsize=8)
-def _persistence_defaults(host_names: tuple[str, ...]) -> Fields:
-    """Returns the section's fields in Redis's order, which has the host's RDB fields before the AOF's."""
-    return _PERSISTENCE | {name: 0 for name in host_names if name.startswith("rdb_")} | _AOF
-
-
-def _stats(ctx: Context, usage: Usage | None = None) -> Fields:
+def _stats(ctx: Context, out: InfoText, usage: Usage) -> None:
     server, statistics = ctx.server, ctx.server.statistics
-    usage, loop, rates = usage or server.host.usage(), statistics.loop, statistics.rates()
+    hosted, loop, rates = server.host.info_fields("stats"), statistics.loop, statistics.rates()
     now_ms = ctx.clock.monotonic_ms()
     exceeded_ms = now_ms - (statistics.memory_exceeded_since_ms or now_ms)
-    fields: Fields = {
-        "total_connections_received": statistics.connections,
-        "total_commands_processed": statistics.calls,
-        "instantaneous_ops_per_sec": rates.ops_per_second,
-        **_NET,
-        "rejected_connections": 0,
-        "sync_full": server.replication.full_syncs,
-        "sync_partial_ok": server.replication.partial_syncs,
-        "sync_partial_err": server.replication.partial_refusals,
-        "expired_subkeys": statistics.expired_fields,
-        "expired_keys": sum(map(_EXPIRED, server.databases)),
-        "expired_stale_perc": f"{100 * statistics.expired_stale_share:.2f}",
-        "expired_time_cap_reached_count": statistics.expiry_time_caps,
-        "expire_cycle_cpu_milliseconds": statistics.expiry_ns // 1_000_000,
-        "evicted_keys": statistics.evicted_keys,
-        "evicted_clients": statistics.evicted_clients,
-        "evicted_scripts": statistics.evicted_scripts,
-        "total_eviction_exceeded_time": statistics.memory_exceeded_ms + exceeded_ms,
-        "current_eviction_exceeded_time": exceeded_ms,
-        "keyspace_hits": sum(map(_HITS, server.databases)),
-        "keyspace_misses": sum(map(_MISSES, server.databases)),
-        "pubsub_channels": server.pubsub.channel_count,
-        "pubsub_patterns": server.pubsub.pattern_count,
-        "pubsubshard_channels": server.pubsub.shard_channel_count,
-        "latest_fork_usec": usage.last_fork_us,
-        "total_forks": usage.forks,
-        "migrate_cached_sockets": 0,
-        "slave_expires_tracked_keys": sum(map(len, filter(None, map(_LOCAL_EXPIRIES, server.databases)))),
-        **_DEFRAG,
-        "tracking_total_keys": server.tracking.key_count,
-        "tracking_total_items": server.tracking.item_count,
-        "tracking_total_prefixes": server.tracking.prefix_count,
-        "unexpected_error_replies": statistics.unexpected_errors,
-        "total_error_replies": statistics.error_count,
-        "dump_payload_sanitizations": statistics.validated_payloads,
-        **_IO,
-        "eventloop_cycles": loop.cycles,
-        "eventloop_duration_sum": loop.total_ns // 1000,
-        "eventloop_duration_cmd_sum": loop.command_ns // 1000,
-        "instantaneous_eventloop_cycles_per_sec": rates.cycles_per_second,
-        "instantaneous_eventloop_duration_usec": rates.cycle_usec,
-        "acl_access_denied_auth": statistics.acl_denials.get("auth", 0),
-        "acl_access_denied_cmd": statistics.acl_denials.get("command", 0),
-        "acl_access_denied_key": statistics.acl_denials.get("key", 0),
-        "acl_access_denied_channel": statistics.acl_denials.get("channel", 0),
-        "cross_slot_requests": statistics.cross_slot_requests,
-        "other_database_requests": statistics.other_database_requests,
-    }
-    fields.update(server.host.info_fields("stats"))
-    return fields
+    expired = hits = misses = local_expiries = 0
+    for database in server.databases:
+        expired, hits, misses = expired + database.expired, hits + database.hits, misses + database.misses
+        local_expiries += len(database.expiry.local or ())
+    out.add("total_connections_received", statistics.connections)
+    out.add("total_commands_processed", statistics.calls)
+    out.add("instantaneous_ops_per_sec", rates.ops_per_second)
+    _take(out, hosted, _NET)
+    out.add("rejected_connections", hosted.pop("rejected_connections", 0))
+    out.add("sync_full", server.replication.full_syncs)
+    out.add("sync_partial_ok", server.replication.partial_syncs)
+    out.add("sync_partial_err", server.replication.partial_refusals)
+    out.add("expired_subkeys", statistics.expired_fields)
+    out.add("expired_keys", expired)
+    out.add("expired_stale_perc", fixed(100 * statistics.expired_stale_share, 2))
+    out.add("expired_time_cap_reached_count", statistics.expiry_time_caps)
+    out.add("expire_cycle_cpu_milliseconds", statistics.expiry_ns // 1_000_000)
+    out.add("evicted_keys", statistics.evicted_keys)
+    out.add("evicted_clients", statistics.evicted_clients)
+    out.add("evicted_scripts", statistics.evicted_scripts)
+    out.add("total_eviction_exceeded_time", statistics.memory_exceeded_ms + exceeded_ms)
+    out.add("current_eviction_exceeded_time", exceeded_ms)
+    out.add("keyspace_hits", hits)
+    out.add("keyspace_misses", misses)
+    out.add("pubsub_channels", server.pubsub.channel_count)
+    out.add("pubsub_patterns", server.pubsub.pattern_count)
+    out.add("pubsubshard_channels", server.pubsub.shard_channel_count)
+    out.add("latest_fork_usec", usage.last_fork_us)
+    out.add("total_forks", usage.forks)
+    out.add("migrate_cached_sockets", hosted.pop("migrate_cached_sockets", 0))
+    out.add("slave_expires_tracked_keys", local_expiries)
+    _take(out, hosted, _DEFRAG)
+    out.add("tracking_total_keys", server.tracking.key_count)
+    out.add("tracking_total_items", server.tracking.item_count)
+    out.add("tracking_total_prefixes", server.tracking.prefix_count)
+    out.add("unexpected_error_replies", statistics.unexpected_errors)
+    out.add("total_error_replies", statistics.error_count)
+    out.add("dump_payload_sanitizations", statistics.validated_payloads)
+    _take(out, hosted, _IO)
+    out.add("eventloop_cycles", loop.cycles)
+    out.add("eventloop_duration_sum", loop.total_ns // 1000)
+    out.add("eventloop_duration_cmd_sum", loop.command_ns // 1000)
+    out.add("instantaneous_eventloop_cycles_per_sec", rates.cycles_per_second)
+    out.add("instantaneous_eventloop_duration_usec", rates.cycle_usec)
+    out.add("acl_access_denied_auth", statistics.acl_denials.get("auth", 0))
+    out.add("acl_access_denied_cmd", statistics.acl_denials.get("command", 0))
+    out.add("acl_access_denied_key", statistics.acl_denials.get("key", 0))
+    out.add("acl_access_denied_channel", statistics.acl_denials.get("channel", 0))
+    out.add("cross_slot_requests", statistics.cross_slot_requests)
+    out.add("other_database_requests", statistics.other_database_requests)
+    out.extend(hosted)
 
 
 _NET_BYTES = (
@@ -306,7 +306,7 @@ _NET_RATES = (
     "instantaneous_input_repl_kbps",
     "instantaneous_output_repl_kbps",
 )
-_NET = dict.fromkeys(_NET_BYTES, 0) | dict.fromkeys(_NET_RATES, "0.00")
+_NET: Fields = dict.fromkeys(_NET_BYTES, 0) | dict.fromkeys(_NET_RATES, "0.00")
 _DEFRAG_NAMES = (
     "active_defrag_hits",
     "active_defrag_misses",
@@ -325,103 +325,94 @@ _IO_NAMES = (
     "reply_buffer_shrinks",
     "reply_buffer_expands",
 )
-_DEFRAG, _IO = dict.fromkeys(_DEFRAG_NAMES, 0), dict.fromkeys(_IO_NAMES, 0)
+_DEFRAG: Fields = dict.fromkeys(_DEFRAG_NAMES, 0)
+_IO: Fields = dict.fromkeys(_IO_NAMES, 0)
 
 
-def _replication(ctx: Context) -> Fields:
+def _replication(ctx: Context, out: InfoText) -> None:
     server = ctx.server
-    fields: Fields = dict(server.replication.info_fields(ctx.clock.monotonic_ms(), ctx.replica_port))
+    out.extend(server.replication.info_fields(ctx.clock.monotonic_ms(), ctx.replica_port))
     if server.core is not None and server.options.cluster_write_acks and server.replication.primary is None:
-        fields["write_acks"] = server.options.cluster_write_acks
-        fields["write_acks_status"] = "noreplicas" if server.lacks_in_sync_replicas else "ok"
-    return fields
+        out.add("write_acks", server.options.cluster_write_acks)
+        out.add("write_acks_status", "noreplicas" if server.lacks_in_sync_replicas else "ok")
 
 
-def _cpu(ctx: Context, usage: Usage | None = None) -> Fields:
-    usage = usage or ctx.server.host.usage()
-    return {
-        "used_cpu_sys": f"{usage.cpu_system_s:.6f}",
-        "used_cpu_user": f"{usage.cpu_user_s:.6f}",
-        "used_cpu_sys_children": f"{usage.cpu_system_children_s:.6f}",
-        "used_cpu_user_children": f"{usage.cpu_user_children_s:.6f}",
-        "used_cpu_sys_main_thread": f"{usage.cpu_system_main_thread_s:.6f}",
-        "used_cpu_user_main_thread": f"{usage.cpu_user_main_thread_s:.6f}",
-    }
+def _cpu(_ctx: Context, out: InfoText, usage: Usage) -> None:
+    out.add("used_cpu_sys", fixed(usage.cpu_system_s, 6))
+    out.add("used_cpu_user", fixed(usage.cpu_user_s, 6))
+    out.add("used_cpu_sys_children", fixed(usage.cpu_system_children_s, 6))
+    out.add("used_cpu_user_children", fixed(usage.cpu_user_children_s, 6))
+    out.add("used_cpu_sys_main_thread", fixed(usage.cpu_system_main_thread_s, 6))
+    out.add("used_cpu_user_main_thread", fixed(usage.cpu_user_main_thread_s, 6))
 
 
-def _no_fields(_ctx: Context) -> Fields:
-    return {}
+def _commandstats(ctx: Context, out: InfoText) -> None:
+    for name, stats in ctx.server.statistics.commands.items():
+        if stats.calls or stats.rejected_calls or stats.failed_calls:
+            usec = stats.usec
+            out.add(
+                f"cmdstat_{name}",
+                f"calls={stats.calls},usec={int(usec)},usec_per_call={_ratio(usec, stats.calls)},"
+                f"rejected_calls={stats.rejected_calls},failed_calls={stats.failed_calls}",
+            )
 
 
-def _commandstats(ctx: Context) -> Fields:
-    return {
-        f"cmdstat_{name}": (
-            f"calls={stats.calls},usec={int(stats.usec)},"
-            f"usec_per_call={stats.usec / max(1, stats.calls):.2f},"
-            f"rejected_calls={stats.rejected_calls},failed_calls={stats.failed_calls}"
-        )
-        for name, stats in ctx.server.statistics.commands.items()
-        if stats.calls or stats.rejected_calls or stats.failed_calls
-    }
+def _latencystats(ctx: Context, out: InfoText) -> None:
+    percents = [*map(float, ctx.server.options.latency_tracking_info_percentiles)]
+    if not ctx.server.options.latency_tracking or not percents:
+        return
+    labels = [f"p{percent:g}=" for percent in percents]
+    for name, stats in ctx.server.statistics.commands.items():
+        if durations := stats.durations:
+            found = percentiles_usec(durations, percents)
+            texts = [labels[index] + fixed(usec, 3) for index, usec in enumerate(found)]
+            out.add(f"latency_percentiles_usec_{name}", ",".join(texts))
 
 
-def _latencystats(ctx: Context) -> Fields:
-    percentiles = [*map(float, ctx.server.options.latency_tracking_info_percentiles)]
-    if not ctx.server.options.latency_tracking:
-        return {}
-    return {
-        f"latency_percentiles_usec_{name}": ",".join(
-            f"p{percent:g}={usec:.3f}"
-            for percent, usec in zip(percentiles, percentiles_usec(stats.durations, percentiles), strict=True)
-        )
-        for name, stats in ctx.server.statistics.commands.items()
-        if stats.durations and percentiles
-    }
-
-
-def _errorstats(ctx: Context) -> Fields:
+def _errorstats(ctx: Context, out: InfoText) -> None:
     errors = ctx.server.statistics.errors
-    if not errors:
-        return {}
-    codes = sorted(errors, key=lambda code: code.encode(errors="surrogateescape"))
-    return {f"errorstat_{code.translate(_FIELD_NAME_ESCAPES)}": f"count={errors[code]}" for code in codes}
+    for _, code in sorted([(each.encode("utf-8", "surrogateescape"), each) for each in errors]):
+        out.add(f"errorstat_{code.translate(_FIELD_NAME_ESCAPES)}", f"count={errors[code]}")
 
 
-def _cluster(ctx: Context) -> Fields:
+def _cluster(ctx: Context, out: InfoText) -> None:
     core = ctx.server.core if ctx.shows_cluster() else None
-    managed = {"cluster_autopilot_enabled": 1} if core is not None and core.management.is_managed else {}
-    stage = ctx.server.import_stage.name
-    return {"cluster_enabled": int(core is not None), **managed, **({"import_stage": stage} if stage else {})}
+    out.add("cluster_enabled", 0 if core is None else 1)
+    if core is not None and core.management.is_managed:
+        out.add("cluster_autopilot_enabled", 1)
+    if stage := ctx.server.import_stage.name:
+        out.add("import_stage", stage)
 
 
-def _keyspace(ctx: Context) -> Fields:
-    databases = list(filter(len, ctx.server.databases))
+def _keyspace(ctx: Context, out: InfoText) -> None:
+    databases = [each for each in ctx.server.databases if len(each)]
     indexed = sum([len(each.field_expiry) for each in databases])
-    return {
-        f"db{database.index}": (
+    for database in databases:
+        out.add(
+            f"db{database.index}",
             f"keys={len(database)},expires={len(database.expiry)},"
             f"avg_ttl={ctx.server.ttl_samples.average_ttl_ms(database)},"
-            f"subexpiry={database.count_expiring_hashes(indexed)}"
+            f"subexpiry={database.count_expiring_hashes(indexed)}",
         )
-        for database in databases
-    }
 
 
-def _debug(ctx: Context) -> Fields:
+def _debug(ctx: Context, out: InfoText) -> None:
     loop = ctx.server.statistics.loop
-    return {
-        "eventloop_duration_aof_sum": loop.aof_ns // 1000,
-        "eventloop_duration_cron_sum": loop.cron_ns // 1000,
-        "eventloop_duration_max": loop.max_ns // 1000,
-        "eventloop_cmd_per_cycle_max": loop.commands_max,
-        "allocator_allocated_lua": ctx.server.scripting.allocated_bytes,
-        "allocator_active_lua": 0,
-        "allocator_resident_lua": 0,
-        "allocator_frag_bytes_lua": 0,
-    }
+    out.add("eventloop_duration_aof_sum", loop.aof_ns // 1000)
+    out.add("eventloop_duration_cron_sum", loop.cron_ns // 1000)
+    out.add("eventloop_duration_max", loop.max_ns // 1000)
+    out.add("eventloop_cmd_per_cycle_max", loop.commands_max)
+    out.add("allocator_allocated_lua", ctx.server.scripting.allocated_bytes)
+    out.add("allocator_active_lua", 0)
+    out.add("allocator_resident_lua", 0)
+    out.add("allocator_frag_bytes_lua", 0)
 
 
-Sections = dict[str, tuple[str, Callable[..., Fields]]]
+def _modules(_ctx: Context, _out: InfoText) -> None:
+    """Starling has no modules."""
+
+
+Sections = dict[str, tuple[str, Callable[..., None]]]
 
 SECTIONS: Sections = {
     "server": ("Server", _server),
@@ -431,7 +422,7 @@ SECTIONS: Sections = {
     "stats": ("Stats", _stats),
     "replication": ("Replication", _replication),
     "cpu": ("CPU", _cpu),
-    "modules": ("Modules", _no_fields),
+    "modules": ("Modules", _modules),
     "commandstats": ("Commandstats", _commandstats),
     "errorstats": ("Errorstats", _errorstats),
     "latencystats": ("Latencystats", _latencystats),
@@ -447,6 +438,25 @@ _WITH_USAGE = frozenset(("memory", "stats", "cpu"))
 """The sections that accept the process's resource usage, so that one request measures it only once."""
 
 
+def _text(ctx: Context, selected: AbstractSet[str]) -> bytes:
+    out = InfoText()
+    usage = None if _WITH_USAGE.isdisjoint(selected) else ctx.server.host.usage()
+    for name, (title, write) in _ALL_SECTIONS.items():
+        if name in selected:
+            out.section(title)
+            if name in _WITH_USAGE:
+                write(ctx, out, usage)
+            else:
+                write(ctx, out)
+    return out.encoded()
+
+
+def section_fields(ctx: Context, name: str) -> dict[str, object]:
+    """Returns the fields of one section, with their values as text."""
+    lines = _text(ctx, {name}).decode(errors="surrogateescape").split("\r\n")[1:-1]
+    return dict([line.partition(":")[::2] for line in lines])
+
+
 @command(
     "INFO",
     "[section+]",
@@ -459,8 +469,10 @@ _WITH_USAGE = frozenset(("memory", "stats", "cpu"))
 )
 def info(ctx: Context, *sections: bytes) -> Reply:
     """Reports the server's state and statistics."""
+    if not sections:
+        return Verbatim(_text(ctx, _BY_DEFAULT))
     selected: set[str] = set()
-    for arg in sections or (b"default",):
+    for arg in sections:
         name = arg.decode(errors="replace").lower()
         if name in ("all", "everything"):
             selected.update(SECTIONS)
@@ -468,10 +480,4 @@ def info(ctx: Context, *sections: bytes) -> Reply:
             selected.update(_BY_DEFAULT)
         else:
             selected.add(name)
-    usage = None if _WITH_USAGE.isdisjoint(selected) else ctx.server.host.usage()
-    built = [
-        (title, build(ctx, usage) if name in _WITH_USAGE else build(ctx))
-        for name, (title, build) in _ALL_SECTIONS.items()
-        if name in selected
-    ]
-    return Verbatim(info_text(built))
+    return Verbatim(_text(ctx, selected))

@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
+from collections.abc import Mapping
 
 
-def info_text(sections: list[tuple[str, dict[str, object]]]) -> bytes:
-    """Returns the text of (title, fields) sections, with a `name:value` line per field and an empty line
-    between sections. Text that was decoded with surrogateescape gets its original bytes back.
-    """
-    texts = [_template(title, tuple(fields)) % tuple(fields.values()) for title, fields in sections]
-    return "\r\n".join(texts).encode(errors="surrogateescape")
+class InfoText:
+    """Writes a `name:value` line per field, and an empty line between sections."""
+
+    def __init__(self) -> None:
+        self._lines: list[str] = []
+
+    def section(self, title: str) -> None:
+        self._lines.append(f"\r\n# {title}\r\n" if self._lines else f"# {title}\r\n")
+
+    def add(self, name: str, value: object) -> None:
+        self._lines.append(f"{name}:{value}\r\n")
+
+    def extend(self, fields: Mapping[str, object]) -> None:
+        self._lines += [f"{name}:{value}\r\n" for name, value in fields.items()]
+
+    def encoded(self) -> bytes:
+        """Returns the text. What was decoded with surrogateescape gets its original bytes back."""
+        return "".join(self._lines).encode(errors="surrogateescape")
 
 
-@lru_cache(maxsize=32)
-def _template(title: str, names: tuple[str, ...]) -> str:
-    """Returns a section's text with %s for each value. A section's field names rarely change."""
-    return f"# {title}\r\n" + "".join(f"{name.replace('%', '%%')}:%s\r\n" for name in names)
+def fixed(value: float, decimals: int) -> str:
+    """Formats a number with this many decimals."""
+    return f"{value:.{decimals}f}"

@@ -104,6 +104,8 @@ class Inbox:
 
     def size_bytes(self) -> int:
         """Returns the memory of the messages that follow a gap, and of incomplete ones."""
+        if not self._waiting:
+            return 0
         return sum(
             each.held_bytes + ITEM_OVERHEAD_BYTES * len(each.held) + sum(map(memory_bytes, each.fragments))
             for each in self._waiting.values()

@@ -135,9 +135,19 @@ class Bus:
             if link.source is not None
         ]
 
+    def link_count(self) -> int:
+        """Returns the number of links that describe() lists."""
+        count = len(self._outgoing)
+        for link in self._incoming:
+            count += link.source is not None
+        return count
+
     def unsent_bytes(self) -> int:
         """Returns the size of all links' send buffers."""
-        return sum([link.state()[1] for link in self._outgoing.values()])
+        total = 0
+        for link in self._outgoing.values():
+            total += link.state()[1]
+        return total
 
     def identify(self, node_id: str) -> None:
         """Sets the id that this node gives in handshakes. Links and keys of a former id are discarded."""

@@ -5,4 +5,4 @@ cimport cython
 cdef class Traffic:
     cdef public long long reads, writes, bytes_read, bytes_written
     cdef public long long bytes_read_from_primary, bytes_written_to_replicas
-    cdef object _samples, _inputs, _outputs
+    cdef object _samples, _rates, _inputs, _outputs

@@ -10,7 +10,6 @@ second apart, so three of them span two seconds.
 """
 RECENT_S = 8
 """INFO reports the largest client buffers of this many recent seconds, as Redis does."""
-_TOTAL_FIELDS = tuple(f"total_net_{name}_bytes" for name in ("input", "output", "repl_input", "repl_output"))
 _RATE_FIELDS = tuple(
     f"instantaneous_{name}_kbps" for name in ("input", "output", "input_repl", "output_repl")
 )
@@ -30,6 +29,7 @@ class Traffic:
         self.bytes_read = self.bytes_written = 0
         self.bytes_read_from_primary = self.bytes_written_to_replicas = 0
         self._samples.clear()
+        self._rates = dict.fromkeys(_RATE_FIELDS, "0.00")
 
     def count_primary_read(self, size_bytes: int) -> None:
         """Counts one read from the link to the primary."""
@@ -46,8 +46,12 @@ class Traffic:
         )
 
     def sample(self, now_ms: int) -> None:
-        """Records the counters for computing rates. Called once a second."""
+        """Updates the recent transfer rates, in kilobytes per second. Called once a second."""
         self._samples.append((now_ms, self._counts()))
+        start_ms, before = self._samples[0]
+        elapsed_s = max(1, now_ms - start_ms) / 1000
+        for name, old, new in zip(_RATE_FIELDS, before, self._counts(), strict=True):
+            self._rates[name] = f"{(new - old) / 1024 / elapsed_s:.2f}"
 
     def note_buffers(self, input_bytes: int, output_bytes: int) -> None:
         """Records the largest buffers among all clients, for client_recent_max_*_buffer, once a second."""
@@ -61,20 +65,14 @@ class Traffic:
             "client_recent_max_output_buffer": max(self._outputs),
         }
 
-    def _rates(self) -> list[str]:
-        """Returns the recent transfer rates in kilobytes per second."""
-        if len(self._samples) < 2:
-            return ["0.00"] * 4
-        (start_ms, before), (end_ms, after) = self._samples[0], self._samples[-1]
-        elapsed_s = max(1, end_ms - start_ms) / 1000
-        return [f"{(new - old) / 1024 / elapsed_s:.2f}" for old, new in zip(before, after, strict=True)]
-
     def info_fields(self) -> dict[str, str | int]:
         """Returns the traffic fields of INFO stats."""
-        fields: dict[str, str | int] = {
+        return {
             "total_reads_processed": self.reads,
             "total_writes_processed": self.writes,
+            "total_net_input_bytes": self.bytes_read,
+            "total_net_output_bytes": self.bytes_written,
+            "total_net_repl_input_bytes": self.bytes_read_from_primary,
+            "total_net_repl_output_bytes": self.bytes_written_to_replicas,
+            **self._rates,
         }
-        fields.update(zip(_TOTAL_FIELDS, self._counts(), strict=True))
-        fields.update(zip(_RATE_FIELDS, self._rates(), strict=True))
-        return fields

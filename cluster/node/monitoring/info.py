@@ -69,7 +69,7 @@ class NodeInfo:
 
     def fields(self, section: str) -> dict[str, str | int]:
         fields, migrations = self._node_fields(section), self.migrations
-        if migrations is not None:
+        if migrations is not None and section not in ("server", "clients"):
             fields |= migrations.info_fields(section)
         if self.standalone is not None:
             fields |= self.standalone.info_fields(section)
@@ -77,15 +77,19 @@ class NodeInfo:
 
     def _unstored_fields(self) -> dict[str, str | int]:
         """INFO has this too, because the standalone port has no CLUSTER INFO."""
-        names = self.core.shared.unstored.names if self.core is not None else []
-        return {"cluster_unstored_settings": ",".join(names)} if names else {}
+        if self.core is None or not self.core.shared.unstored.entries:
+            return {}
+        return {"cluster_unstored_settings": ",".join(self.core.shared.unstored.names)}
 
     def _node_fields(self, section: str) -> dict[str, str | int]:
         if section == "memory":
             return self.defrag.memory_fields()
         if section == "persistence":
-            files = self.rdb.info_fields() | self.aof_rewriter.info_fields()
-            return files | self.loading.info_fields() | self._unstored_fields()
+            files = self.rdb.info_fields()
+            files |= self.aof_rewriter.info_fields()
+            files |= self.loading.info_fields()
+            files |= self._unstored_fields()
+            return files
         if section == "clients":
             return self.clients.traffic.buffer_fields()
         if section == "server":

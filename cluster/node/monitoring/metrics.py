@@ -19,7 +19,7 @@ from prometheus_client.registry import Collector
 from prometheus_client.samples import Sample
 
 from starling.cluster.commands.cluster.nodes import info_fields
-from starling.cluster.commands.server.info import SECTIONS
+from starling.cluster.commands.server.info import section_fields
 from starling.cluster.node.monitoring.autopilot_metrics import autopilot_metrics
 from starling.cluster.server.context import Context
 from starling.cluster.server.latency import cumulative
@@ -270,7 +270,7 @@ def _families(server: Server) -> Iterator[MetricFamily]:
     is_refused = int(bool(server.tls_reload_error))
     yield _family("starling_tls_reload_failed", "1 while new TLS files are refused", [({}, is_refused)])
     for section, rows in _FIELDS.items():
-        fields = SECTIONS[section][1](context)
+        fields = section_fields(context, section)
         if section == "cluster" and server.core is not None:
             fields |= info_fields(server.core, server.host)
             yield from _gossip(fields)
@@ -315,7 +315,7 @@ def _number(field: str, value: object) -> float:
 
 def _instance(context: Context) -> MetricFamily:
     server = context.server
-    fields = SECTIONS["server"][1](context) | SECTIONS["replication"][1](context)
+    fields = section_fields(context, "server") | section_fields(context, "replication")
     names = "role redis_version redis_mode os tcp_port run_id process_id master_replid starling_version"
     labels = {name: fields[name] for name in names.split()}
     labels["maxmemory_policy"] = server.options.maxmemory_policy

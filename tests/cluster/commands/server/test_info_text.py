@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
-from starling.cluster.commands.server.info_text import info_text
+from starling.cluster.commands.server.info_text import InfoText, fixed
 from tests.support.pure_python import pure_python
 
-PURE = pure_python("starling.cluster.commands.server.info_text").info_text
+PURE = pure_python("starling.cluster.commands.server.info_text").InfoText
 
 
 @pytest.mark.parametrize(
@@ -22,13 +24,25 @@ PURE = pure_python("starling.cluster.commands.server.info_text").info_text
         ("", b""),
         ("50%s", b"50%s"),
         ("caf\xe9\udcff", b"caf\xc3\xa9\xff"),
-        pytest.param("x" * 5000, b"x" * 5000, id="long"),
+        pytest.param("x" * 50_000, b"x" * 50_000, id="long"),
     ],
 )
 def test_a_value_is_written_as_str_does(value: object, text: bytes) -> None:
-    sections: list[tuple[str, dict[str, object]]] = [("One", {"a%": value, "\udcfe": 2}), ("Two", {})]
-    assert info_text(sections) == PURE(sections) == b"# One\r\na%:" + text + b"\r\n\xfe:2\r\n\r\n# Two\r\n"
+    for out in (InfoText(), PURE()):
+        out.section("One")
+        out.add("a%", value)
+        out.extend({"\udcfe": 2})
+        out.section("Two")
+        assert out.encoded() == b"# One\r\na%:" + text + b"\r\n\xfe:2\r\n\r\n# Two\r\n"
 
 
 def test_no_sections_give_no_text() -> None:
-    assert info_text([]) == PURE([]) == b""
+    assert InfoText().encoded() == PURE().encoded() == b""
+
+
+@pytest.mark.parametrize("decimals", [0, 2, 3, 6, 12])
+def test_decimals_are_rounded_as_printf_does(decimals: int) -> None:
+    random = Random(decimals)
+    values = [0.0, -0.0, -1.5, 0.125, 2.675, 0.9999999, 1e300, float("inf"), float("nan")]
+    values += [random.randrange(10 ** random.randrange(18)) / 10 ** random.randrange(9) for _ in range(5000)]
+    assert [fixed(value, decimals) for value in values] == [f"{value:.{decimals}f}" for value in values]

@@ -1,0 +1,16 @@
+cimport cython
+
+
+@cython.final
+cdef class InfoText:
+    cdef char* _text
+    cdef Py_ssize_t _size, _capacity
+
+    cpdef void section(self, str title)
+    cpdef int add(self, str name, object value) except -1
+    cpdef int extend(self, dict fields) except -1
+    cpdef bytes encoded(self)
+    cdef int _write(self, object value, const char* suffix, Py_ssize_t suffix_size) except -1
+
+
+cpdef str fixed(double value, int decimals)
