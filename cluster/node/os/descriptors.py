@@ -79,8 +79,9 @@ class DescriptorReserve:
     def admits(self, kind: PortKind | Literal["outgoing"], descriptor: int) -> bool:
         """Whether enough spare descriptors are left to keep a newly opened socket of this kind."""
         self._highest = max(self._highest, descriptor)
-        if len(self._spares) < self._size or self._highest + _AMPLE > self._limit:
-            self.refill()
+        if len(self._spares) >= self._size and self._highest + _AMPLE <= self._limit:
+            return True
+        self.refill()
         # sentinel-port may use half of the bus's spares, so that it answers while the data ports are full.
         required = (
             (self._size + SPARES) // 2 if kind == "sentinel" else _SPARES_REQUIRED.get(kind, self._size)

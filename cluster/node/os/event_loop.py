@@ -1,7 +1,7 @@
 """The node's event loop: asyncio's, which serves the stream connections while it waits.
 
-A request thus costs one poll, and no iteration of the loop. Those are left for timers, datagrams, child
-processes and new connections.
+A request thus costs one poll, and no iteration of the loop. Those are left for timers, datagrams and child
+processes.
 """
 
 from __future__ import annotations

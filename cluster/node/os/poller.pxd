@@ -8,6 +8,10 @@ cdef int _READING, _WRITING, _BATCHES_MAX
 cdef Py_ssize_t _MERGE_BYTES_MAX, _SENT_BYTES_MAX, _LARGE_SENT_BYTES_MAX, _CYCLE_BYTES_MAX
 
 
+@cython.locals(event=tuple)
+cdef bint _has_any(list ready, dict descriptors) except -1
+
+
 @cython.final
 cdef class Poller:
     cdef public object loop, poll_set, before, after
@@ -17,7 +21,8 @@ cdef class Poller:
     cdef Clock _clock
     cdef Readiness _readiness
     cdef long long _returns_ns
-    cdef list after_batch, _writing, _unserved
+    cdef list after_batch, _writing, _unserved, _readable
+    cdef dict _readers
     cdef Py_ssize_t cycle_bytes
 
     cpdef will_write(self, SocketLink link)
@@ -28,8 +33,8 @@ cdef class Poller:
     cpdef run(self, long long wait_ns)
     @cython.locals(due_ns=cython.longlong)
     cpdef return_within(self, long long wait_ns)
-    @cython.locals(event=tuple)
-    cdef bint _has_link(self, list ready) except -1
+    @cython.locals(descriptors=list)
+    cdef _run_readers(self)
     cdef _run_batch(self, list ready)
     @cython.locals(callbacks=list)
     cdef _run_after_batch(self)

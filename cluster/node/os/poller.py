@@ -14,9 +14,9 @@ import socket
 import time
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from starling.cluster.node.os.readiness import READING, WRITING, new_poll_set
-from starling.cluster.node.os.sockets import addresses
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import READ_BYTES, SEND_BYTES, Readiness, receive, send
 from starling.cluster.node.world import Endpoint
@@ -59,6 +59,13 @@ def _nothing() -> None:
     """Does nothing. It is the default for the Poller's `before` and `after` callbacks."""
 
 
+def _has_any(ready: list[tuple[int, int]], descriptors: dict[int, Any]) -> bool:
+    for event in ready:  # noqa: SIM110 - a generator is slow
+        if event[0] in descriptors:
+            return True
+    return False
+
+
 class Poller:
     """Polls all TCP and Unix socket connections of a node, and reads those that are ready as one batch. The
     `before` and `after` callbacks run around each batch; `after` runs before any of its output is sent.
@@ -71,6 +78,8 @@ class Poller:
         self._returns_ns = 0
         self.links: dict[int, SocketLink] = {}
         """The open connections, keyed by file descriptor."""
+        self._readers: dict[int, Callable[[], None]] = {}
+        self._readable: list[int] = []
         self.is_in_batch = False
         self.before: Callable[[], None] = _nothing
         self.after: Callable[[], None] = _nothing
@@ -87,6 +96,19 @@ class Poller:
         """Aborts all connections."""
         for link in list(self.links.values()):
             link.abort()
+
+    def add_reader(self, descriptor: int, callback: Callable[[], None]) -> None:
+        """Like the event loop's method, but it costs no loop iteration. The callback runs between batches."""
+        self.poll_set.register(descriptor, _READING)
+        self._readers[descriptor] = callback
+
+    def remove_reader(self, descriptor: int) -> None:
+        if self._readers.pop(descriptor, None) is not None:
+            self.poll_set.unregister(descriptor)
+
+    def adopt(self, accept: Callable[[], Endpoint], sock: socket.socket, peer_name: object) -> None:
+        """Serves an accepted socket, with the handler that `accept` returns."""
+        SocketLink(self, sock, peer_name, accept()).begin()
 
     def will_write(self, link: SocketLink) -> None:
         """Schedules a connection's output for after this batch of reads, or else before the next poll."""
@@ -110,11 +132,16 @@ class Poller:
                 self._flush()
             wait_ms = max(0, (self._returns_ns - now_ns + 999_999) // 1_000_000)
             ready = self._unserved or self._readiness.wait(wait_ms)
-            if not self._has_link(ready):
+            began_ns = self._clock.stopwatch_ns()
+            if _has_any(ready, self.links):
+                self._run_batch(ready)
+            elif _has_any(ready, self._readers):
+                self._serve(ready)
+            else:
                 self._unserved = []
                 return
-            began_ns = self._clock.stopwatch_ns()
-            self._run_batch(ready)
+            if self._readable:
+                self._run_readers()
             now_ns = self._clock.stopwatch_ns()
             self.statistics.add_cycle(now_ns - began_ns)
             if now_ns >= self._returns_ns:
@@ -127,11 +154,13 @@ class Poller:
         due_ns = self._clock.stopwatch_ns() + wait_ns if wait_ns > 0 else 0
         self._returns_ns = min(self._returns_ns, due_ns)
 
-    def _has_link(self, ready: list[tuple[int, int]]) -> bool:
-        for event in ready:  # noqa: SIM110 - a generator is slow
-            if event[0] in self.links:
-                return True
-        return False
+    def _run_readers(self) -> None:
+        descriptors, self._readable = self._readable, []
+        for descriptor in descriptors:
+            try:
+                self._readers.get(descriptor, _nothing)()
+            except Exception as error:
+                self._report(error)
 
     def _run_batch(self, ready: list[tuple[int, int]]) -> None:
         self.is_in_batch = True
@@ -174,6 +203,8 @@ class Poller:
             link = self.links.get(descriptor)
             if link is not None:
                 link.serve(events)
+            elif descriptor in self._readers:
+                self._readable.append(descriptor)
             else:
                 self._returns_ns = 0  # The descriptor is one of the event loop.
 
@@ -200,9 +231,13 @@ class SocketLink:
     """
 
     def __init__(
-        self, poller: Poller, sock: socket.socket, peer_name: object, endpoint: Endpoint, reads_max: int = 1
+        self, poller: Poller, sock: socket.socket, peer_name: Any, endpoint: Endpoint, reads_max: int = 1
     ) -> None:
-        self.peer_address, self.local_address = addresses(sock, peer_name)
+        own_name = sock.getsockname()
+        if type(own_name) is not tuple:  # Both ends of a Unix socket go by its path.
+            peer_name = own_name = str(own_name), 0
+        self.peer_address: tuple[str, int] = peer_name[:2]
+        self.local_address: tuple[str, int] = own_name[:2]
         self._poller = poller
         self._sock = sock
         self._endpoint: Endpoint | None = endpoint

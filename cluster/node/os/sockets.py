@@ -111,27 +111,6 @@ class OsDatagramPort:
             self._loop.add_reader(self._sock.fileno(), self._readable)
 
 
-class _Socket(socket.socket):
-    """A socket that accepts connections as instances of the socket module's C type.
-
-    socket.socket wraps that type in Python code, which costs more than the system call.
-    """
-
-    def accept(self) -> tuple[Any, Any]:
-        descriptor, address = self._accept()  # type: ignore[attr-defined]
-        return socket.SocketType(
-            super(socket.socket, self).family, socket.SOCK_STREAM, 0, descriptor
-        ), address
-
-
-def addresses(sock: socket.socket, peer_name: Any) -> tuple[tuple[str, int], tuple[str, int]]:
-    """Returns a connection's peer and local addresses. For a Unix socket, both are its path with port 0."""
-    own = sock.getsockname()
-    if sock.family == socket.AF_UNIX:
-        return (str(own), 0), (str(own), 0)
-    return peer_name[:2], own[:2]
-
-
 async def connected_socket(
     resolver: Resolver, source: str, host: str, port: int
 ) -> tuple[socket.socket, Any]:
@@ -210,7 +189,7 @@ def address_towards(host: str) -> str:
 
 
 def _new_socket(family: int, kind: int) -> socket.socket:
-    sock = RESERVE.open(lambda: _Socket(family, kind))
+    sock = RESERVE.open(lambda: socket.socket(family, kind))
     sock.setblocking(False)  # noqa: FBT003
     return sock
 

@@ -20,6 +20,7 @@ import select
 import socket
 import ssl
 from collections.abc import Callable
+from functools import partial
 
 from starling.cluster.node.os.acceptor import Acceptor, is_already_reset
 from starling.cluster.node.os.poller import Poller
@@ -98,7 +99,7 @@ class TlsListener:
         self._due_s = 0.0
         self._rejected = rejected
         self._acceptor = Acceptor(
-            poller.loop,
+            poller,
             sock,
             self._accepted,
             at_once=_ACCEPTED_AT_ONCE,
@@ -121,7 +122,7 @@ class TlsListener:
     def drop(self, waiting: _Waiting) -> None:
         self.silent.pop(waiting, None)
         self.queued.pop(waiting, None)
-        self._loop.remove_reader(waiting.sock.fileno())
+        self._poller.remove_reader(waiting.sock.fileno())
         waiting.sock.close()
 
     def _reject(self) -> bytes:
@@ -136,11 +137,11 @@ class TlsListener:
             self._rejected()
         waiting = _Waiting(self, sock, peer_name, self._loop.time())
         self._advance_within(SILENT_S)
-        self._loop.add_reader(sock.fileno(), self._readable, waiting)
+        self._poller.add_reader(sock.fileno(), partial(self._readable, waiting))
         self.silent[waiting] = None
 
     def _readable(self, waiting: _Waiting) -> None:
-        self._loop.remove_reader(waiting.sock.fileno())
+        self._poller.remove_reader(waiting.sock.fileno())
         del self.silent[waiting]
         self.queued[waiting] = None
         self._advance_within(0)
@@ -208,7 +209,8 @@ class TlsListener:
         del self.queued[waiting]
         sock = waiting.sock
         try:
-            self._advance_within(0)
+            if self.queued:
+                self._advance_within(0)
             endpoint = self._accept(sock)
             link = TlsLink(self._poller, sock, waiting.peer_name, endpoint, self._context(), HANDSHAKE_S)
         except Exception as error:

@@ -110,6 +110,7 @@ class OsWorld:
         self._forks = self._last_fork_us = 0
         self._system_memory_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
         self._listeners: list[Acceptor | TlsListener] = []
+        self._tls_listeners: list[TlsListener] = []
         self._datagram_ports: WeakSet[OsDatagramPort] = WeakSet()
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls = TlsStore()
@@ -252,12 +253,13 @@ class OsWorld:
             return accept()
 
         if tls is None:
-            return self._serve(sock, prepare, kind)
+            return self._serve(sock, accept, kind)
         rejected = partial(self._rejected, kind)
         listener = TlsListener(
             self._poller, sock, prepare, partial(self._tls.incoming, tls), kind, rejected, self._reclaim
         )
         self.expendable.extend((listener.silent, listener.queued, listener.handshakes))
+        self._tls_listeners.append(listener)
         self._listeners.append(listener)
         return listener
 
@@ -265,7 +267,7 @@ class OsWorld:
         self._poller.before, self._poller.after = before, after
 
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> Acceptor:
-        return self._serve(unix_socket(path, mode, _UNIX_BACKLOG), lambda _accepted: accept(), "clients")
+        return self._serve(unix_socket(path, mode, _UNIX_BACKLOG), accept, "clients")
 
     def _rejected(self, kind: PortKind) -> bytes:
         return self.on_rejected(kind)
@@ -279,17 +281,18 @@ class OsWorld:
         group.pop(oldest, None)
         return True
 
-    def _serve(
-        self, sock: socket.socket, accept: Callable[[socket.socket], Endpoint], kind: PortKind
-    ) -> Acceptor:
-        def adopt(accepted: socket.socket, peer_name: object) -> None:
-            SocketLink(self._poller, accepted, peer_name, accept(accepted)).begin()
+    def _serve(self, sock: socket.socket, accept: Callable[[], Endpoint], kind: PortKind) -> Acceptor:
+        adopt = partial(self._poller.adopt, accept)
+
+        def prepare_and_adopt(accepted: socket.socket, peer_name: object) -> None:
+            set_stream_options(accepted, self.keepalive_s)
+            adopt(accepted, peer_name)
 
         rejected = partial(self._rejected, kind)
         listener = Acceptor(
-            self.loop,
+            self._poller,
             sock,
-            adopt,
+            adopt if INHERITS_SOCKET_OPTIONS or sock.family == socket.AF_UNIX else prepare_and_adopt,
             at_once=_ACCEPTED_AT_ONCE,
             kind=kind,
             rejected=rejected,
@@ -299,11 +302,10 @@ class OsWorld:
         return listener
 
     def _count_waiting(self) -> int:
-        return sum(each.waiting_count for each in self._listeners if isinstance(each, TlsListener))
+        return sum([each.waiting_count for each in self._tls_listeners]) if self._tls_listeners else 0
 
     def _count_handshakes(self) -> int:
-        listeners = [each for each in self._listeners if isinstance(each, TlsListener)]
-        return sum(len(each.handshakes) for each in listeners)
+        return sum([len(each.handshakes) for each in self._tls_listeners]) if self._tls_listeners else 0
 
     def connect(
         self,

@@ -17,11 +17,11 @@ class ExhaustedSocket(socket.socket):
 
     refusals = 1
 
-    def accept(self) -> tuple[socket.socket, object]:
+    def _accept(self) -> tuple[int, object]:
         if self.refusals:
             self.refusals -= 1
             raise OSError(errno.EMFILE, "Too many open files")
-        return super().accept()
+        return super()._accept()
 
 
 def test_connections_are_accepted_after_a_descriptor_shortage(world: OsWorld) -> None:
@@ -29,7 +29,9 @@ def test_connections_are_accepted_after_a_descriptor_shortage(world: OsWorld) ->
     exhausted = ExhaustedSocket(listening.family, listening.type, 0, listening.detach())
     exhausted.setblocking(False)
     connections: list[tuple[socket.socket, object]] = []
-    acceptor = Acceptor(world.loop, exhausted, lambda *connection: connections.append(connection), at_once=10)
+    acceptor = Acceptor(
+        world.loop.poller, exhausted, lambda *connection: connections.append(connection), at_once=10
+    )
     clients = [socket.create_connection(("127.0.0.1", acceptor.port)) for _ in range(3)]
     run_until(world, lambda: len(connections) == 3)
     assert [address for _, address in connections] == [client.getsockname() for client in clients]
@@ -45,8 +47,8 @@ class ResetSocket(socket.socket):
 
     anonymous = 1
 
-    def accept(self) -> tuple[socket.socket, object]:
-        accepted, address = super().accept()
+    def _accept(self) -> tuple[int, object]:
+        accepted, address = super()._accept()
         self.anonymous -= 1
         return accepted, address if self.anonymous else None
 
@@ -64,7 +66,7 @@ def test_connections_that_were_reset_early_are_dropped_silently(world: OsWorld) 
             raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
         accepted.close()
 
-    acceptor = Acceptor(world.loop, resetting, inspect)
+    acceptor = Acceptor(world.loop.poller, resetting, inspect)
     clients = [socket.create_connection(("127.0.0.1", acceptor.port), 5) for _ in range(3)]
     run_until(world, lambda: len(addresses) == 2)
     assert (addresses, errors) == ([client.getsockname() for client in clients[1:]], [])
