@@ -142,7 +142,7 @@ def problem(case: Case, target: Target) -> str:
     found = sum(map(has_content, replies))
     if case.misses:
         return ""
-    if case.id.startswith("script:") or spec_of(case).writes:
+    if case.id.startswith("script:") or (not case.id.startswith("library:") and spec_of(case).writes):
         return "" if sum(changes) >= 12 else f"16 requests made {sum(changes)} changes"
     return "" if found >= 12 else f"only {found} of 16 requests found something"
 
