@@ -1,20 +1,24 @@
 """Mixes an operator's habits at random, and checks that the latest deliberate change wins.
 
-STARLING_SEQUENCES=5000 makes it a long search, which needs --timeout 0.
+For a long search, set STARLING_SEQUENCES=5000 and any STARLING_SEED, and pass `-k long_search --timeout 0`.
+It has a test for each batch of 500 sequences.
 """
 
 import os
+from functools import cache
 
 import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
+from hypothesis.stateful import initialize, invariant, rule
 
 from tests.cluster.node.shared.cluster import differences, user
 from tests.cluster.node.shared.configured import ACL, CONF, Configured
+from tests.cluster.node.shared.sequences import Recordable, draw, failures, step
 
 pytestmark = pytest.mark.slow
 
+SEQUENCES, BATCH = int(os.environ.get("STARLING_SEQUENCES", "3")), 500
 FIRST = 100
 COMMANDS = {
     "timeout": "CONFIG SET timeout {}",
@@ -50,8 +54,9 @@ class Oracle:
         return self.changes[self.reached[node] :]
 
 
-class Habits(RuleBasedStateMachine):
+class Habits(Recordable):
     @initialize(has_acl_file=st.booleans(), has_password_file=st.booleans())
+    @step
     def start(self, has_acl_file, has_password_file):
         self.has_acl_file, self.has_password_file = has_acl_file, has_password_file
         users = [f"user app on >{FIRST} ~{FIRST}"]
@@ -86,25 +91,30 @@ class Habits(RuleBasedStateMachine):
                 cluster.edit("user app ", " ".join(rules), file, [host])
 
     @rule(name=names)
+    @step
     def edit_files(self, name):
         self.write(name, self.new_value())
         self.oracles[name].edit(self.last)
 
     @rule(name=names)
+    @step
     def write_down(self, name):
         self.write(name, self.oracles[name].changes[-1])
 
     @rule(name=names, node=nodes)
+    @step
     def change(self, name, node):
         self.cluster.do("CLUSTER SHARED " + COMMANDS[name].format(self.new_value()), self.cluster.hosts[node])
         self.oracles[name].command(self.last)
 
     @rule()
+    @step
     def rotate(self):
         self.cluster.rotate(self.new_value())
         self.oracles["default"].command(self.last)
 
     @rule()
+    @step
     def rotate_node_by_node(self):
         # The save would overwrite an edit which a node has not loaded.
         if all(len(each.changes) == 1 for each in self.oracles.values()):
@@ -116,6 +126,7 @@ class Habits(RuleBasedStateMachine):
             self.wait_until_shared()
 
     @rule(node=nodes, saves_users=st.booleans())
+    @step
     def save(self, node, saves_users):
         # As in Redis, that would overwrite an edit which the node has not loaded.
         if all(len(each.allowed(node)) == 1 for each in self.oracles.values()):
@@ -123,6 +134,7 @@ class Habits(RuleBasedStateMachine):
             self.cluster.do(request, self.cluster.hosts[node])
 
     @rule(node=st.none() | nodes)
+    @step
     def acl_load(self, node):
         if self.has_acl_file:
             hosts = self.cluster.hosts
@@ -132,6 +144,7 @@ class Habits(RuleBasedStateMachine):
                 self.oracles["keys"].load(each)
 
     @rule(node=nodes, how=st.sampled_from(["clean", "crash", "blank"]))
+    @step
     def restart(self, node, how):
         host = self.cluster.hosts[node]
         self.cluster.stop(host, how)
@@ -143,6 +156,7 @@ class Habits(RuleBasedStateMachine):
             (each.blank if is_blank else each.load)(node)
 
     @rule()
+    @step
     def fail_over(self):
         node = self.cluster.hosts.index(self.cluster.owner())
         self.cluster.fail_over()
@@ -168,9 +182,10 @@ class Habits(RuleBasedStateMachine):
 
     @invariant()
     def no_node_has_an_earlier_value(self):
-        assert not self.wrong()
+        assert self.recording is not None or not self.wrong()
 
     @rule()
+    @step
     def restart_node_by_node(self):
         for node in range(3):
             self.restart(node, "crash")
@@ -186,52 +201,77 @@ class Habits(RuleBasedStateMachine):
             10_000,
         )
 
+    def promote(self, node):
+        self.cluster.do("CLUSTER FAILOVER", host := self.cluster.hosts[node])
+        self.cluster.until(lambda: host.node.core.me.owned, 10_000)
+        self.cluster.settle()
+
+    def outage(self, node):
+        self.cluster.hosts[node].crash()
+        self.cluster.run(5000)
+        self.restart(node, "crash")
+
+    def run(self, name, *args):
+        getattr(self, name)(*args)
+        assert not self.wrong(), (name, args, self.wrong())
+
 
 TestHabits = Habits.TestCase
 TestHabits.settings = settings(
-    max_examples=int(os.environ.get("STARLING_SEQUENCES", "30")),
+    max_examples=30,
     stateful_step_count=8,
-    derandomize="STARLING_SEQUENCES" not in os.environ,
     suppress_health_check=list(HealthCheck),
     report_multiple_bugs=False,
     phases=[Phase.generate],  # Shrinking would take many minutes.
 )
 
 
+@cache
+def drawn():
+    return draw(Habits, SEQUENCES, int(os.environ.get("STARLING_SEED", "0")))
+
+
+@pytest.mark.parametrize("first", range(0, SEQUENCES, BATCH))
+def test_long_search(first):
+    play("restart 1 clean")  # Fills the caches that each child would otherwise fill again.
+    found = failures(drawn()[first : first + BATCH], Habits().run)
+    assert not found, "\n".join(found)
+
+
+def test_the_long_search_keeps_sequences_apart_and_reports_each_failure():
+    seen = []
+
+    def run(name):
+        assert name not in seen
+        seen.append(name)
+
+    found = failures([tuple(zip(each)) for each in ("abc", "abbc", "acb", "aca", "ba")], run)
+    assert [each.splitlines()[0] for each in found] == ["a, b, b", "a, c, a"]
+
+
 def play(steps):
-    """Runs steps such as "edit_files keys, restart 1 blank". Node 0 is the first primary."""
-    habits = Habits()
-    habits.start(has_acl_file=True, has_password_file=False)
-    cluster = habits.cluster
-    for step in steps.split(", "):
-        name, *args = (int(each) if each.isdigit() else each for each in step.split())
-        if name == "promote":
-            cluster.do("CLUSTER FAILOVER", host := cluster.hosts[args[0]])
-            cluster.until(lambda host=host: host.node.core.me.owned, 10_000)
-            cluster.settle()
-        elif name == "outage":
-            cluster.hosts[args[0]].crash()
-            cluster.run(5000)
-            habits.restart(args[0], "crash")
-        else:
-            getattr(habits, name)(*(None if each == "all" else each for each in args))
-        assert not habits.wrong(), step
+    """Runs steps as the long search reports them. Node 0 is the first primary."""
+    habits, words = Habits(), {"None": None, "True": True, "False": False}
+    if not steps.startswith("start"):
+        habits.start(has_acl_file=True, has_password_file=False)
+    for each in steps.split(", "):
+        habits.run(*(int(word) if word.isdigit() else words.get(word, word) for word in each.split()))
 
 
 @pytest.mark.parametrize(
     "steps",
     [
         "write_down default, rotate_node_by_node, restart_node_by_node",
-        "edit_files keys, restart 2 crash, edit_files keys, acl_load 0, acl_load all",
-        "edit_files app, acl_load 2, edit_files app, acl_load 1, change keys 1, acl_load all",
+        "edit_files keys, restart 2 crash, edit_files keys, acl_load 0, acl_load None",
+        "edit_files app, acl_load 2, edit_files app, acl_load 1, change keys 1, acl_load None",
         "edit_files app, restart 1 blank, change keys 0, restart_node_by_node",
-        "edit_files keys, restart 1 blank, promote 1, acl_load all",
-        "change app 0, edit_files app, restart 1 blank, promote 1, acl_load all",
-        "change app 0, edit_files keys, acl_load 0, change app 0, restart 1 blank, promote 1, acl_load all",
+        "edit_files keys, restart 1 blank, promote 1, acl_load None",
+        "change app 0, edit_files app, restart 1 blank, promote 1, acl_load None",
+        "change app 0, edit_files keys, acl_load 0, change app 0, restart 1 blank, promote 1, acl_load None",
         "edit_files default, restart 1 clean, restart 0 clean, edit_files default, outage 2",
         "change app 0, edit_files app, acl_load 0, acl_load 1, edit_files keys, outage 2",
         "change app 0, edit_files app, acl_load 0, acl_load 1, acl_load 2, edit_files app, outage 2, "
-        "restart 1 blank, promote 1, acl_load all",
+        "restart 1 blank, promote 1, acl_load None",
     ],
 )
 def test_sequences_that_the_search_rarely_finds(steps):
