@@ -92,6 +92,8 @@ class EditTracker:
         self.has_history = file.exists
         self.configuration: Configuration | None = None
         self._stated: dict[Key, Fingerprints] = {}
+        self._saved_users: dict[Key, Fingerprints] = {}
+        """What the node has saved since it last loaded its users, unless an edit has undone that."""
         self._wait: Wait | None = None
         """Waits for the read that is in progress."""
         self._checked_ms: int | None = None
@@ -103,6 +105,8 @@ class EditTracker:
         version, shared = version_of(self._content, key), _shared(self._content, key)
         kept = set(items).intersection(last.fingerprints if last else ())
         overwritten = self._file.overwritten.pop(_name(key, part), {})
+        if " ".join(items) in overwritten:
+            self._saved_users.get(key, {}).pop(part, None)
         if items == shared.get(part) or not version:
             return Dated(items, version)
         if overwritten.get(" ".join(items), version) != version:
@@ -266,7 +270,17 @@ class EditTracker:
         # Whether requirepass stands in for `nopass` depends on where it comes from.
         if key == DEFAULT_USER and not _has_passwords(found) and current.get(Part.PASSWORDS) != _NOPASS:
             found = found | loaded.get(REQUIREPASS, {})
-        return {part for part, each in found.items() if each.fingerprints != current.get(part)}
+        changed = {part for part, each in found.items() if each.fingerprints != current.get(part)}
+        # An edit of what a save wrote is later than the command, unless it brings back what that replaced.
+        saved = self._saved_users.get(key, {})
+        return changed - {
+            part
+            for part, edit in self.unloaded(key).items()
+            if part in changed
+            and part in saved
+            and saved[part] == current.get(part) != edit.fingerprints
+            and {*edit.fingerprints} & {*found[part].fingerprints} <= {*saved[part]}
+        }
 
     def shadowed(self, key: Key, current: Fingerprints, new: Fingerprints) -> list[Dated]:
         """Returns the passwords in one source of the unshared default user that the other one overrides:
@@ -278,6 +292,8 @@ class EditTracker:
         has_line = (self.configuration is None or DEFAULT_USER in self._stated) and _has_passwords(line)
         lines = filter(_has_passwords, (line, self._file.loaded.get(DEFAULT_USER, {})))
         is_shared = any(each[Part.PASSWORDS].fingerprints == new.get(Part.PASSWORDS) for each in lines)
+        saved = self._saved_users.get(DEFAULT_USER, {}).get(Part.PASSWORDS, _NOPASS)
+        is_shared |= _NOPASS != saved == new.get(Part.PASSWORDS)
         if key == REQUIREPASS and has_line and is_shared:
             found.append(self._file.written.get(key, {}))
             current = new
@@ -304,6 +320,7 @@ class EditTracker:
     def load_users(self, stated: Mapping[Key, Fingerprints]) -> None:
         """Takes the users of ACL LOAD, for which a removed line is an edit too."""
         file, self.configuration = self._file, None
+        self._saved_users = {}
         self._see(stated)
         for key in [key for key in {**file.loaded, **file.written} if key[0] == Kind.USER]:
             dates = file.written.pop(key, {})
@@ -346,7 +363,18 @@ class EditTracker:
                     overwritten[_name(key, part)] = dict(found[:1] + found[-_OVERWRITTEN_MAX:])
             if not dates:
                 del written[key]
+        if Kind.USER in kinds:
+            self._note_saved_users()
         return [key for key, value in changed.items() if self._load_saved(key, value, self._stated.get(key))]
+
+    def _note_saved_users(self) -> None:
+        """Outdates the loaded parts of unshared users that a save has replaced."""
+        self._saved_users = {key: dict(found) for key, found in self._stated.items() if key[0] == Kind.USER}
+        for key, saved in self._saved_users.items():
+            dates = self._file.loaded.get(key, {})
+            for part, each in dates.items():
+                if each.version == 0 and each.fingerprints != saved.get(part):
+                    dates[part] = Dated(each.fingerprints)
 
     def _as_saved(self, key: Key, value: bytes | None) -> Fingerprints | None:
         """Returns what a save writes. It adds no line for a deleted user, or for a directive's default."""

@@ -265,3 +265,27 @@ def test_the_first_shared_change_retires_no_new_password_that_both_sources_have(
     cluster.do("ACL SETUSER default -flushall")
     cluster.roll("blank")
     assert cluster.valid() == ["B"] * 3
+
+
+@pytest.mark.parametrize(
+    ("name", "rules", "how", "valid"),
+    [
+        ("app", ">E", "clean", "E"),
+        ("default", ">E", "blank", "E"),
+        ("default", ">D", "clean", "D"),
+        ("app", ">A", "clean", "CD"),  # Config management has undone the save.
+        ("default", "nopass", "clean", "CD"),
+    ],
+)
+def test_the_first_shared_change_keeps_an_edit_that_follows_a_saved_command(name, rules, how, valid):
+    cluster = with_two_files()
+    cluster.edit("", "B", "pw")
+    cluster.edit(f"user {name} ", f"on {rules if valid == 'CD' else '>A'} +@all", ACL)
+    for host in cluster.hosts:
+        for request in ("ACL LOAD", f"ACL SETUSER {name} resetpass >C >D", "ACL SAVE"):
+            cluster.do(request, host)
+    cluster.edit(f"user {name} ", f"on {rules} +@all", ACL)
+    cluster.do(f"ACL SETUSER {name} -flushall")
+    assert cluster.valid(name) == ["CD"] * 3
+    cluster.roll(how)
+    assert cluster.valid(name) == [valid] * 3
