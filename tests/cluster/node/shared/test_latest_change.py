@@ -27,6 +27,7 @@ COMMANDS = {
     "keys": "ACL SETUSER app resetkeys ~{}",
 }
 names, nodes = st.sampled_from([*COMMANDS]), st.integers(0, 2)
+firsts = st.sampled_from(["default", "timeout"])
 
 
 class Oracle:
@@ -55,9 +56,9 @@ class Oracle:
 
 
 class Habits(Recordable):
-    @initialize(has_acl_file=st.booleans(), has_password_file=st.booleans())
+    @initialize(has_acl_file=st.booleans(), has_password_file=st.booleans(), first=firsts)
     @step
-    def start(self, has_acl_file, has_password_file):
+    def start(self, has_acl_file, has_password_file, first="default"):
         self.has_acl_file, self.has_password_file = has_acl_file, has_password_file
         users = [f"user app on >{FIRST} ~{FIRST}"]
         self.cluster = Configured(
@@ -71,30 +72,43 @@ class Habits(Recordable):
             hz="2",
         )
         self.oracles, self.last = {name: Oracle() for name in COMMANDS}, FIRST
-        self.change("default", 0)
+        # As in Redis, the line of an unshared default user overrides requirepass, so both need the edit.
+        self.edits_both = first != "default"
+        self.change(first, 0)
 
     def new_value(self):
         self.last += 1
         return self.last
 
     def write(self, name, value):
-        cluster, file = self.cluster, ACL if self.has_acl_file else CONF
+        cluster = self.cluster
         if name == "timeout":
             cluster.edit("timeout ", str(value))
         elif name == "default":
             cluster.edit(*("", str(value), "pw") if self.has_password_file else ("requirepass ", str(value)))
+            if self.edits_both:
+                self.write_rule("user default ", ">#", value)
         else:
-            marks = ">#" if name == "app" else "~"
-            for host in cluster.hosts:
-                (line,) = (each for each in cluster.lines(host, file) if each.startswith("user app "))
+            self.write_rule("user app ", ">#" if name == "app" else "~", value)
+
+    def write_rule(self, start, marks, value):
+        cluster, file = self.cluster, ACL if self.has_acl_file else CONF
+        for host in cluster.hosts:
+            for line in (each for each in cluster.lines(host, file) if each.startswith(start)):
                 rules = (f"{marks[0]}{value}" if each[0] in marks else each for each in line.split()[2:])
-                cluster.edit("user app ", " ".join(rules), file, [host])
+                cluster.edit(start, " ".join(rules), file, [host])
 
     @rule(name=names)
     @step
     def edit_files(self, name):
         self.write(name, self.new_value())
         self.oracles[name].edit(self.last)
+
+    @rule()
+    @step
+    def edit_password(self):
+        """Hypothesis favors the first rule by name that has no arguments, which would be fail_over."""
+        self.edit_files("default")
 
     @rule(name=names)
     @step
@@ -106,6 +120,12 @@ class Habits(Recordable):
     def change(self, name, node):
         self.cluster.do("CLUSTER SHARED " + COMMANDS[name].format(self.new_value()), self.cluster.hosts[node])
         self.oracles[name].command(self.last)
+
+    @rule(node=nodes)
+    @step
+    def restrict(self, node):
+        """Shares the default user without changing its password."""
+        self.cluster.do("CLUSTER SHARED ACL SETUSER default -flushall", self.cluster.hosts[node])
 
     @rule()
     @step
