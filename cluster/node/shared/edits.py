@@ -16,6 +16,7 @@ local changes that it wrote. What it finds is only dated, and applies at the nex
 A shared change outdates the parts that it alters or names. On a node that has missed versions, it outdates
 all parts. The first change of a user starts from its author's definition, so it also outdates a loaded part
 if the node's files have the author's by then, or if a command has replaced it on that node or on the author.
+If that command was saved and the line edited afterwards, the edit stays.
 Of `requirepass` and the `default` line, it outdates the one that the other overrides.
 """
 
