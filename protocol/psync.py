@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from io import BytesIO
 
+from starling.protocol.position import Ancestors, Position, parse_position
 from starling.protocol.resp.large_bulks import IncomingBulk, is_large
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import MULTIBULK_MAX, read_ahead
@@ -62,12 +63,21 @@ class Continue:
 
     `id` is the primary's new replication id, or "" if it is unchanged. `primary_offset` is the primary's
     current offset, or -1 if unknown. It is an extra field that is sent only to Starling replicas.
+
+    A replica that has made an offer (history.py) also gets the primary's `history`, with the offset after
+    which the stream resumes, and the `ancestors` of the primary's position.
     """
 
     id: str = ""
     primary_offset: int = -1
+    history: Position | None = None
+    ancestors: Ancestors = ()
 
     def line(self) -> bytes:
+        if self.history is not None:
+            position = Position(self.id, self.primary_offset, self.ancestors)
+            fields = self.id.encode(), self.primary_offset, self.history.encode(), position.encode()
+            return b"+CONTINUE %b %d %b %b\r\n" % fields
         offset = b" %d" % self.primary_offset if self.primary_offset >= 0 else b""
         return b"+CONTINUE %s%s\r\n" % (self.id.encode(), offset) if self.id else b"+CONTINUE\r\n"
 
@@ -90,6 +100,11 @@ def parse_psync_reply(line: bytes) -> FullResync | Continue | TryLater:
     if fields[:1] == ["+CONTINUE"]:
         if len(fields) < 2 or len(fields[1]) != MARKER_BYTES:
             return Continue()
+        if len(fields) >= 5:
+            history, position = (parse_position(each.encode()) for each in fields[3:5])
+            if not fields[1] == history.id == position.id:
+                raise PsyncError("Master replied with wrong +CONTINUE syntax.")
+            return Continue(history.id, position.offset, history, position.ancestors)
         return Continue(fields[1], int(fields[2]) if len(fields) > 2 and fields[2].isdecimal() else -1)
     text = line.decode("latin-1")
     if line.startswith((b"-NOMASTERLINK", b"-LOADING")):

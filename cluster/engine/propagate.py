@@ -70,6 +70,8 @@ class Propagation:
         self, database: int, argv: list[bytes], rewritten: list[list[bytes]] | None, targets: int
     ) -> None:
         """Queues an executed command or, unless None, its handler's replacements (SREM for SPOP)."""
+        if self.targets != _AOF | _REPLICAS:
+            self._replication.unpropagated_changes += 1
         targets = self._wanted(targets, self.targets)
         if not targets:
             return
@@ -110,7 +112,8 @@ class Propagation:
         for database, argv, targets in pending:
             if not targets & allowed:
                 continue
-            if has_large(argv):
+            # The AOF must recognize a PUBLISH as a whole, to leave it out (protocol/aof_delta.py).
+            if has_large(argv) and (targets & _AOF or self._replication.unrecorded is None):
                 self._feed_pieces(command_pieces(argv), database, targets & allowed)
             else:
                 self._feed(encode_command(argv), database, targets & allowed)

@@ -192,6 +192,9 @@ class Files(Protocol):
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         """Reads a file in chunks of `part_bytes`. Raises OSError, including FileNotFoundError."""
 
+    def read_range(self, name: str, start: int, end: int) -> bytes:
+        """Returns as much of this part of a file as exists. Raises OSError, including FileNotFoundError."""
+
     def size_bytes(self, name: str) -> int | None:
         """Returns a file's size, or None if it does not exist. Raises OSError."""
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from starling.protocol.history import Offer
 from starling.protocol.position import DataReport
 from starling.protocol.rdb import versions
 
@@ -37,7 +38,7 @@ class Replica:
     - `diverged_at` is the offset after which it, as a former primary, has writes that we never received, or
       -1.
     - `next_offset` is the next stream offset to send to it, or None until its snapshot has started. It
-      stays None for a client that wants only the snapshot.
+      stays None for a client that wants only the snapshot, and while the replica is served from the AOF.
     - `unsent_bytes()` returns the size of its connections' output buffers.
     - `main_session_id` is set if this is only the RDB channel of the replica with that client ID.
     """
@@ -63,6 +64,7 @@ class Replica:
     node_id: str = ""
     primary_id: str = ""
     data: DataReport | None = None
+    offer: Offer | None = None
     told_epoch: int = 0
     told_offset: int = 0
     diverged_at: int = -1

@@ -21,6 +21,7 @@ from starling.protocol.error_texts import (
     LINK_FAILED,
     LINK_TIMED_OUT,
 )
+from starling.protocol.history import Offer
 from starling.protocol.psync import (
     COMPARING_DATA,
     FIELD_EXPIRY_CAPABILITY,
@@ -391,6 +392,8 @@ class PrimaryLink:
             capabilities.append(RDB_CHANNEL_CAPABILITY)
         if self._replication.node_id:
             capabilities.append(SKIPS_PUBLISH_CAPABILITY)
+        if self._replication.backlog is not None:
+            capabilities.append(Offer(self._replication.history(), self._replication.data_offset).encode())
         args = (arg for each in capabilities for arg in (b"capa", each))
         # Valkey sends field TTLs only to a replica that names a version which has them. Other servers apply
         # the capabilities and then reject the last option.
@@ -477,15 +480,7 @@ class PrimaryLink:
             )
         self._link.avoids_rdb_channel = False
         if isinstance(answer, Continue):
-            self._log("notice", "Successful partial resynchronization with master.")
-            self._replication.partial_sync_accepted(answer.primary_offset)
-            if self._replication.switch_id(answer.id):
-                self._log("warning", f"Master replication ID changed to {answer.id}")
-                self._effects.append(DropReplicas())
-            self._log("notice", "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.")
-            self._go_online()
-            if self._replication.node_id and self._options.cluster_write_acks:
-                self._effects.append(AckDue())  # A new primary serves nothing until it has our ack.
+            self._on_continue(answer)
             return
         self._log("notice", f"Full resync from master: {answer.id}:{answer.offset}")
         if 0 <= answer.diverged_at < self._replication.offset:
@@ -495,6 +490,28 @@ class PrimaryLink:
         self._phase = _HEADER
         self._link.state = states.SYNC
         self._link.sync_total_bytes, self._link.sync_read_bytes = -1, 0
+
+    def _on_continue(self, answer: Continue) -> None:
+        replication, old_id = self._replication, self._replication.id
+        if answer.history is None:
+            replication.partial_sync_accepted(answer.primary_offset)
+            has_changed = replication.switch_id(answer.id)
+        elif replication.data_offset <= answer.history.offset <= replication.offset:
+            has_changed = replication.join_history(answer.history, answer.ancestors)
+            replication.partial_sync_accepted(answer.primary_offset)
+        else:
+            raise PsyncError(
+                f"Master continues at offset {answer.history.offset}, which does not fit my data."
+            )
+        self._log("notice", "Successful partial resynchronization with master.")
+        if replication.id != old_id:
+            self._log("warning", f"Master replication ID changed to {answer.id}")
+        if has_changed:
+            self._effects.append(DropReplicas())
+        self._log("notice", "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.")
+        self._go_online()
+        if replication.node_id and self._options.cluster_write_acks:
+            self._effects.append(AckDue())  # A new primary serves nothing until it has our ack.
 
     # Full sync
 
@@ -587,11 +604,13 @@ class PrimaryLink:
         self._transaction = None
 
     def _flush(self) -> None:
+        replication = self._replication
+        if replication.unrecorded is not None:
+            replication.unrecorded += self._raw
+        if self._batch_bytes:
+            replication.data_offset = replication.offset + self._batch_bytes
         if self._batch or self._marker[0]:
-            replication = self._replication
-            offset = (
-                replication.offset + self._batch_bytes if self._batch_bytes else replication.written_offset
-            )
+            offset = max(replication.data_offset, replication.written_offset)
             self._effects.append(Apply(self._batch, offset, self._marker[0], self._marker[1]))
             self._batch, self._batch_bytes, self._marker = [], 0, (b"", 0)
         for piece in join_small(self._raw):

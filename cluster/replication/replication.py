@@ -3,8 +3,8 @@ I/O.
 
 A replication ID of 40 hex characters identifies a history of writes, and an offset is a byte position in that
 history's stream. Two nodes with the same ID and offset hold the same data. A promoted replica takes a new ID
-but keeps the old one as `id2`, valid up to `offset2`, so that the other replicas can continue without a full
-sync.
+but remembers where the old one ended, so that the other replicas can continue without a full sync. So does a
+restarted primary, which may have lost offsets that its replicas have.
 
 A primary that was partitioned away may hold writes that its successor never saw. Its offset is then beyond
 `offset2`, so the successor refuses a partial resync, and the full sync discards those writes. This is safe
@@ -25,13 +25,14 @@ from starling.cluster.replication.divergence import Divergence
 from starling.cluster.replication.formats import Formats
 from starling.cluster.replication.primary import ONLINE, Replica, Replicas
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.history import Offer, up_to
 from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Position
 from starling.protocol.psync import CommandStream, Continue, FullResync
 from starling.protocol.resp.large_bulks import join_small
 from starling.protocol.resp.primitives import encode_command
 
 NO_ID = "0" * 40
-NO_DATABASE = -1
+_GETACK = encode_command([b"REPLCONF", b"GETACK", b"*"])
 UNKNOWN_OFFSET = 1 << 63
 """A placeholder that is larger than any real replication offset."""
 NOT_WRITES = frozenset((b"ping", b"replconf", b"select", b"multi", b"exec", b"publish", b"spublish"))
@@ -102,8 +103,10 @@ class Replication:
     """A node's replication state, both as a primary and as a replica. Times are monotonic.
 
     id                  the replication ID, 40 hex characters
-    id2, offset2        the previous ID, and the first offset for which it is not valid (-1 if there is none)
+    earlier_ids         the IDs under which this stream began, newest first, each with its last offset
     offset              the number of stream bytes so far (master_repl_offset)
+    data_offset         the offset after the stream's last write or SELECT
+    database            on a primary, the database that the stream has selected
     primary             the (host, port) that this node replicates from, or None
     link                the state of the link to that primary
     node_id             our cluster node ID, sent to the primary; "" outside cluster mode
@@ -114,6 +117,7 @@ class Replication:
     pinned              the ID and offset that a restarted primary loaded from disk; it reports them
                         until it knows that no replica has newer data
     data_generation     the number of times that a full sync has replaced all data
+    unpropagated_changes  counts changes that bypass the stream or the AOF, as under redis.set_repl()
     failover_state      the progress of a FAILOVER command (master_failover_state)
     synced_offset       the offset up to which our AOF is fsynced; -1 unless the AOF keeps up with our data
     data_discarded      our data was flushed for a full sync that has not completed, or has partial writes
@@ -126,9 +130,8 @@ class Replication:
         self._options = options
         self._rng = rng
         self.id = new_id(rng)
-        self.id2 = NO_ID
-        self.offset = 0
-        self.offset2 = -1
+        self.earlier_ids: Ancestors = ()
+        self.offset = self.data_offset = self.database = 0
         self.synced_offset = -1
         self.failover_state = NO_FAILOVER
         self.data_discarded = self.has_partial_writes = self.has_outdated_proof = False
@@ -141,9 +144,8 @@ class Replication:
         """
         self.ancestors: Ancestors = ()
         self.written_offset = self.published_offset = 0
-        self._control_span = "", 0, 0
         self.pinned: Position | None = None
-        self.data_generation = 0
+        self.data_generation = self.unpropagated_changes = 0
         self.divergence = Divergence()
         self.formats = Formats(options)
         self.primary: tuple[str, int] | None = None
@@ -173,17 +175,42 @@ class Replication:
         """Receives that argument, when exactly the commands before it have been applied."""
         self._outgoing: list[bytes] = []
         """The stream's newest writes. A growing bytearray would copy large values several times."""
-        self._database = NO_DATABASE
+        self._must_select = True
         self._no_replicas_since_ms = 0
         self._pinged_ms = 0
         self.migration_buffers: set[Callable[[], int]] = set()
         """For each slot migration, a function that returns the bytes waiting to be sent or applied."""
+        self._without_aof()
         self.offset_frozen = False
         """True while this primary waits for a replica to catch up for a manual failover or shutdown. The
         periodic PINGs to replicas are suspended then, because they would advance the replication offset.
         """
 
+    def _without_aof(self) -> None:
+        """Sets the attributes through which an AOF records the stream (node/persistence/aof_positions.py)."""
+        self.unrecorded: list[bytes] | None = None
+        """The commands that the AOF has yet to record, or None if it records none."""
+        self.on_unrecorded: Callable[[], None] = lambda: None
+        self.on_rewound: Callable[[], None] = lambda: None
+        self.applied_database: Callable[[], int] = lambda: 0
+        """Returns the database that our primary's stream has selected."""
+        self.aof_covers: Callable[[int], bool] = lambda _: False
+        """Returns whether the AOF has the stream after an offset."""
+
     # Queries
+
+    @property
+    def id2(self) -> str:
+        return self.earlier_ids[0][0] if self.earlier_ids else NO_ID
+
+    @property
+    def offset2(self) -> int:
+        """The first offset for which `id2` is not valid, or -1."""
+        return self.earlier_ids[0][1] + 1 if self.earlier_ids else -1
+
+    def history(self) -> Position:
+        """Returns the IDs that allow a partial resync. Those of position() only say whose data is newer."""
+        return Position(self.id, self.offset, self.earlier_ids)
 
     @property
     def link_state(self) -> str:
@@ -223,9 +250,12 @@ class Replication:
         """Returns the replication ID, offset and earlier IDs by which nodes compare their data."""
         if self.pinned is not None:
             return self.pinned
+        offset, ancestors = self.offset if self.primary is None else self.written_offset, self.ancestors
         if self.divergence.error:
-            return Position(self.id, self.divergence.good_offset, self.ancestors)
-        return Position(self.id, self.offset if self.primary is None else self.written_offset, self.ancestors)
+            offset = self.divergence.good_offset
+        if any(end > offset for _, end in ancestors):  # A replica that catches up has its primary's.
+            ancestors = up_to(ancestors, offset)
+        return Position(self.id, offset, ancestors)
 
     def _record_ancestor(self) -> None:
         """Adds the current replication ID and offset to `ancestors`, the list of earlier IDs that is used to
@@ -258,10 +288,11 @@ class Replication:
         """Appends a RESP-encoded write to the stream, preceded by SELECT if the database has changed."""
         if not self.feeds_anyone():
             return
-        if database != self._database:
-            self._database = database
-            self._append(encode_command([b"SELECT", b"%d" % database]))
-        self._append(data)
+        if database != self.database or self._must_select:
+            self.database, self._must_select = database, False
+            self._feed_command(encode_command([b"SELECT", b"%d" % database]))
+        self._feed_command(data)
+        self.data_offset = self.offset
 
     def feed_verbatim(self, data: bytes) -> None:
         """Appends bytes from our primary unchanged, so that our own replicas see the same offsets."""
@@ -269,6 +300,11 @@ class Replication:
             self.offset += len(data)
         else:
             self._append(data)
+
+    def _feed_command(self, data: bytes) -> None:
+        if self.unrecorded is not None:
+            self.unrecorded.append(data)
+        self._append(data)
 
     def _append(self, data: bytes) -> None:
         self.offset += len(data)
@@ -284,6 +320,8 @@ class Replication:
             for piece in pieces:
                 self.backlog.append(piece)
             self.trim_backlog()
+        if self.unrecorded:
+            self.on_unrecorded()
         return pieces
 
     def trim_backlog(self) -> None:
@@ -308,19 +346,13 @@ class Replication:
 
     def ask_for_acks(self) -> None:
         """Sends REPLCONF GETACK, so that replicas report their offsets now instead of within a second."""
-        self.feed_control([b"REPLCONF", b"GETACK", b"*"])
+        if self.feeds_anyone():
+            self._feed_command(_GETACK)
 
     def feed_control(self, argv: list[bytes]) -> None:
         """Appends a command that changes no data to the stream."""
-        data_offset = self.data_offset
-        self.feed(encode_command(argv), self.database)
-        self._control_span = self.id, data_offset, self.offset
-
-    @property
-    def data_offset(self) -> int:
-        """This primary's offset without the commands from feed_control() at the end of the stream."""
-        replication_id, start, end = self._control_span
-        return start if (replication_id, end) == (self.id, self.offset) else self.offset
+        if self.feeds_anyone():
+            self._feed_command(encode_command(argv))
 
     def reset_statistics(self) -> None:
         """Resets the sync counters, for CONFIG RESETSTAT."""
@@ -335,6 +367,9 @@ class Replication:
 
         The caller must first call take_outgoing(), so that the backlog contains the latest writes.
         """
+        common = self._common_offset(replica.offer, requested_id, requested_offset)
+        if common >= 0:
+            requested_id, requested_offset = self.id, common + 1
         reason = self._full_sync_reason(replica, requested_id, requested_offset)
         if reason:
             self.full_syncs += 1
@@ -345,10 +380,22 @@ class Replication:
         assert self.backlog is not None
         self.partial_syncs += 1
         length = self.backlog.next_offset - requested_offset
-        return Continue(self.id if replica.supports_psync2 else "", self.offset if replica.node_id else -1), (
+        answer = Continue(self.id if replica.supports_psync2 else "", self.offset if replica.node_id else -1)
+        if common >= 0:
+            answer = Continue(
+                self.id, self.offset, Position(self.id, common, self.earlier_ids), self.ancestors
+            )
+        return answer, (
             f"Partial resynchronization request from {replica.address} accepted. "
             f"Sending {length} bytes of backlog starting from offset {requested_offset}."
         )
+
+    def _common_offset(self, offer: Offer | None, requested_id: str, requested_offset: int) -> int:
+        """Returns the offset up to which a replica has our stream, or -1 if it has writes beyond that."""
+        if offer is None or (offer.history.id, offer.history.offset + 1) != (requested_id, requested_offset):
+            return -1
+        common = offer.common_offset(self.history())
+        return common if common >= offer.data_offset else -1
 
     def _divergence_offset(self, replica: Replica, requested_id: str, requested_offset: int) -> int:
         """Returns the replication offset after which a former primary's data differs from ours, or -1.
@@ -387,7 +434,9 @@ class Replication:
                 "Partial resynchronization not accepted: Requested offset for second ID was "
                 f"{requested_offset}, but I can reply up to {self.offset2}"
             )
-        if self.backlog is None or not self.backlog.covers(requested_offset):
+        if self.backlog is None or not (
+            self.backlog.covers(requested_offset) or self.aof_covers(requested_offset - 1)
+        ):
             return (
                 f"Unable to partial resync with replica {replica.address} for lack of backlog "
                 f"(Replica request was: {requested_offset})."
@@ -414,14 +463,9 @@ class Replication:
         self._outgoing.clear()
         self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
-    @property
-    def database(self) -> int:
-        """The index of the database that the stream to our replicas has selected, or 0 if none yet."""
-        return max(self._database, 0)
-
     def full_sync_started(self) -> None:
         """Forces a SELECT before the next write, because a replica will start reading at this offset."""
-        self._database = NO_DATABASE
+        self._must_select = True
 
     def detach(self, replica: Replica, now_ms: int) -> None:
         """Unregisters a replica whose connection has closed."""
@@ -435,6 +479,8 @@ class Replication:
         """Makes this node a replica of host:port. The ID and offset are kept, to request a partial resync."""
         if self.primary is None:
             self.written_offset, self.link.fresh_ms = self.offset, now_ms
+        if self.pinned is not None:
+            self._catches_up_at = UNKNOWN_OFFSET  # Our files may have lacked writes that we had acknowledged.
         self.primary = (host, port)
         self.divergence.primary_changed(now_ms)
         self.link = LinkStatus(
@@ -454,19 +500,21 @@ class Replication:
         self.data_discarded = self.has_partial_writes = False
         self._catches_up_at = 0
         self.link = LinkStatus()
-        self.id2, self.offset2 = self.id, self.offset + 1
-        self.id = new_id(self._rng)
+        self._continue_as(new_id(self._rng))
         if self.divergence.error:
             # The other replicas have different data at the same offset, so they must not resume from it.
-            self.id2, self.offset2 = NO_ID, -1
+            self.earlier_ids = ()
             self.divergence.clear()
-        self._database = NO_DATABASE
+        self.database, self._must_select = self.applied_database(), True
         self._no_replicas_since_ms = now_ms
+
+    def _continue_as(self, replication_id: str) -> None:
+        self.earlier_ids = up_to(self.history().lineage[:ANCESTORS_MAX], self.offset)
+        self.id = replication_id
 
     def adopt(self, replication_id: str, offset: int) -> None:
         """Adopts the primary's ID and offset after a full sync. The caller must drop our replicas."""
-        self.id, self.id2 = replication_id, NO_ID
-        self.offset, self.offset2 = offset, -1
+        self.id, self.offset, self.earlier_ids = replication_id, offset, ()
         self._data_replaced()
         self.data_discarded = False
         self._catches_up_at = 0
@@ -475,6 +523,7 @@ class Replication:
 
     def _data_replaced(self) -> None:
         self.ancestors, self.pinned, self.written_offset = (), None, self.offset
+        self.data_offset = self.offset
         self.has_partial_writes = False
         self.data_generation += 1
         self.synced_offset = -1
@@ -505,38 +554,52 @@ class Replication:
         self.written_offset = position.offset
         self.ancestors = position.ancestors if position.id == self.id else position.lineage[:ANCESTORS_MAX]
         if self.backlog is None:
-            # An AOF may hold writes after its last recorded position, so keep the new ID and allow no partial
-            # resync.
-            self.offset, self._no_replicas_since_ms = position.offset, now_ms
+            # The files may differ from their position, so keep the new ID and allow no partial resync.
+            self.offset = self.data_offset = position.offset
+            self._no_replicas_since_ms = now_ms
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
-    def resume_as_replica(self, replication_id: str, offset: int) -> None:
-        """Restores the replication ID and offset on a replica that has loaded its data from a file.
+    def resume(self, loaded: Offer, database: int, now_ms: int, *, as_replica: bool) -> None:
+        """Continues the stream whose result a file has held exactly.
 
-        The file may lack recent writes, so the replica is marked `is_behind`. On reconnecting, it learns its
-        primary's current offset, and the mark is cleared once it reaches that offset.
+        The file may lack recent writes. So a primary keeps its new ID, and a replica `is_behind` until it has
+        reached the offset that its primary reports on reconnecting.
         """
-        self.id, self.offset = replication_id, offset
-        self._catches_up_at = UNKNOWN_OFFSET
-        self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
+        own_id, history = self.id, loaded.history
+        self.id, self.offset, self.earlier_ids = history.id, history.offset, history.ancestors
+        self.data_offset, self.database = loaded.data_offset, database
+        self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
+        self._no_replicas_since_ms = now_ms
+        if as_replica:
+            self._catches_up_at = UNKNOWN_OFFSET
+        else:
+            self._continue_as(own_id)
 
     def partial_sync_accepted(self, primary_offset: int) -> None:
         """Records that the primary accepted a partial resync. `primary_offset` is -1 if it reported none."""
         self.pinned, self.link.primary_offset = None, primary_offset
-        if self.is_behind and primary_offset >= 0:
+        is_far_behind = primary_offset - self.offset > self._options.repl_backlog_size
+        # Outside a cluster, no election depends on this, and a Redis primary never reports its offset.
+        if (self.is_behind or is_far_behind) and (primary_offset >= 0 or not self.node_id):
             self._catches_up_at = primary_offset
         if self.backlog is None:
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
-    def resume_as_primary(self, replication_id: str, offset: int, now_ms: int) -> None:
-        """Restores the replication offset on a primary that has loaded its data from a file.
+    def join_history(self, history: Position, ancestors: Ancestors) -> bool:
+        """Takes our primary's IDs, and goes back to the offset at which its stream continues.
 
-        The file's replication ID becomes the secondary ID (`master_replid2`), so that replicas at the same
-        offset can continue without a full sync.
+        Returns whether our ID or offset has changed. If so, the caller must disconnect our own replicas.
         """
-        self.id2, self.offset, self.offset2 = replication_id, offset, offset + 1
-        self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
-        self._no_replicas_since_ms = now_ms
+        is_renamed, is_rewound = history.id != self.id, history.offset != self.offset
+        self.id, self.offset, self.earlier_ids = history.id, history.offset, history.ancestors
+        self.ancestors, self.pinned = ancestors, None
+        if is_rewound:
+            self.written_offset = min(self.written_offset, self.offset)
+            self.synced_offset = min(self.synced_offset, self.offset)
+            self._outgoing.clear()
+            self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
+            self.on_rewound()
+        return is_renamed or is_rewound
 
     def discard_data(self) -> None:
         """Records that our data is being flushed for a full sync, and so matches no ID and offset."""
@@ -559,7 +622,7 @@ class Replication:
     def change_replication_id(self) -> None:
         """Takes a new ID and clears `master_replid2`, so that every replica's next PSYNC is a full sync."""
         self._record_ancestor()
-        self.id, self.id2, self.offset2 = new_id(self._rng), NO_ID, -1
+        self.id, self.earlier_ids = new_id(self._rng), ()
 
     def forget_history(self) -> None:
         """Takes a new replication ID and forgets all earlier ones. Called when the data was discarded by
@@ -580,8 +643,7 @@ class Replication:
         if replication_id in ("", self.id):
             return False
         self._record_ancestor()
-        self.id2, self.offset2 = self.id, self.offset + 1
-        self.id = replication_id
+        self._continue_as(replication_id)
         return True
 
     # Periodic work

@@ -588,6 +588,7 @@ class Server:
         - While a file is loading. A later command in the file ran while the key was still alive, and may
           extend its TTL.
         - During `starling import`, for the same reason.
+        - While a restarted primary may yet be replaced. It would have writes that its successor lacks.
         """
         now_ms = self.clock.monotonic_ms()
         self._pauses = {why: pause for why, pause in self._pauses.items() if pause[1] > now_ms}
@@ -621,6 +622,7 @@ class Server:
         is_replica = self.replication.primary is not None
         self._pauses_expiry = self._pauses_expiry and bool(self._pauses)
         deletes = not (is_replica or self._pauses_expiry or self._loading or self.import_stage.name)
+        deletes = deletes and self.replication.pinned is None
         self.aof_buffer.has_timestamps = options.aof_timestamp_enabled
         self.events.configure(options.notify_keyspace_events)
         self.update_keyspace_hooks()

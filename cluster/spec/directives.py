@@ -461,6 +461,8 @@ class Directives:
     repl_disable_tcp_nodelay = Boolean(default=False)
     repl_backlog_size = Memory(1 << 20, 1, least=16 << 10)
     """Size of the replication backlog. A larger one allows a partial resync after a longer outage."""
+    repl_backlog_aof_size = Memory(256 << 20)
+    """How much of the stream a partial resync may read from the AOF. 0 leaves only the backlog in memory."""
     repl_backlog_ttl = Integer(3600, 0, LONG_MAX)
     """Seconds without replicas after which the backlog is freed. 0 means never."""
     replica_priority = Integer(100, alias="slave-priority", shared=False)

@@ -152,6 +152,11 @@ class PoweredCluster(Cluster):
             error.add_note(f"The logs are in {self.folder}\n{self.event_log.text()}")
             raise
 
+    def resyncs(self) -> tuple[int, int]:
+        """Returns how many partial resyncs and how many full syncs the nodes have begun."""
+        logs = "".join(self._dir(node).log.read_text() for node in self.nodes)
+        return logs.count("Successful partial resync"), logs.count("Full resync from")
+
     def _node_ids(self) -> list[str]:
         for node in self.nodes:
             node.wait_until_serving()

@@ -61,13 +61,16 @@ def cut_once(cluster, aim, random):
 def test_aimed_cuts_lose_nothing_and_need_no_operator(tmp_path, filesystem, shape):
     random = Random(f"{SEED} {filesystem} {shape}")
     with PoweredCluster(tmp_path, filesystem, shape) as cluster:
+        partial_before, full_before = cluster.resyncs()
         for number, aim in enumerate(islice(cycle(AIMS[shape]), CUTS_PER_CASE), 1):
             began_s = time.monotonic()
             count = cut_once(cluster, aim, random) or cut_once(cluster, aim, random)
             assert count, f"missed the {aim.__name__} twice\n{cluster.event_log.text()}"
+            partial, full = cluster.resyncs()
             print(
                 f"{filesystem}, {shape}, seed {SEED}, cut {number}: {aim.__name__}, {count} of "
                 f"{len(cluster.nodes)} nodes, {time.monotonic() - began_s:.0f} s; "
-                f"kept {cluster.acknowledged} writes and {len(cluster.users)} shared changes so far",
+                f"kept {cluster.acknowledged} writes and {len(cluster.users)} shared changes so far, "
+                f"with {partial - partial_before} partial resyncs and {full - full_before} full syncs",
                 flush=True,
             )

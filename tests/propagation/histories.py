@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from random import Random
 from typing import NamedTuple
 
@@ -34,6 +34,7 @@ class History:
     seed: int
     mode: str
     steps: list[Step]
+    settings: dict[str, str] = field(default_factory=dict)
 
 
 def draw_history(seed: int) -> History:
@@ -59,6 +60,42 @@ def draw_history(seed: int) -> History:
             steps += _steps(random, requests, names)
         steps.append(Step(random.choice(("compare_aof", "compare_aof", "migrate")), random.randrange(12)))
     return History(seed, mode, steps)
+
+
+def draw_restart_history(seed: int) -> History:
+    """Returns a short history in which nodes go down in every way, and miss more than the backlog holds."""
+    random, mode = Random(seed), list(MODES)[seed % len(MODES)]
+    requests = Requests(random, has_one_slot=mode == "sharded")
+    settings = {
+        "repl_backlog_size": "16kb",
+        "cluster_node_timeout": "1000",
+        "repl_ping_replica_period": "1",
+        "appendfsync": random.choice(("always", "everysec", "everysec")),
+        "aof_use_rdb_preamble": random.choice(("yes", "yes", "no")),
+        "auto_aof_rewrite_min_size": random.choice(("30kb", "64mb")),
+    }
+
+    def writes() -> Iterator[Step]:
+        for _ in range(4):
+            sent = [each for _ in range(3) for each in requests.on_data()]
+            sent += requests.named(random.choice((*SCRIPT_CALLS, "select", "publish")))
+            sent.append((b"INCR", b"{06S}count"))
+            sent.append((b"PSETEX", b"{06S}pad", b"300", b"x" * random.choice((1, 500, 17_000))))
+            sent = [(b"MULTI",), *sent, (b"EXEC",)] if random.random() < 0.2 else sent
+            yield Step("send", random.randrange(CLIENTS), tuple(sent))
+            yield Step("wait", random.choice((0, 1, 1, 30)))
+
+    steps = [Step("wait", 300)]
+    for group in random.sample(list(FILLS), 4):
+        requests.focus_on(group)
+        steps += [Step("send", 0, tuple(requests.expand(FILLS[group]))), Step("start_migration"), *writes()]
+        steps += [Step(random.choice(("fail_over", "finish_migration")), random.randrange(12)), *writes()]
+        fault = random.choice(("shut_down", "kill", "cut_power"))
+        down = random.sample(range(MODES[mode]), random.choice((1, 1, 2, MODES[mode])))
+        steps += [*(Step(fault, node) for node in down), *writes()]
+        steps.append(Step("send_to_node", random.randrange(12), ((b"BGREWRITEAOF",),)))
+        steps += [Step("wait", random.choice((1, 200, 3000))), *writes(), Step("start_all"), Step("compare")]
+    return History(seed, mode, steps, settings)
 
 
 def _steps(random: Random, requests: Requests, names: Iterator[str]) -> Iterator[Step]:

@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from contextlib import suppress
 from functools import cache, partial
+from random import Random
 from unittest.mock import patch
 
 from starling.cluster.node.migration.atomic import snapshot
@@ -42,6 +43,11 @@ BY_MODE = {
         "cluster_seeds": " ".join(f"10.0.0.{number}:{PORT}" for number in (1, 2, 3)),
         "cluster_settle_ms": "300",
     },
+}
+_RESYNCS = {
+    "Successful partial resync": "partial resyncs",
+    "Reading the backlog": "partial resyncs from the AOF",
+    "Full resync from": "full syncs",
 }
 _TIME = re.compile(rb"@(ms|s)([+-]\d+)")
 
@@ -87,7 +93,7 @@ class Run:
         self.steps_done = 0
         self._history = history
         acks = str(history.seed % 2 if history.mode != "standalone" else 0)
-        settings = COMMON | BY_MODE[history.mode] | {"cluster_write_acks": acks}
+        settings = COMMON | BY_MODE[history.mode] | {"cluster_write_acks": acks} | history.settings
         self._cluster = cluster = SimCluster(history.seed, MODES[history.mode], **settings)
         # Without jitter, removing a step from a failing history hardly changes the timing of the others.
         cluster.network.conditions = Conditions(latency_us=100, jitter_us=0)
@@ -136,6 +142,9 @@ class Run:
         if self._history.mode == "sharded":
             self._cluster.form(2)
         self._settle()
+        self._cluster.on_log = lambda _, line: self.counts.update(
+            name for text, name in _RESYNCS.items() if text in line
+        )
 
     def _settle(self) -> None:
         """Waits until all nodes but the primaries are replicas that have caught up."""
@@ -172,7 +181,8 @@ class Run:
         source = self._source(host)
         if not source or not (_is_comparable(host) and _is_comparable(source)):
             return False
-        return host.node.replication.offset == source.node.replication.offset
+        ours, theirs = host.node.replication, source.node.replication
+        return (ours.id, ours.offset) == (theirs.id, theirs.offset)
 
     # Requests
 
@@ -213,11 +223,26 @@ class Run:
     def restart(self, step: Step) -> None:
         """Restarts a node from its files, which after SHUTDOWN SAVE have all its data."""
         self._settle()
+        self.shut_down(step)
+        self.start_all(step)
+
+    def shut_down(self, step: Step) -> None:
         host = self._host(step)
         self._cluster.send(host.host, "SHUTDOWN", "SAVE")
         while not self.simulation.run_until(lambda: not host.world.alive, 500):
             self._cluster.send(host.host, "SHUTDOWN", "SAVE")
-        self._start(host)
+
+    def kill(self, step: Step) -> None:
+        self._host(step).crash()
+
+    def cut_power(self, step: Step) -> None:
+        self.kill(step)
+        self._host(step).disk.cut_power(Random(self._history.seed + self.steps_done))
+
+    def start_all(self, _step: Step) -> None:
+        for host in self._hosts:
+            if not host.world.alive:
+                self._start(host)
         self._settle()
 
     def resync(self, step: Step) -> None:
@@ -333,14 +358,18 @@ class Run:
     @staticmethod
     def _check_log(world: SimWorld) -> None:
         for line in world.lines:
-            if "Failed to apply" in line or "Internal error" in line:
+            if "Failed to apply" in line or "Internal error" in line or "can't serve it" in line:
                 raise Differs(f"{world.host} logged: {line}")
         world.lines.clear()
 
 
 def _serves(host: SimHost) -> bool:
     node = host.node
-    return node.replication.primary is None and (node.core is None or bool(node.core.serving[0]))
+    return (
+        host.world.alive
+        and node.replication.primary is None
+        and (node.core is None or bool(node.core.serving[0]))
+    )
 
 
 def _is_comparable(host: SimHost) -> bool:

@@ -30,6 +30,8 @@ class FileCalls(Protocol):
 
     def read(self, descriptor: int, size_bytes: int, /) -> bytes: ...
 
+    def pread(self, descriptor: int, size_bytes: int, offset: int, /) -> bytes: ...
+
     def write(self, descriptor: int, data: bytes | bytearray | memoryview, /) -> int: ...
 
     def ftruncate(self, descriptor: int, size_bytes: int, /) -> None: ...
@@ -99,6 +101,9 @@ class OsFileCalls:
 
     def read(self, descriptor: int, size_bytes: int) -> bytes:
         return os.read(descriptor, size_bytes)
+
+    def pread(self, descriptor: int, size_bytes: int, offset: int) -> bytes:
+        return os.pread(descriptor, size_bytes, offset)
 
     write = staticmethod(os.write)  # Every batch of writes calls this, so it has no Python wrapper.
 

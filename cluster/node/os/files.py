@@ -35,6 +35,13 @@ class OsFiles:
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         return self._parts(name, part_bytes)
 
+    def read_range(self, name: str, start: int, end: int) -> bytes:
+        data = b""
+        with self._opened(name, os.O_RDONLY) as descriptor:
+            while start < end and (part := self.calls.pread(descriptor, end - start, start)):
+                data, start = data + part, start + len(part)
+        return data
+
     def size_bytes(self, name: str) -> int | None:
         status = self._status(name)
         return None if status is None else status.st_size

@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.node.persistence.aof_positions cimport PositionAnnotations
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.server.server cimport Server
@@ -7,10 +8,11 @@ from starling.cluster.server.server cimport Server
 
 @cython.final
 cdef class AofWriter:
+    cdef readonly PositionAnnotations annotations
     cdef Server _server
     cdef AofBuffer _aof_buffer
     cdef LoopStatistics _loop
-    cdef object _options, _positions, _file, _next, _postponed_since_ms, _written
+    cdef object _options, _file, _next, _postponed_since_ms, _written
     cdef list _syncing
     cdef str _write_error
     cdef long long _unsynced_bytes

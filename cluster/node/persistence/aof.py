@@ -22,6 +22,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT, AofFolder
 from starling.cluster.node.persistence.aof_positions import PositionAnnotations
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
@@ -64,7 +65,11 @@ class AofWriter:
         self._options = server.options
         self._loop = server.statistics.loop
         self._aof_buffer = server.aof_buffer
-        self._positions = PositionAnnotations(server)
+        self.backlog = AofBacklog(world, server, folder)
+        self.annotations = PositionAnnotations(server, self.backlog)
+        self._rewound = (-1, 0)
+        """The AOF bytes and the replication offset just after the stream was last rewound."""
+        server.replication.on_rewound = self._stream_rewound
         self._log_throttled = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
         self._file: AppendFile | None = None
         self._next: _NextIncrement | None = None
@@ -89,6 +94,14 @@ class AofWriter:
         self.on_base_installed: Callable[[], None] = lambda: None
         self.on_written: Callable[[], None] = lambda: None
 
+    def record_ids(self) -> None:
+        if self._file is not None:
+            self.annotations.append_if_id_changed()
+
+    def _stream_rewound(self) -> None:
+        self.annotations.rewound()
+        self._rewound = (self._aof_buffer.fed_bytes, self._server.replication.offset)
+
     # Switching files
 
     def open_last(self) -> None:
@@ -109,26 +122,32 @@ class AofWriter:
             self.folder.persist(manifest)
             self._log("notice", f"Creating AOF incr file {name} on server start")
         self._remove_temporary()
+        self.annotations.file_begins()
+        self.backlog.add_file(self._aof_buffer.fed_bytes - self._file.size_bytes)
         self.state = ON
         self._mark_synced(self._written)
         self.recompute_size()
 
-    def begin_increment(self) -> None:
-        """Opens a temporary file for the writes that follow the fork of a rewrite. Raises OSError."""
+    def begin_increment(self) -> int:
+        """Opens a temporary file for the writes that follow the fork of a rewrite, and returns the initial
+        value of its checksum. Raises OSError.
+        """
         self._world.files.remove(self.folder.path(TEMPORARY_INCREMENT))
         file, self._next_error = self._open(TEMPORARY_INCREMENT), ""
         if self.state == WAITING:
-            self._positions.files_match_memory()
+            self.annotations.files_match_memory()
             self._continue_in(file, self._aof_buffer.fed_bytes)
         else:
+            self.annotations.rewrite_begins()
             self._next = _NextIncrement(file, self._aof_buffer.fed_bytes)
         self._log("notice", f"Creating AOF incr file {TEMPORARY_INCREMENT} on background rewrite")
+        return self.annotations.crc
 
     def sync_increment(self, done: Callable[[str], None], *, is_final: bool) -> None:
         """Fsyncs the rewrite's incremental file, and calls `done` with "" or an error message. After a final
         fsync, a manifest may list the file.
         """
-        self._positions.append_if_id_changed()  # The older files will be deleted with their positions.
+        self.annotations.append_if_id_changed()  # The older files will be deleted with their positions.
         self.flush()
         if self._next_error:
             done(self._next_error)
@@ -141,13 +160,15 @@ class AofWriter:
 
     def adopt_increment(self) -> None:
         """Continues in the rewrite's incremental file alone, now that the manifest lists it."""
+        if self.state != OFF:
+            self.annotations.rewrite_installed()
         if self._next is not None:
             adopted, self._next = self._next, None
             self._continue_in(adopted.file, adopted.fed_bytes)
             self.flush()
         elif self.state == WAITING:
             self.state = ON
-            self._positions.append()  # nodes.conf will record this position, which PINGs may have advanced.
+            self.annotations.append()  # nodes.conf will record this position, which PINGs may have advanced.
             self.tick()
             self.on_base_installed()
             self._server.replication.on_synced()
@@ -183,7 +204,6 @@ class AofWriter:
     def _open(self, name: str) -> AppendFile:
         file = self._world.open_append(self.folder.path(name), durable=False)
         self._aof_buffer.is_open = True
-        self._positions.file_begins()
         self._aof_buffer.begin()
         return file
 
@@ -202,7 +222,7 @@ class AofWriter:
         """Writes the AOF buffer and waits for an fsync, as at shutdown. A failure is only logged."""
         if self._file is None:
             return
-        self._positions.append()
+        self.annotations.append()
         self.flush(force=True)
         try:
             for file in self._files_to_sync():
@@ -221,13 +241,15 @@ class AofWriter:
 
         if self._file is not None:
             if self._options.appendonly:  # Turning the AOF off must work on a disk that takes no write.
-                self._positions.append()
+                self.annotations.append()
             self.flush(force=True)
         for file in self._files_to_sync():
             if self._unsynced_bytes:
                 _sync_soon(file, synced)
             file.close()
         self._file = self._next = None
+        self.annotations.stop()
+        self.backlog.close()
         self._syncing = []
         self.state = OFF
         self._aof_buffer.is_open = False
@@ -252,7 +274,7 @@ class AofWriter:
             self._world.stall(self._server.faults.aof_flush_delay_us)
         began_ns = self._server.clock.stopwatch_ns()
         try:
-            self._positions.append()
+            self.annotations.append()
             if self._next is not None and self._next.fed_bytes < aof_buffer.fed_bytes:
                 self._write_next(self._next)
             file.write(aof_buffer.pending)
@@ -346,18 +368,19 @@ class AofWriter:
     @property
     def matches_memory(self) -> bool:
         """Whether new writes go to files that a restart would load."""
-        return self.state == ON and self._positions.is_same_data
+        return self.state == ON and self.annotations.is_same_data
 
     def synced_position(self) -> Position:
         """Returns the last position in the current file if all writes are fsynced, or else an empty one."""
         is_behind = self._aof_buffer.pending or self._unsynced_bytes or self._syncing
-        return Position() if is_behind else self._positions.last
+        return Position() if is_behind else self.annotations.last
 
     def _skips_fsync(self) -> bool:
         return self._options.no_appendfsync_on_rewrite and self.has_child() and not self.holds_up_acks
 
     def _write_failed(self, error: Exception) -> None:
         reason = error_text(error)
+        self.backlog.free_disk()
         if self._options.appendfsync == "always":
             self._log(
                 "warning",
@@ -392,6 +415,8 @@ class AofWriter:
     def _mark_synced(self, written: tuple[int, int]) -> None:
         """Records an fsync up to `written`, (AOF bytes, replication offset), and wakes WAITAOF clients."""
         if self.state == ON:
+            if written[0] <= self._rewound[0]:  # Later offsets now belong to other commands.
+                written = (written[0], min(written[1], self._rewound[1]))
             self._aof_buffer.synced_bytes, self._server.replication.synced_offset = written
             self._server.replication.attachments.wake_waiters()
 
@@ -406,7 +431,8 @@ class AofWriter:
         """Retries failed or postponed writes, and starts the `everysec` fsync. Called ten times a second."""
         now_ms = self._world.now_ms()
         if self._file is not None:
-            self._positions.append_if_id_changed()
+            self.record_ids()
+            self.backlog.trim()
         if self._aof_buffer.pending and (not self._write_error or now_ms >= self._retry_ms):
             self.flush()
         if self._file is not None and self._unsynced_bytes and self.is_healthy:
@@ -425,6 +451,7 @@ class AofWriter:
             # fsynced.
             self._written = (self._aof_buffer.fed_bytes, self._server.replication.offset)
             if not self._aof_buffer.pending:
+                self._rewound = (-1, 0)
                 self._mark_synced(self._written)
 
     def sync_soon(self) -> None:

@@ -28,6 +28,11 @@ class AofFolder:
     def __init__(self, files: Files, log: Log, options: ServerOptions) -> None:
         self.files = files
         self.manifest = Manifest()
+        self.retained: set[str] = set()
+        """The history files that stay for partial resyncs."""
+        self.has_released_files = False
+        """Whether such a file has become obsolete since the last attempt to delete any."""
+        self._deleting: list[AofFile] = []
         self._log = log
         self._options = options
 
@@ -151,6 +156,10 @@ class AofFolder:
             raise FileNotFoundError(2, "No such file or directory", file.name)
         return size
 
+    def retain(self, names: set[str]) -> None:
+        self.has_released_files |= not self.retained <= names
+        self.retained = names
+
     def delete_history(self) -> None:
         """Deletes the files that a rewrite has made obsolete. Failures are retried on the next call."""
         if work := self.history_deletion():
@@ -164,10 +173,12 @@ class AofFolder:
 
     def history_deletion(self) -> Callable[[], None] | None:
         """Returns the work of deleting obsolete files, if any. Pass its outcome to history_deleted()."""
-        if not self.manifest.history or self._options.aof_disable_auto_gc:
+        self.has_released_files = False
+        history = self._deleting = [each for each in self.manifest.history if each.name not in self.retained]
+        if not history or self._options.aof_disable_auto_gc:
             return None
         kept = self.manifest.copy()
-        history, kept.history = kept.history, []
+        kept.history = [each for each in kept.history if each not in history]
         for each in history:
             self._log("notice", f"Removing the history file {each.name} in the background")
 
@@ -180,6 +191,6 @@ class AofFolder:
 
     def history_deleted(self, error: Exception | None) -> None:
         if error is None:
-            self.manifest.history.clear()
+            self.manifest.history = [each for each in self.manifest.history if each not in self._deleting]
         else:
             self._log("warning", f"Error removing a history file of the AOF: {error_text(error)}")

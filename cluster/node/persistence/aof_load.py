@@ -14,6 +14,8 @@ from itertools import chain
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.aof_replay import AofReplay
+from starling.cluster.node.persistence.aof_segments import read_trailer
+from starling.cluster.node.persistence.aof_verify import find_torn_batch, last_checkpoint, sum_commands
 from starling.cluster.node.persistence.delays import pause, slowed
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
 from starling.cluster.node.runtime.log import Log
@@ -22,6 +24,8 @@ from starling.cluster.server.server import Server
 from starling.cluster.store import dump
 from starling.protocol.aof import ANNOTATION_BYTES_MAX, AofReader, CorruptAof
 from starling.protocol.aof_manifest import AofFile
+from starling.protocol.aof_trailers import SEED_FIELD, Trailer, crc_after
+from starling.protocol.integers import parse_integer
 from starling.protocol.position import AUX_FIELD, Position, parse_position
 from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.rdb.versions import MAGICS
@@ -55,6 +59,8 @@ class AofLoader:
         """The last replication id and offset that an annotation in the loaded AOF recorded. The AOF may
         contain later writes as well.
         """
+        self.crc = 0
+        """The checksum of the loaded files."""
         self.total_bytes = 0
         self.loaded_bytes = 0
         self.aux: dict[bytes, bytes] = {}
@@ -66,7 +72,7 @@ class AofLoader:
         started_ms = self._world.now_ms()
         self.has_loaded = False
         self.position = Position()
-        self._finished_files_bytes = 0
+        self._finished_files_bytes = self.crc = 0
         try:
             self._folder.read()
             files = self._folder.manifest.files
@@ -92,6 +98,25 @@ class AofLoader:
         seconds = (self._world.now_ms() - started_ms) / 1000
         self._log("notice", f"DB loaded from append only file: {seconds:.3f} seconds")
 
+    def verified_end(self) -> tuple[Trailer, Trailer] | None:
+        """Returns the last trailer and the last checkpoint, if they describe the loaded data exactly."""
+        if not (self.position.id and self._folder.manifest.increments):
+            return None
+        file = self._folder.manifest.increments[-1]
+        path = self._folder.path(file.name)
+        trailer = read_trailer(self._files, path, self._folder.size_bytes(file))
+        if trailer is None:
+            self._log("notice", "The AOF does not end with a checksum, so it allows no partial resync.")
+        elif crc_after(trailer.checksum) != self.crc:
+            self._log(
+                "warning",
+                "Wrong AOF checksum: the files were edited or are damaged. They are loaded as they are, "
+                "but allow no partial resync.",
+            )
+        elif checkpoint := last_checkpoint(self._files, path, trailer):
+            return trailer, checkpoint
+        return None
+
     def _clear(self) -> None:
         for database in self._server.databases:
             database.clear()
@@ -99,11 +124,16 @@ class AofLoader:
     def _load(self, file: AofFile, *, is_last: bool) -> Work:
         started_ms = self._world.now_ms()
         self._engine.restart_replay()
-        size = self._folder.size_bytes(file)
+        path, size, position = self._folder.path(file.name), self._folder.size_bytes(file), 0
+        is_base = file is self._folder.manifest.base
+        torn = find_torn_batch(self._files, path, size) if is_last and not is_base else None
+        end, damage = torn or (size, None)
         try:
-            parts = self._files.read_parts(self._folder.path(file.name), PART_BYTES)
+            parts = _first_bytes(self._files.read_parts(path, PART_BYTES), end)
             position, rest = yield from self._load_rdb(file, parts)
-            yield from self._load_commands(file, position, chain([rest], parts), size)
+            yield from self._load_commands(file, position, chain([rest], parts), end)
+            if torn:
+                raise self._classify(file, damage, end) if damage else Truncated(end, "incomplete write")
         except Truncated as error:
             self._end_truncated(file, error, is_last=is_last)
         except CorruptAof as error:
@@ -111,9 +141,10 @@ class AofLoader:
                 f"Bad file format reading the append only file {file.name}: {error}: make a backup of your "
                 f"AOF file, then use starling check-aof --fix {self._folder.prefix}.manifest"
             ) from error
+        self.crc = yield from sum_commands(self._files, path, position, self.crc, is_base=is_base)
         self._finished_files_bytes += size
         if size:
-            kind = "base" if file is self._folder.manifest.base else "incr"
+            kind = "base" if is_base else "incr"
             seconds = (self._world.now_ms() - started_ms) / 1000
             self._log("notice", f"DB loaded from {kind} file {file.name}: {seconds:.3f} seconds")
 
@@ -143,6 +174,8 @@ class AofLoader:
         finish_rdb(self._server, self._log, loader)
         # A snapshot that was renamed to an AOF has no annotations, but records its own position.
         self.position = parse_position(loader.aux.get(AUX_FIELD, b""))
+        seed = parse_integer(loader.aux.get(SEED_FIELD, b""))
+        self.crc = (loader.offset if seed is None else seed) & 0xFFFFFFFF
         self._log("notice", "RDB is base AOF")
         rest = loader.rest()
         if rest:
@@ -221,3 +254,10 @@ class AofLoader:
             self._log("warning", f"The AOF has {error}. The rest of the file is kept as {file.name}.cut")
         self._files.truncate(path, error.offset)
         self._log("warning", f"AOF {file.name} loaded anyway because aof-load-truncated is enabled")
+
+
+def _first_bytes(parts: Iterable[bytes], count: int) -> Iterator[bytes]:
+    for part in parts:
+        if count > 0:
+            yield part[:count]
+        count -= len(part)

@@ -1,62 +1,227 @@
-"""Records the node's replication id and offset in the AOF, as annotations (comment lines).
+"""Annotates each batch of writes in the AOF of a node that is a replica or has some.
 
-A restarted primary needs that offset: before serving clients, it checks whether a replica has newer data.
-Each annotation comes after the writes that it covers. Even in a truncated file, the recorded offset is
-therefore never ahead of the data.
+`#REPL:` gives a position that the data has at least reached, by which a restarted primary finds out whether a
+replica has newer data. It comes after the writes that it covers, so it holds even in a truncated file.
+
+The trailer (protocol/aof_trailers.py) says more: the files up to here are exactly the data at that offset.
+It is left out whenever that may not be true.
 """
 
 from __future__ import annotations
 
+from zlib import crc32
+
+from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.server.server import Server
 from starling.protocol.aof import position_line
+from starling.protocol.aof_delta import DeltaEncoder
+from starling.protocol.aof_trailers import (
+    CHECKSUM,
+    FIELDS,
+    INLINE_DELTA_BYTES_MAX,
+    UNTRACKED,
+    Checkpoint,
+    FileLink,
+    delta_lines,
+)
 from starling.protocol.position import Position
+
+_CHECKPOINT_BYTES = 256 << 10
+_DELTA_BYTES_MAX = 32 << 10
 
 
 class PositionAnnotations:
-    """Annotates the AOF with the replication id and offset, on cluster nodes that are or have replicas."""
+    """Appends the annotations to the AOF buffer. Names that end in `_at` count like its `fed_bytes`."""
 
-    def __init__(self, server: Server) -> None:
+    def __init__(self, server: Server, backlog: AofBacklog) -> None:
         self._aof_buffer = server.aof_buffer
         self._replication = server.replication
-        self._is_clustered = server.core is not None
-        self._data_generation = 0
-        self.last = Position()
+        self._replication.on_unrecorded = self._take_stream
+        self._backlog = backlog
+        self._delta = DeltaEncoder()
+        self.crc = 0
+        """The checksum of the files and the buffer, up to `_summed_at`."""
+        self._summed_at = self._batch_at = self._checkpoint_at = self._file_at = 0
+        self._data_generation = self._repaired_flaws = self._flaws_at_fork = 0
+        self._named = Position()
+        """The last position that was written with its ids."""
+        self._position_offset = self._stream_offset = 0
+        self._checkpoint_id = ""
+        self._had_field_expiry = False
+        self._link = FileLink()
+
+    @property
+    def last(self) -> Position:
+        return Position(self._named.id, self._position_offset, self._named.ancestors)
 
     @property
     def is_same_data(self) -> bool:
         """False during and after a full sync, when the position describes other data than the files hold."""
         return self._data_generation == self._replication.data_generation
 
-    def files_match_memory(self) -> None:
-        """Resumes recording replication offsets in the AOF. Called just before a new base file is written.
+    def _flaws(self) -> int:
+        return self._aof_buffer.gaps + self._replication.unpropagated_changes
 
-        Recording stops when a full sync replaces the data in memory, because the AOF still holds the old
-        data. The new base file makes the AOF match memory again.
-        """
-        self._data_generation = self._replication.data_generation
+    # Changes of files
 
     def file_begins(self) -> None:
-        """Called when a new AOF file starts. Makes the file's first annotation (comment line) include the
-        replication id, not just the offset. Otherwise the id would be lost when a rewrite deletes the earlier
-        files.
-        """
-        self.last = Position()
+        """Makes the next annotations name the ids, because a rewrite deletes the earlier files."""
+        self._named, self._position_offset, self._checkpoint_id = Position(), 0, ""
+        self._summed_at = self._file_at = self._aof_buffer.fed_bytes
+
+    def resume(self) -> None:
+        """Continues the stream that the loaded files hold."""
+        self._replication.unrecorded = []
+        self._batch_at, self._checkpoint_at = self._summed_at, self._backlog.end_at
+        self.rewound()
+
+    def rewrite_begins(self) -> None:
+        """Called at the fork, after which the buffer goes to the new file too."""
+        self.checkpoint()
+        if self._checkpoint_at != self._aof_buffer.fed_bytes:
+            self.stop()
+        self._flaws_at_fork, self._link = self._flaws(), self._backlog.link()
+        self.file_begins()
+
+    def rewrite_installed(self) -> None:
+        self._repaired_flaws = self._flaws_at_fork
+        self._backlog.add_file(self._file_at)
+
+    def files_match_memory(self) -> None:
+        """Called at the fork for a first base file, as after a full sync."""
+        self.stop()
+        self.file_begins()
+        self._data_generation = self._replication.data_generation
+        self._repaired_flaws = self._flaws_at_fork = self._flaws()
+
+    def stop(self) -> None:
+        self._replication.unrecorded = None
+        self._backlog.clear()
+
+    # Annotating
 
     def append(self) -> None:
-        """Appends an annotation with the current replication id and offset, unless they are unchanged."""
-        replication = self._replication
-        if not (self._is_clustered and self.is_same_data) or replication.backlog is None:
-            return
-        position, last = replication.position(), self.last
-        if position.id != last.id:
-            self._aof_buffer.pending += position_line(position.encode())
-        elif position.offset != last.offset:
-            self._aof_buffer.pending += position_line(b"%d" % position.offset)
-        self.last = position
+        """Ends the batch, unless nothing has changed. Must be called before the buffer is written."""
+        replication, aof_buffer = self._replication, self._aof_buffer
+        if self._has_position():
+            self._append_position()
+        fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
+        if self._is_exact():
+            if self._is_applied() and (fed_bytes != self._batch_at or self._checkpoint_id != replication.id):
+                self._append_trailer()
+        elif replication.unrecorded is not None:
+            # During a full sync, the old files remain good for their position.
+            if self.is_same_data or fed_bytes != self._batch_at:
+                aof_buffer.pending += UNTRACKED
+            self.stop()
+            self._checkpoint_id = ""
+        self._sum()
 
     def append_if_id_changed(self) -> None:
-        """Records a changed replication id in the AOF even if no command is written. An offset that only
-        PINGs have advanced is not recorded, so an idle node does not touch the disk.
+        """Records a changed replication id even if no command is written. An offset that only PINGs have
+        advanced is not recorded, so an idle node does not touch the disk.
         """
-        if self._replication.position().id != self.last.id:
+        replication = self._replication
+        checkpoint_id = replication.id if self._is_exact() else ""
+        if replication.position().id != self._named.id or checkpoint_id != self._checkpoint_id:
             self.append()
+
+    def checkpoint(self) -> None:
+        """Ends the batch with a checkpoint, up to which replicas can be served."""
+        self._checkpoint_id = ""
+        self.append()
+
+    def rewound(self) -> None:
+        """Records that the stream has lost some commands at its end, none of them a write."""
+        if self._replication.unrecorded is not None:
+            self._describe_stream()
+            self._stream_offset = self._replication.offset - self._delta.stream_bytes
+            self.checkpoint()
+
+    def _has_position(self) -> bool:
+        replication = self._replication
+        return replication.backlog is not None and self._data_generation == replication.data_generation
+
+    def _is_exact(self) -> bool:
+        is_whole = self._has_position() and self._flaws() == self._repaired_flaws
+        return is_whole and not self._replication.divergence.error
+
+    def _is_applied(self) -> bool:
+        """A replica's offset counts the commands of a socket read before they have run."""
+        replication = self._replication
+        return replication.primary is None or replication.written_offset >= replication.data_offset
+
+    def _append_position(self) -> None:
+        replication, named = self._replication, self._named
+        offset = replication.offset if replication.primary is None else replication.written_offset
+        is_plain = replication.pinned is None and not replication.divergence.error
+        if not (is_plain and replication.id == named.id and replication.ancestors is named.ancestors):
+            position = self._named = replication.position()
+            offset = position.offset
+            if (position.id, position.ancestors) != (named.id, named.ancestors):
+                self._aof_buffer.pending += position_line(position.encode())
+                self._position_offset = offset
+        if offset != self._position_offset:
+            self._aof_buffer.pending += position_line(b"%d" % offset)
+            self._position_offset = offset
+
+    def _take_stream(self) -> None:
+        """Keeps Pub/Sub messages and PINGs from piling up while there is no write."""
+        if self._is_applied():
+            self._describe_stream()
+            if len(self._delta.text) > _DELTA_BYTES_MAX:
+                self.checkpoint()
+
+    def _describe_stream(self) -> None:
+        pieces = self._replication.unrecorded
+        if pieces:
+            self._replication.unrecorded = []
+            self._delta.add(pieces, self._aof_buffer.pending, self._aof_buffer.taken_bytes)
+
+    def _append_trailer(self) -> None:
+        replication, aof_buffer = self._replication, self._aof_buffer
+        self._describe_stream()
+        offset, pending = replication.offset, aof_buffer.pending
+        has_gap = replication.unrecorded is None or self._stream_offset + self._delta.stream_bytes != offset
+        delta = b"" if has_gap else self._delta.finish()
+        if len(delta) > INLINE_DELTA_BYTES_MAX:
+            lines = delta_lines(delta)
+            pending += lines
+            delta = b"@%d" % len(lines)
+        at, checkpoint = aof_buffer.taken_bytes + len(pending), b""
+        if has_gap or self._is_checkpoint_due(at):
+            self._had_field_expiry = bool(replication.formats.field_expiry_offset)
+            distance = -1 if has_gap else at - self._checkpoint_at
+            checkpoint = Checkpoint(
+                distance, self._link, self._had_field_expiry, replication.history()
+            ).encode()
+        database = replication.database if replication.primary is None else replication.applied_database()
+        size = 0 if has_gap else at - self._batch_at
+        pending += FIELDS % (size, offset, offset - replication.data_offset, database, delta, checkpoint)
+        self._sum()
+        digits = CHECKSUM % self.crc
+        pending += digits
+        self.crc = crc32(digits, self.crc)
+        self._summed_at = self._batch_at = aof_buffer.taken_bytes + len(pending)
+        self._stream_offset = offset
+        self._delta.begin(self._batch_at)
+        if has_gap:
+            self._backlog.clear()
+            replication.unrecorded = []
+        if checkpoint:
+            self._checkpoint_id, self._checkpoint_at, self._link = replication.id, self._batch_at, FileLink()
+            self._backlog.add(offset, self._batch_at, self.crc)
+
+    def _is_checkpoint_due(self, at: int) -> bool:
+        return (
+            at - self._checkpoint_at >= _CHECKPOINT_BYTES
+            or self._checkpoint_id != self._replication.id
+            or self._had_field_expiry != bool(self._replication.formats.field_expiry_offset)
+        )
+
+    def _sum(self) -> None:
+        pending = self._aof_buffer.pending
+        start = self._summed_at - self._aof_buffer.taken_bytes
+        if start < len(pending):
+            self.crc = crc32(memoryview(pending)[start:] if start else pending, self.crc)
+            self._summed_at += len(pending) - start

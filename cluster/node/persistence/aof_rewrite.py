@@ -24,6 +24,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.store.rewrite import rewrite
 from starling.protocol.aof import timestamp_line
 from starling.protocol.aof_manifest import Manifest
+from starling.protocol.aof_trailers import with_seed
 
 FAILURES_BEFORE_LIMIT = 3
 LIMIT_MS_MAX = 60 * 60_000
@@ -108,7 +109,9 @@ class AofRewriter:
         base = self._folder.unused(partial(manifest.set_base, self._folder.prefix, is_rdb=is_rdb))
         manifest.history = self._folder.manifest.history
         self._log("notice", f"Creating AOF base file {base.name} on server start")
-        self._world.files.write_atomically(self._folder.path(base.name), self._base())
+        self._world.files.write_atomically(
+            self._folder.path(base.name), self._base(self._aof.annotations.crc)
+        )
         self._folder.persist(manifest)
 
     def loaded(self) -> None:
@@ -119,15 +122,16 @@ class AofRewriter:
         base = self._folder.manifest.base
         self.base_bytes = self._folder.size_bytes(base) if base is not None else 0
 
-    def _base(self, count: Callable[[int], None] = lambda _: None) -> Iterable[bytes]:
+    def _base(self, seed: int, count: Callable[[int], None] = lambda _: None) -> Iterable[bytes]:
         if self._options.aof_use_rdb_preamble:
-            return self._rdb.snapshot(is_aof_base=True, count=count)
+            return self._rdb.snapshot(aof_seed=seed, count=count)
         stamp = timestamp_line(self._world.unix_ms() // 1000) if self._options.aof_timestamp_enabled else b""
         libraries = self._server.scripting.libraries.codes()
-        return chain(
+        commands = chain(
             [stamp, self._server.slot_state.aof_command()],
             rewrite(self._server.databases, libraries, count, self._rdb.file_version()),
         )
+        return with_seed(commands, seed)
 
     # CONFIG SET appendonly
 
@@ -179,8 +183,14 @@ class AofRewriter:
     def dir_changed(self) -> None:
         """Starts a running rewrite again, because its base file would stay in the old directory."""
         self.is_scheduled |= self.is_running
+        self._forget_old_files()
         if not self.is_installing:
             self._cancel()
+
+    def _forget_old_files(self) -> None:
+        """Leaves the files of another directory alone, because their names may mean other files here."""
+        self._aof.backlog.clear()
+        self._folder.has_released_files = False
 
     def _cancel(self) -> None:
         """Forgets the rewrite. If it is being installed, that goes on, so the AOF must not stay open."""
@@ -201,7 +211,7 @@ class AofRewriter:
         """Implements BGREWRITEAOF and returns the reply text; an error starts with "ERR". Inside a
         transaction (`is_nested`), the rewrite is only scheduled, so that it cannot capture a partial result.
         """
-        if self.is_running:
+        if self._rewrite is not None:
             return "ERR Background append only file rewriting already in progress"
         if self._must_wait() or is_nested:
             self.is_scheduled = True
@@ -231,11 +241,10 @@ class AofRewriter:
 
         try:
             self._folder.make()
-            if self._aof.state != OFF:
-                self._aof.begin_increment()
+            seed = 0 if self._aof.state == OFF else self._aof.begin_increment()
             self.count += 1
             child = self._world.fork_save(
-                self._folder.path(base.name), lambda: self._base(progress.count), ended, progress
+                self._folder.path(base.name), lambda: self._base(seed, progress.count), ended, progress
             )
         except RESOURCE_ERRORS as error:
             self._rdb.children.close(progress, AOF)
@@ -298,6 +307,7 @@ class AofRewriter:
             renamed = f"the temporary AOF incr file {TEMPORARY_INCREMENT} into {each.name}"
             self._log("notice", f"Successfully renamed {renamed}")
         if rewrite.dir != self._options.dir:
+            self._forget_old_files()
             return
         with contextlib.suppress(*RESOURCE_ERRORS):  # Old sizes only bring the next rewrite forward.
             self.base_bytes = self._folder.size_bytes(rewrite.manifest.files[0])
@@ -309,6 +319,7 @@ class AofRewriter:
         """Records a failed rewrite. From the third failure on, retries back off exponentially."""
         self.last_ok, self._last_error = False, error
         self._failed_attempts += 1
+        self._aof.backlog.free_disk()
         if self._failed_attempts < FAILURES_BEFORE_LIMIT:
             return
         if self._aof.state == WAITING and self._options.cluster_enabled:
@@ -335,12 +346,16 @@ class AofRewriter:
             self._log("notice", "Starting automatic rewriting of AOF, which may lack writes")
             self.start()
             return
+        if self._folder.has_released_files:
+            self._child_ended_ms = self._began_ms = self._world.now_ms()
+            self._installer.delete_history(lambda: None)
+            return
         percentage = self._options.auto_aof_rewrite_percentage
         size = self._aof.size_bytes
         if self._aof.state != ON or not percentage or size <= self._options.auto_aof_rewrite_min_size:
             return
         growth = size * 100 // max(1, self.base_bytes) - 100
-        if growth >= percentage:
+        if growth >= percentage and self._rdb.has_memory_for_child():
             self._log("notice", f"Starting automatic rewriting of AOF on {growth}% growth")
             self.start()
 

@@ -16,6 +16,8 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
+from starling.protocol.aof_trailers import Trailer
+from starling.protocol.history import Offer
 from starling.protocol.position import AUX_FIELD, Position, parse_position
 from starling.protocol.rdb.errors import CorruptFile
 
@@ -45,6 +47,7 @@ class DataSet:
         self._host = host
         self._folder = folder
         self._aof_loader = AofLoader(host.world, host.log, host.server, host.engine, folder)
+        self._aof_end: tuple[Trailer, Trailer] | None = None
 
     def load(self, done: Callable[[LoadError | None], None]) -> None:
         """Loads the data at startup. With `appendonly yes` the RDB file is ignored, even if there is no AOF.
@@ -88,9 +91,12 @@ class DataSet:
         host = self._host
         try:
             yield from self._aof_loader.load()
+            host.aof.annotations.crc, self._aof_end = self._aof_loader.crc, self._aof_loader.verified_end()
             if not self._aof_loader.has_loaded:
                 host.aof_rewriter.write_first_base()
             host.aof.open_last()
+            if self._aof_end is not None:
+                host.aof.backlog.restore(self._aof_end[1])
             host.aof_rewriter.loaded()
         except OSError as error:
             raise LoadError(
@@ -102,10 +108,35 @@ class DataSet:
         host = self._host
         position = self._aof_loader.position if self._aof_loader.has_loaded else self._rdb_position()
         self._allow_partial_resync()
+        is_resumed = self._aof_end is not None and self._resume_from_aof(*self._aof_end, position.offset)
         host.rdb.expired_keys.clear()
         host.replication.inherit(position, host.world.now_ms())
         if host.server.core is not None and not self._starts_as_replica():
             host.replication.pinned = position
+        if is_resumed:
+            host.aof.annotations.resume()
+        else:
+            host.aof.backlog.clear()
+
+    def _resume_from_aof(self, last: Trailer, named: Trailer, offset: int) -> bool:
+        """`offset` is that of the AOF's position, which on a replica leaves out the PINGs at the end."""
+        server, checkpoint = self._host.server, named.checkpoint
+        if checkpoint is None or not checkpoint.history.id or not last.data_offset <= offset <= last.offset:
+            return False
+        may_have_own_writes = self._starts_as_replica() and not server.options.replica_read_only
+        if may_have_own_writes or server.statistics.unexpected_errors:
+            return False
+        history = Position(checkpoint.history.id, offset, checkpoint.history.ancestors)
+        server.replication.formats.field_expiry_offset = offset if checkpoint.has_field_expiry else 0
+        return self._resume(Offer(history, last.data_offset), last.database)
+
+    def _resume(self, loaded: Offer, database: int) -> bool:
+        host = self._host
+        # The stream may continue without a SELECT, so its writes would go to another database.
+        if database >= len(host.server.databases):
+            return False
+        host.replication.resume(loaded, database, host.world.now_ms(), as_replica=self._starts_as_replica())
+        return True
 
     def _rdb_position(self) -> Position:
         aux = self._host.rdb.aux
@@ -117,20 +148,13 @@ class DataSet:
         """Restores the replication id and offset from the RDB file. The file matches that offset exactly, so
         this node or its replicas can continue with a partial resync.
         """
-        host = self._host
-        aux, replication = host.rdb.aux, host.replication
+        aux = self._host.rdb.aux
         history, offset = aux.get(b"repl-id", b"").decode("latin-1"), aux.get(b"repl-offset", b"")
         database = aux.get(b"repl-stream-db", b"")
         if len(history) != ID_CHARACTERS or not offset.isdigit() or not database.isdigit():
             return
-        if self._starts_as_replica():
-            # The stream continues without a SELECT, so its writes would go to another database.
-            if int(database) < len(host.server.databases):
-                replication.resume_as_replica(history, int(offset))
-                host.engine.apply([b"SELECT", database])
-            return
-        replication.resume_as_primary(history, int(offset), host.world.now_ms())
-        self._propagate_expired()
+        if self._resume(Offer(Position(history, int(offset)), int(offset)), int(database)):
+            self._propagate_expired()
 
     def _propagate_expired(self) -> None:
         for index, key in self._host.rdb.expired_keys:
@@ -193,6 +217,7 @@ class DataSet:
             return DISCARDED
         if saves and (failure := host.rdb.write()):
             return failure
+        host.replication.unpropagated_changes += not saves
         if saves and host.engine.is_mid_request():
             host.engine.after_request(host.rdb.write)  # This file has only a part of the transaction.
         alive_at_ms = host.world.unix_ms() if host.server.databases[0].deletes_expired else 0

@@ -15,6 +15,7 @@ from starling.cluster.replication.primary import DATA, FUNCTIONS, RDB_PARTS
 from starling.cluster.server.server import Server
 from starling.cluster.spec.version import REDIS_VERSION
 from starling.cluster.store import dump
+from starling.protocol.aof_trailers import SEED_FIELD
 from starling.protocol.rdb.errors import CorruptFile
 
 DATABASES_FIELD = b"starling-databases"
@@ -197,14 +198,15 @@ class RdbPersistence:
     def snapshot(
         self,
         *,
-        is_aof_base: bool = False,
+        aof_seed: int | None = None,
         count: Callable[[int], None] = lambda _: None,
         parts: frozenset[str] = RDB_PARTS,
         version: int | None = None,
     ) -> Iterable[bytes]:
         """Serializes the dataset as the byte chunks of an RDB file. `parts` selects whether keys, function
         libraries or both are included. The `count` callback receives the number of keys written since its
-        last call. `version` is the RDB version of the reader, if known.
+        last call. `version` is the RDB version of the reader, if known. The base file of an AOF has
+        `aof_seed`, the initial value of the AOF's checksum.
         """
         options, now_ms, unix_s = self._options, self._world.now_ms(), self._world.unix_ms() // 1000
         aux = {b"redis-ver": REDIS_VERSION.encode(), b"redis-bits": b"64", b"ctime": b"%d" % unix_s}
@@ -212,7 +214,8 @@ class RdbPersistence:
         needed = max([each.index + 1 for each in self._server.databases if len(each)], default=1)
         if needed > 1 and self._server.core is not None:
             aux[DATABASES_FIELD] = b"%d" % needed
-        aux |= {b"aof-base": b"1"} if is_aof_base else self._own_aux() | {b"aof-base": b"0"}
+        aux |= self._own_aux() if aof_seed is None else {SEED_FIELD: b"%d" % aof_seed}
+        aux[b"aof-base"] = b"0" if aof_seed is None else b"1"
         aux |= self._server.slot_state.rdb_fields()
         version = self.file_version() if version is None else version
         aux |= self._server.replication.formats.aux_fields(version)

@@ -11,6 +11,7 @@ from functools import partial
 
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.replication.admission import describe_data, older_data, wrong_primary
+from starling.cluster.node.replication.aof_sender import AofSender
 from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.primary_connection import PrimaryConnection, has_dropped_data
@@ -30,6 +31,7 @@ from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
 from starling.protocol import data_check
+from starling.protocol.history import OFFER_CAPABILITY, parse_offer
 from starling.protocol.position import parse_report
 from starling.protocol.psync import (
     FIELD_EXPIRY_CAPABILITY,
@@ -60,6 +62,7 @@ class ReplicaLinks:
         self._replication.on_outgoing = self._flush_soon
         self._replication.on_synced = self._synced
         self._replication.describe_data = lambda: describe_data(host.server).encode()
+        self._replication.applied_database = partial(getattr, host.engine, "applied_database")
         self._channels: dict[int, ReplicaChannel] = {}
         self._sync_sender = SyncSender(host, self._channels, self.flush, self._go_online)
         self._needs_full_sync: deque[tuple[str, int]] = deque(maxlen=REFUSED_REPLICAS_MAX)
@@ -83,9 +86,16 @@ class ReplicaLinks:
                 "Before turning into a replica, using my own master parameters to synthesize a cached "
                 "master: I may be able to synchronize with the new master with just a partial transfer.",
             )
+            self._host.engine.after_request(self._select_database)
         self._disconnect_primary()
         self._replication.replicate_from(host, port, self._host.world.now_ms())
         self.connect((host, port))
+
+    def _select_database(self) -> None:
+        """A partial resync may continue our stream without a SELECT."""
+        engine, replication = self._host.engine, self._replication
+        if replication.primary is not None and engine.applied_database != replication.database:
+            engine.apply([b"SELECT", b"%d" % replication.database])
 
     def connect(self, primary: tuple[str, int], *, is_resumed: bool = False) -> None:
         """Opens a connection to the primary. `is_resumed` is True for an immediate reconnect after losing a
@@ -325,14 +335,27 @@ class ReplicaLinks:
         if not had_backlog:
             ids = f"'{replication.id}' and '{replication.id2}'"
             self._host.log("notice", f"Replication backlog created, my new replication IDs are {ids}")
+            self._host.aof.record_ids()
         if isinstance(answer, Continue):
-            channel.replica.state, channel.replica.next_offset = ONLINE, offset
-            channel.connection.write(answer.line())
-            self._flush_soon()
+            self._continue(channel, answer, offset if answer.history is None else answer.history.offset + 1)
         else:
             channel.replica.diverged_at = answer.diverged_at
             self._queue_full_sync(channel)
         return NO_REPLY
+
+    def _continue(self, channel: ReplicaChannel, answer: Continue, next_offset: int) -> None:
+        channel.replica.state = ONLINE
+        channel.connection.write(answer.line())
+        if self._replication.backlog is not None and self._replication.backlog.covers(next_offset):
+            channel.replica.next_offset = next_offset
+            self._flush_soon()
+        else:
+            self._host.log(
+                "notice", f"Reading the backlog for replica {channel.replica.address} from the AOF."
+            )
+            AofSender(
+                self._host, channel, next_offset - 1, self._can_apply, self._drop, self._flush_soon
+            ).start()
 
     def _queue_full_sync(self, channel: ReplicaChannel) -> None:
         replica, options = channel.replica, self._host.options
@@ -519,7 +542,9 @@ def _add_capability(replica: Replica, name: bytes) -> None:
     replica.supports_psync2 |= name == b"psync2"
     replica.supports_rdb_channel |= name == RDB_CHANNEL_CAPABILITY
     replica.skips_publish |= name == SKIPS_PUBLISH_CAPABILITY
-    if name == FIELD_EXPIRY_CAPABILITY:
+    if name.startswith(OFFER_CAPABILITY):
+        replica.offer = parse_offer(name)
+    elif name == FIELD_EXPIRY_CAPABILITY:
         replica.rdb_version = versions.STARLING
     elif name == RDB_CHANNEL_CAPABILITY and replica.rdb_version is None:
         # Starling has identified itself by now, so this is Redis 8.0 or later.

@@ -4,7 +4,9 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.replication.replication import CONNECTED
+from starling.protocol.history import Offer
 from starling.protocol.keyslot import key_slot
+from starling.protocol.position import Position
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import SimHost
 from tests.cluster.node.simulated import formed_cluster
@@ -63,7 +65,7 @@ def test_the_log_prefix_shows_the_replica_role(single: SingleNode) -> None:
 def test_the_link_counts_as_down_while_data_loaded_from_disk_is_behind() -> None:
     node = SingleNode().node
     node.replication.replicate_from("10.0.0.2", 7000, 0)
-    node.replication.resume_as_replica("a" * 40, 500)
+    node.replication.resume(Offer(Position("a" * 40, 500), 500), 0, 0, as_replica=True)
     node.replication.link.state = CONNECTED
     found = [node.core_host.replication_status().link_up]
     node.replication.partial_sync_accepted(500)

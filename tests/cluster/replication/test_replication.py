@@ -7,6 +7,8 @@ import random
 from starling.cluster.replication.primary import ONLINE, Replica
 from starling.cluster.replication.replication import NO_ID, Replication
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.history import Offer
+from starling.protocol.position import Position
 from starling.protocol.psync import Continue, FullResync
 from starling.protocol.resp.primitives import encode_command
 
@@ -62,7 +64,7 @@ def test_database_is_the_one_that_the_stream_selected() -> None:
     replication.feed(SET, 3)
     assert replication.database == 3
     replication.full_sync_started()
-    assert replication.database == 0
+    assert replication.database == 3
 
 
 def test_on_outgoing_is_called_once_per_batch() -> None:
@@ -175,7 +177,7 @@ def test_replicas_are_pinged_periodically() -> None:
     assert b"".join(replication.take_outgoing()) == b""  # the period does not restart when a replica connects
     replication.tick(20_000)
     replication.tick(20_100)
-    assert b"".join(replication.take_outgoing()) == SELECT_0 + encode_command([b"PING"])
+    assert b"".join(replication.take_outgoing()) == encode_command([b"PING"])
     replication.tick(30_000)
     assert b"".join(replication.take_outgoing()) == encode_command([b"PING"])
     # During a manual failover, a PING would move the offset that the replica must reach.
@@ -248,7 +250,8 @@ def test_a_former_primary_learns_where_it_diverged_and_what_it_discards() -> Non
 
 def test_a_replica_loaded_from_a_file_is_behind_until_it_catches_up() -> None:
     replication, found = primary(), []
-    replication.resume_as_replica("a" * 40, 500)
+    replication.node_id = "f" * 40
+    replication.resume(Offer(Position("a" * 40, 500), 500), 0, 0, as_replica=True)
     replication.replicate_from("10.0.0.1", 7000, 0)
     for primary_offset, data in ((-1, b""), (503, b"ab"), (503, b"c"), (600, b"")):
         replication.partial_sync_accepted(primary_offset)

@@ -79,6 +79,9 @@ class SimFileCalls:
         opened.offset += len(part)
         return part
 
+    def pread(self, descriptor: int, size_bytes: int, offset: int) -> bytes:
+        return self._file(descriptor).data[offset : offset + size_bytes]
+
     def write(self, descriptor: int, data: bytes | bytearray | memoryview) -> int:
         opened, file = self._open[descriptor], self._file(descriptor)
         end = opened.offset + len(data)

@@ -31,6 +31,10 @@ class SimFiles(OsFiles):
             yield part
             self._check("files.read_parts")
 
+    def read_range(self, name: str, start: int, end: int) -> bytes:
+        self._check("files.read_parts")
+        return super().read_range(name, start, end)
+
     def size_bytes(self, name: str) -> int | None:
         self._check("files.size_bytes")
         return super().size_bytes(name)

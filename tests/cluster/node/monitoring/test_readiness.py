@@ -3,6 +3,8 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
+from starling.protocol.history import Offer
+from starling.protocol.position import Position
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.lifecycle.test_health import fail_saves, repair
 from tests.cluster.node.replication.shard import Shard
@@ -64,7 +66,7 @@ def test_a_standalone_replica_is_ready_once_it_has_caught_up(single: SingleNode)
     replication.link.state = "sync"
     assert why_not_ready(single.node.server) == IN_FULL_SYNC
     replication.link.state = "connected"
-    replication.resume_as_replica("a" * 40, 5)
+    replication.resume(Offer(Position("a" * 40, 5), 5), 0, 0, as_replica=True)
     assert why_not_ready(single.node.server) == NOT_IN_SYNC
     replication.partial_sync_accepted(5)
     assert why_not_ready(single.node.server) == ""

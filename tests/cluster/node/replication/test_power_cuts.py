@@ -174,7 +174,7 @@ def damage(host, kind, old):
     files = host.disk.contents
     last = max(name for name in files if name.endswith("incr.aof"))
     if kind == "truncated":
-        files[last] = files[last][:-20]
+        files[last] = files[last][: files[last].rindex(b"RPUSH")]
     elif kind == "repaired":
         files[last] = files[last][: files[last].rindex(b"*3")]
     elif kind == "no ack log":

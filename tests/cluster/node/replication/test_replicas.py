@@ -203,7 +203,7 @@ def test_a_replica_without_eof_support_gets_the_snapshot_length(single: SingleNo
     assert payload.startswith(b"REDIS0010")
     single.connect().send(b"SET k w\r\n")
     stream = payload[int(length[1:]) :] + raw.take()
-    assert stream.startswith(encode_command([b"SELECT", b"0"]))
+    assert encode_command([b"SELECT", b"0"]) in stream
     assert encode_command([b"SET", b"k", b"w"]) in stream
 
 
@@ -221,7 +221,7 @@ def test_the_stream_waits_for_an_ack_after_a_diskless_sync(single: SingleNode, r
     assert data.endswith(marker)
     single.connect().send(b"SET k v\r\n")
     assert raw.take().replace(b"\n", b"") == b""
-    assert raw.send(b"REPLCONF ACK 0\r\n").startswith(encode_command([b"SELECT", b"0"]))
+    assert encode_command([b"SELECT", b"0"]) in raw.send(b"REPLCONF ACK 0\r\n")
 
 
 def test_replconf_validates_its_options(raw: RawClient) -> None:

@@ -1,0 +1,43 @@
+cimport cython
+
+from starling.cluster.replication.replication cimport Replication
+from starling.cluster.server.aof_buffer cimport AofBuffer
+from starling.protocol.aof_delta cimport DeltaEncoder
+
+cdef long long _CHECKPOINT_BYTES, _DELTA_BYTES_MAX
+
+
+@cython.final
+cdef class PositionAnnotations:
+    cdef public object crc
+    cdef AofBuffer _aof_buffer
+    cdef Replication _replication
+    cdef DeltaEncoder _delta
+    cdef object _backlog, _named, _link, _checkpoint_id
+    cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _position_offset, _stream_offset
+    cdef long long _data_generation, _repaired_flaws, _flaws_at_fork
+    cdef bint _had_field_expiry
+
+    cdef long long _flaws(self) noexcept
+    @cython.locals(replication=Replication, aof_buffer=AofBuffer, fed_bytes=cython.longlong)
+    cpdef append(self)
+    @cython.locals(replication=Replication)
+    cdef bint _has_position(self) except -1
+    cdef bint _is_exact(self) except -1
+    @cython.locals(replication=Replication)
+    cdef bint _is_applied(self) except -1
+    @cython.locals(replication=Replication, offset=cython.longlong, is_plain=cython.bint)
+    cdef _append_position(self)
+    cdef _describe_stream(self)
+    @cython.locals(
+        replication=Replication,
+        aof_buffer=AofBuffer,
+        pending=bytearray,
+        offset=cython.longlong,
+        at=cython.longlong,
+        has_gap=cython.bint,
+    )
+    cdef _append_trailer(self)
+    cdef bint _is_checkpoint_due(self, long long at) except -1
+    @cython.locals(pending=bytearray, start=cython.longlong)
+    cdef _sum(self)

@@ -1,0 +1,73 @@
+"""Decides whether the loaded AOF is exactly the data at a replication offset.
+
+It is if the last file ends with a trailer whose checksum matches (protocol/aof_trailers.py). Any other AOF is
+loaded all the same, because an operator may have edited it on purpose, but allows no partial resync.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from zlib import crc32
+
+from starling.cluster.node.persistence.aof_segments import WINDOW_BYTES, read_trailer
+from starling.cluster.node.world import Files
+from starling.protocol.aof import ANNOTATION_BYTES_MAX, AofReader, CorruptAof
+from starling.protocol.aof_trailers import SEED_LINE, TRAILER, UNTRACKED, Trailer, crc_after
+
+TORN_BYTES_MAX = 16 << 20
+
+
+def sum_commands(
+    files: Files, path: str, start: int, crc: int, *, is_base: bool
+) -> Generator[bool, None, int]:
+    """Continues the checksum over a file from `start` on, in steps. Raises OSError."""
+    end, mask = files.size_bytes(path) or 0, 0
+    if is_base and (seed := SEED_LINE.search(files.read_range(path, max(start, end - 32), end))):
+        end, mask = end - len(seed[0]), int(seed[1], 16)
+    for at in range(start, end, WINDOW_BYTES):
+        crc = crc32(files.read_range(path, at, min(end, at + WINDOW_BYTES)), crc)
+        yield True
+    return crc ^ mask
+
+
+def last_checkpoint(files: Files, path: str, trailer: Trailer | None) -> Trailer | None:
+    """Returns the checkpoint at or before a trailer. Raises OSError."""
+    while trailer is not None and trailer.checkpoint is None:
+        trailer = read_trailer(files, path, trailer.batch_start)
+    return trailer
+
+
+def find_torn_batch(files: Files, path: str, size_bytes: int) -> tuple[int, CorruptAof | None] | None:
+    """Returns the start of a batch that a crash has left incomplete, and the error if it has invalid bytes.
+
+    None of its writes was fsynced, so it is dropped as a whole, and the file ends with a trailer again.
+    """
+    synced_bytes = files.synced_bytes(path)
+    if synced_bytes is None or synced_bytes >= size_bytes:
+        return None
+    start = max(0, synced_bytes - ANNOTATION_BYTES_MAX, size_bytes - TORN_BYTES_MAX)
+    data = files.read_range(path, start, size_bytes)
+    end = crc = 0
+    for match in TRAILER.finditer(data):
+        crc, before = crc_after(match[12]), crc
+        if end and crc32(data[end : match.end()], before) != crc:
+            break
+        end = match.end()
+    if not end or start + end < synced_bytes:
+        return None
+    reader, is_first = AofReader(end), True
+    reader.feed(data[end:])
+    try:
+        while True:
+            at, record = reader.position, reader.next()
+            if record is None:
+                return (start + end, None) if at < len(data) else None
+            if isinstance(record, list):
+                # Redis and earlier releases append many batches without a trailer, and begin with SELECT.
+                if is_first and record[0].upper() == b"SELECT":
+                    return None
+                is_first = False
+            elif data.startswith(UNTRACKED, at) or TRAILER.match(data, at):
+                return None
+    except CorruptAof as error:
+        return start + end, CorruptAof(start + error.offset, error.reason)

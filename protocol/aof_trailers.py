@@ -1,0 +1,119 @@
+"""The `#SUM:` annotation, a trailer that ends each batch of writes in the AOF of a node that replicates.
+
+    #SUM:<batch bytes> <offset> <idle bytes> <database> <delta>[ <checkpoint>] <checksum>
+
+- The batch is everything since the previous trailer, so a file can be read backward without parsing values.
+- `offset` is the replication offset after the batch. The stream's last `idle bytes` before it are no writes,
+  and `database` is the one that the stream has selected.
+- `delta` turns the batch into its part of the stream (aof_delta.py). `@N` stands for a long one, which is in
+  `#DELTA:` lines in the last N bytes of the batch.
+- `checksum` is the CRC-32 of all that precedes it. A base file supplies the initial value, which ties it to
+  its incremental file.
+
+Some trailers are *checkpoints*, which name the replication ids and point to the previous checkpoint.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+from zlib import crc32
+
+from starling.protocol.position import Position, parse_position
+
+FIELDS: Final = b"#SUM:%d %d %d %d %b%b "
+CHECKSUM: Final = b"%08x\r\n"
+INLINE_DELTA_BYTES_MAX: Final = 200
+UNTRACKED: Final = b"#UNTRACKED\r\n"
+"""Says that the data no longer matches a replication offset, so that batches have no trailers from here."""
+SEED_FIELD: Final = b"aof-checksum-seed"
+"""The auxiliary field in which an RDB base file has the initial value of the checksum."""
+SEED_LINE: Final = re.compile(rb"#SEED:([0-9a-f]{8})\r\n\Z")
+"""Ends a base file of commands. XOR with the CRC of those gives the initial value."""
+TRAILER: Final = re.compile(
+    rb"#SUM:(N) (N) (N) (N) ([^ #]*)(?: (-1|N) (N) (N) (N) ([01]) ([^ #]+))? ([0-9a-f]{8})\r\n".replace(
+        b"N", rb"\d{1,18}"
+    )
+)
+_DELTA: Final = b"#DELTA:"
+_DELTA_LINE_BYTES: Final = 1000
+
+
+class FileLink(NamedTuple):
+    """The checkpoint at which a rewrite forked: its file's sequence number, its end, and the CRC there."""
+
+    sequence: int = 0
+    end: int = 0
+    crc: int = 0
+
+
+class Checkpoint(NamedTuple):
+    """`distance` is the number of bytes since the previous checkpoint, or -1 if the stream has a gap there.
+    If that leads to the start of the file, `link` leads on. `history` is that of Replication.history().
+    """
+
+    distance: int
+    link: FileLink
+    has_field_expiry: bool
+    history: Position
+
+    def encode(self) -> bytes:
+        return b" %d %d %d %d %d %b" % (
+            self.distance,
+            *self.link,
+            self.has_field_expiry,
+            self.history.encode(),
+        )
+
+
+class Trailer(NamedTuple):
+    """A parsed trailer, whose line is from `start` to `end` in its file."""
+
+    batch_start: int
+    start: int
+    end: int
+    offset: int
+    data_offset: int
+    database: int
+    delta: bytes
+    checkpoint: Checkpoint | None
+    checksum: bytes
+
+
+def parse_trailer(tail: bytes, end: int) -> Trailer | None:
+    """Returns the trailer with which `tail` ends, if any. `end` is the file position after `tail`."""
+    match = TRAILER.fullmatch(tail, max(0, tail.rfind(b"#")))
+    if match is None:
+        return None
+    size, offset, idle, database = map(int, match.group(1, 2, 3, 4))
+    start, checkpoint = end - len(match[0]), None
+    if match[6]:
+        link = FileLink(*map(int, match.group(7, 8, 9)))
+        checkpoint = Checkpoint(int(match[6]), link, match[10] == b"1", parse_position(match[11]))
+    return Trailer(start - size, start, end, offset, offset - idle, database, match[5], checkpoint, match[12])
+
+
+def crc_after(checksum: bytes) -> int:
+    """Returns the CRC of an intact file up to the end of the trailer with these hex digits."""
+    return crc32(checksum + b"\r\n", int(checksum, 16))
+
+
+def delta_lines(delta: bytes) -> bytes:
+    """Splits a long delta, because Redis reads an annotation into a buffer of 1024 bytes."""
+    starts = range(0, len(delta), _DELTA_LINE_BYTES)
+    return b"".join(b"%b%b\r\n" % (_DELTA, delta[at : at + _DELTA_LINE_BYTES]) for at in starts)
+
+
+def join_delta(lines: bytes) -> bytes:
+    return lines.replace(_DELTA, b"").replace(b"\r\n", b"")
+
+
+def with_seed(commands: Iterable[bytes], seed: int) -> Iterator[bytes]:
+    """Yields a base file of commands after which the checksum continues from `seed`."""
+    crc = 0
+    for part in commands:
+        crc = crc32(part, crc)
+        yield part
+    if crc != seed:
+        yield b"#SEED:%08x\r\n" % (crc ^ seed)
