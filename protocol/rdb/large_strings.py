@@ -25,13 +25,14 @@ def write_string(writer: Writer, text: bytes | bytearray) -> Iterator[None]:
     too many to keep are compressed twice.
     """
     starts = range(0, len(text), BLOCK_BYTES)
-    kept: dict[int, bytes] = {}
-    packed_bytes = 0
+    kept: dict[int, bytes | None] = {}  # None for a block that does not shrink
+    packed_bytes, room_bytes = 0, max(_KEPT_BYTES_MIN, len(text) // 16)
     for start in starts if writer.compress else ():
         block = bytes(text[start : start + BLOCK_BYTES])
         packed = lzf.compress(block, len(block) - 4)
         packed_bytes += len(packed) if packed else len(block) + len(range(0, len(block), _LITERALS_MAX))
-        if packed and packed_bytes <= max(_KEPT_BYTES_MIN, len(text) // 16):
+        if len(packed or b"") <= room_bytes:
+            room_bytes -= len(packed or b"")
             kept[start] = packed
     is_compressed = 0 < packed_bytes < len(text) - 4
     if is_compressed:
@@ -41,7 +42,8 @@ def write_string(writer: Writer, text: bytes | bytearray) -> Iterator[None]:
     for start in starts:
         block = bytes(text[start : start + BLOCK_BYTES])
         if is_compressed:
-            block = kept.pop(start, b"") or lzf.compress(block, len(block) - 4) or _as_literals(block)
+            packed = kept.pop(start) if start in kept else lzf.compress(block, len(block) - 4)
+            block = packed or _as_literals(block)
         writer.raw(block)
         yield
 
@@ -91,9 +93,7 @@ class Decompressor:
 
 
 def _as_literals(data: bytes) -> bytes:
-    out = bytearray()
-    for start in range(0, len(data), _LITERALS_MAX):
-        run = data[start : start + _LITERALS_MAX]
-        out.append(len(run) - 1)
-        out += run
-    return bytes(out)
+    """Encodes data without compressing it. Each run follows its length minus one."""
+    runs = [data[start : start + _LITERALS_MAX] for start in range(0, len(data), _LITERALS_MAX)]
+    last = runs.pop()
+    return bytes([_LITERALS_MAX - 1]).join([b"", *runs]) + bytes([len(last) - 1]) + last
