@@ -16,6 +16,7 @@ from __future__ import annotations
 from io import BytesIO
 
 from starling.protocol.position import Ancestors, Position, parse_position
+from starling.protocol.resp.fast_reader import read_plain
 from starling.protocol.resp.large_bulks import IncomingBulk, is_large
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import MULTIBULK_MAX, read_ahead
@@ -167,6 +168,8 @@ class CommandStream:
         self._data = bytearray()
         self._at = 0
         self._parsed: list[list[bytes]] = []
+        self._whole: list[list[bytes]] = []
+        """Like `_parsed`, in reverse order, the commands that never entered `_data`. They come first."""
         self._args: list[bytes] = []
         self._args_bytes = 0
         """How many bytes of an incomplete command are already parsed, so that they are not parsed again."""
@@ -184,6 +187,12 @@ class CommandStream:
             self._raw.write(data)
             self._data += data if self._large is None else data[self._large.take(data) :]
             return
+        if not self._data and not self._whole and not is_large(len(data)):
+            end = read_plain(data, 0, self._whole)
+            self._whole.reverse()
+            if end == len(data):
+                return
+            data = data[end:]
         self._data += data
         self._parsed = read_ahead(self._data, len(data))
         if self._parsed:
@@ -191,6 +200,9 @@ class CommandStream:
 
     def next(self) -> tuple[list[bytes], bytes] | None:
         """Returns the next command and its raw bytes, or None if it is incomplete. Raises PsyncError."""
+        if self._whole:
+            argv = self._whole.pop()
+            return argv, encode_command(argv)
         if self._parsed:
             argv = self._parsed.pop()
             raw = encode_command(argv)

@@ -6,7 +6,6 @@ Later replies queue behind it, to keep their order.
 
 from __future__ import annotations
 
-from collections import deque
 from dataclasses import dataclass
 
 from starling.protocol.resp.large_bulks import References
@@ -53,8 +52,7 @@ class HeldReplies:
     __slots__ = ("_queue", "referenced_bytes", "size_bytes")
 
     def __init__(self) -> None:
-        self._queue: deque[tuple[bytes | bytearray, AckRequirement | None, References]] | None = None
-        """Created on first use, because even an empty deque takes 600 bytes."""
+        self._queue: list[tuple[bytes | bytearray, AckRequirement | None, References]] | None = None
         self.size_bytes = 0
         self.referenced_bytes = 0
         """The part of `size_bytes` that may be stored values, which take no extra memory."""
@@ -66,7 +64,7 @@ class HeldReplies:
         If that is None, the reply waits only for the replies ahead of it.
         """
         if self._queue is None:
-            self._queue = deque()
+            self._queue = []
         self._queue.append((data, requirement, references))
         self.size_bytes += REPLY_OVERHEAD_BYTES + len(data) + references.size_bytes
         self.referenced_bytes += references.size_bytes
@@ -87,10 +85,10 @@ class HeldReplies:
         A read or redirect could be stale if another node had replaced this primary. That cannot happen before
         `read_lease_ends_ms`, so the request must also have arrived by then.
         """
-        out = bytearray()
-        queue = self._queue
-        while queue:
-            data, requirement, large = queue[0]
+        out, count = bytearray(), 0
+        if not self._queue:
+            return out
+        for data, requirement, large in self._queue:
             if requirement is None:
                 may_send = True
             elif requirement.writes:
@@ -105,7 +103,8 @@ class HeldReplies:
                 out += WRITE_TIMEOUT_ERROR if requirement.writes else READ_TIMEOUT_ERROR
             else:
                 break
-            queue.popleft()
+            count += 1
             self.size_bytes -= REPLY_OVERHEAD_BYTES + len(data) + large.size_bytes
             self.referenced_bytes -= large.size_bytes
+        del self._queue[:count]
         return out

@@ -2,12 +2,17 @@ cimport cython
 
 
 @cython.final
+cdef class Progress:
+    cdef public long long offset, awaited, since_ms
+    cdef public bint is_assumed
+
+    cpdef await_next(self, long long written, long long now_ms)
+
+
+@cython.final
 cdef class ReplicaProgress:
     cdef readonly set late, stalled, disconnected
-    cdef dict _acked, _awaited, _assumed
+    cdef dict _by_node
 
-    cpdef acked(self, str node_id, object offset)
-    cpdef bint has_acked(self, str node_id, object offset=*) except -1
-    cpdef long long offset_of(self, str node_id) except *
-    @cython.locals(since_ms=cython.longlong)
-    cpdef update(self, object members, object written, object now_ms, object late_ms, object stalled_ms)
+    cpdef Progress of(self, str node_id)
+    cpdef Progress acked(self, str node_id, long long offset)

@@ -5,6 +5,22 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 
+class Progress:
+    """How far one replica has come."""
+
+    def __init__(self) -> None:
+        self.offset = -1
+        """The offset that it has acknowledged or, with `is_assumed`, is known to have without an ack."""
+        self.is_assumed = False
+        self.awaited, self.since_ms = -1, 0
+        """The offset that it must acknowledge next, and the time since when."""
+
+    def await_next(self, written: int, now_ms: int) -> None:
+        """Begins the wait for the latest write, unless an earlier one is still awaited."""
+        if self.offset >= self.awaited and not self.is_assumed:
+            self.awaited, self.since_ms = written, now_ms
+
+
 class ReplicaProgress:
     """The acknowledgements that a primary has received since its promotion, by node id.
 
@@ -17,41 +33,46 @@ class ReplicaProgress:
         self.late: set[str] = set()
         self.stalled: set[str] = set()
         self.disconnected: set[str] = set()
-        self._acked: dict[str, int] = {}
-        self._awaited: dict[str, tuple[int, int]] = {}
-        """The offset that each replica must acknowledge next, and the time since when."""
-        self._assumed: dict[str, int] = {}
+        self._by_node: dict[str, Progress] = {}
 
-    def acked(self, node_id: str, offset: int) -> None:
-        self._acked[node_id] = max(offset, self._acked.get(node_id, -1))
-        self._assumed.pop(node_id, None)
-        self.disconnected.discard(node_id)
+    def of(self, node_id: str) -> Progress:
+        progress = self._by_node.get(node_id)
+        if progress is None:
+            progress = self._by_node[node_id] = Progress()
+        return progress
+
+    def acked(self, node_id: str, offset: int) -> Progress:
+        progress = self.of(node_id)
+        progress.offset = offset if progress.is_assumed else max(offset, progress.offset)
+        progress.is_assumed = False
+        if self.disconnected:
+            self.disconnected.discard(node_id)
+        return progress
 
     def forget_beyond(self, offset: int) -> None:
-        self._acked = {node_id: min(acked, offset) for node_id, acked in self._acked.items()}
+        for each in self._by_node.values():
+            if not each.is_assumed:
+                each.offset = min(each.offset, offset)
 
     def has_acked(self, node_id: str, offset: int = 0) -> bool:
-        return self._acked.get(node_id, -1) >= offset
+        progress = self._by_node.get(node_id)
+        return (-1 if progress is None or progress.is_assumed else progress.offset) >= offset
 
     def assume(self, node_id: str, offset: int) -> None:
         """Records that a disconnected node has the data up to `offset`. It is stalled until its first ack."""
-        self._assumed[node_id] = offset
-
-    def offset_of(self, node_id: str) -> int:
-        return self._acked.get(node_id, self._assumed.get(node_id, -1))
+        progress = self.of(node_id)
+        progress.offset, progress.is_assumed = offset, True
 
     def update(
         self, members: Iterable[str], written: int, now_ms: int, late_ms: int, stalled_ms: int
     ) -> None:
         """Recomputes which of `members` are late or stalled. `written` is the offset of the latest write."""
-        self.late.clear()
-        self.stalled.clear()
+        self.late, self.stalled = set(), set()
         for each in members:
-            offset, since_ms = self._awaited.get(each, (-1, now_ms))
-            if each not in self._assumed and self.has_acked(each, offset):
-                self._awaited[each] = (written, now_ms)
-            elif each in self._assumed or now_ms - since_ms > stalled_ms:
+            progress = self.of(each)
+            progress.await_next(written, now_ms)
+            if progress.is_assumed or now_ms - progress.since_ms > stalled_ms:
                 self.late.add(each)
                 self.stalled.add(each)
-            elif now_ms - since_ms > late_ms:
+            elif now_ms - progress.since_ms > late_ms:
                 self.late.add(each)

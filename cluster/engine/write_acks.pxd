@@ -1,7 +1,8 @@
 cimport cython
 
 from starling.cluster.engine.held_replies cimport AckRequirement
-from starling.cluster.engine.replica_progress cimport ReplicaProgress
+from starling.cluster.engine.replica_progress cimport Progress, ReplicaProgress
+from starling.cluster.replication.primary cimport Replica
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
@@ -16,29 +17,26 @@ cdef class WriteAcks:
     cdef Replication _replication
     cdef ReplicaProgress _progress
     cdef long long _written, _client_offset, _getack_offset, _now_ms
-    cdef object _timeouts_from_ms, _lease_ends_ms  # A configured timeout can exceed the range of a C time.
+    cdef long long _timeouts_from_ms, _timeout_ms, _lease_ends_ms, _owned_ms
     cdef bint _can_be_failed_over, _is_replica
     cdef tuple _stable_set
-    cdef object _core, _core_inputs, _epoch, _owned_ms, _tracked, _late_ms, _stalled_ms
+    cdef object _core, _core_inputs, _epoch
     cdef dict __dict__
 
     cdef _follow_core(self)
-    @cython.locals(offset=cython.longlong, redirects=cython.bint)
+    @cython.locals(offset=cython.longlong, deadline_ms=cython.longlong, redirects=cython.bint)
     cpdef AckRequirement requirement_for(self, Session session, list argv, object reply, long long before,
                                          long long now_ms)
     cdef long long _await_all_changes(self) except *
     cdef bint _lists_migrating_slot(self, object spec, list argv) except -1
-    cpdef object read_lease_ends_ms(self)
+    cpdef long long read_lease_ends_ms(self) except *
     cpdef wait(self, object connection)
     cpdef forget(self, object connection)
     cpdef release(self, bint abort=*)
     cpdef bint wants_acks(self) except -1
-    @cython.locals(safe=cython.longlong)
+    cpdef bint acked(self, Replica replica, long long offset) except -1
+    @cython.locals(safe=cython.longlong, each=Progress)
     cdef _update_offsets(self)
-    cdef _update_progress(self, object now_ms)
-    @cython.locals(offset=cython.longlong)
-    cdef long long _offset_of_all(self, object node_ids) except *
-    cdef _update_slot_ownership(self, object now_ms)
-    @cython.locals(without_ms=cython.longlong)
+    cdef _update_slot_ownership(self, long long now_ms)
     cdef bint _was_without_slots(self) except -1
     cdef bint _has_no_successor(self) except -1

@@ -38,14 +38,13 @@ cases all connected replicas count as in sync.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Protocol
 
 from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.data.migration_records import HANDED_OVER
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.engine.held_replies import AckRequirement
-from starling.cluster.engine.replica_progress import ReplicaProgress
+from starling.cluster.engine.replica_progress import Progress, ReplicaProgress
 from starling.cluster.engine.unconfirmed_keys import UnconfirmedKeys, reads_data
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
@@ -56,6 +55,8 @@ from starling.protocol.resp.types import QUEUED, ErrorReply, Reply
 CLIENT_KINDS = (Kind.NORMAL, Kind.PUBSUB)
 """With RESP3, a subscribed client can read and write too."""
 KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
+_FOREVER_MS = 1 << 60
+"""Limits times and timeouts, so that their sum fits a C integer."""
 
 
 def is_unused(server: Server) -> bool:
@@ -73,7 +74,7 @@ def is_unused(server: Server) -> bool:
 class WaitingConnection(Protocol):
     """A client connection whose replies wait until replicas acknowledge the writes they depend on."""
 
-    def release(self, *, abort: bool = False) -> None:
+    def release(self, abort: bool = False) -> None:
         """Sends the delayed replies that are acknowledged. With `abort`, the rest become errors."""
 
     def held_bytes(self) -> int: ...
@@ -112,16 +113,14 @@ class WriteAcks:
         """The last time at which this node was not waiting for its AOF."""
         self._timeouts_from_ms = 0
         """No timeout runs while a new primary waits for its predecessor's lease, which may take as long."""
+        self._timeout_ms = 0
         self._must_report_writable = False
-        self._owned_ms: int | None = None
-        """The last time at which this node was seen to own slots."""
+        self._owned_ms = -1
+        """The last time at which this node was seen to own slots, or -1."""
         self._script_had_slots = False
         self._waiting: dict[WaitingConnection, None] = {}
         self._now_ms = 0
-        self._tracked: set[str] = set()
-        """The replicas that are in sync or connected."""
-        self._late_ms = self._stalled_ms = 0
-        self._stable_set: tuple[str, ...] = ()
+        self._stable_set: tuple[Progress, ...] = ()
         """The in-sync set, while it is large enough and no ack of a member can change it."""
         # What requests need of the core. It holds until the core's next input.
         self._core_inputs = -1
@@ -133,7 +132,10 @@ class WriteAcks:
         if core is not None and core.inputs != self._core_inputs:
             self._core_inputs, self._stable_set = core.inputs, ()
             self._can_be_failed_over = core.slot_map.can_be_failed_over()
-            self._is_replica, self._lease_ends_ms = core.me.is_replica, core.read_lease_ends_ms()
+            self._is_replica, self._lease_ends_ms = (
+                core.me.is_replica,
+                min(core.read_lease_ends_ms(), _FOREVER_MS),
+            )
 
     # Held replies
 
@@ -151,11 +153,11 @@ class WriteAcks:
         self._update_slot_ownership(now_ms)
         if self._was_without_slots() and is_unused(self._server):
             return None
-        deadline_ms = max(now_ms, self._timeouts_from_ms) + self._server.options.cluster_write_acks_timeout_ms
+        deadline_ms = max(now_ms, self._timeouts_from_ms) + self._timeout_ms
         if session.write_offset != before:
             self._written = max(self._written, session.write_offset)
             self._client_offset = max(self._client_offset, session.write_offset)
-            return AckRequirement(session.write_offset, now_ms, deadline_ms, writes=True)
+            return AckRequirement(session.write_offset, now_ms, deadline_ms, True)  # noqa: FBT003 - a keyword is slow
         # After a delayed EXEC, `argv` is the transaction's last command.
         spec = COMMANDS[b"exec"] if session.last_command == "exec" else self._server.runner.lookup(argv)
         # A script can return any error, so the text does not show whether the request was executed.
@@ -213,7 +215,7 @@ class WriteAcks:
         if self._core is None or self._is_replica:
             return 0  # A running script delays the demotion, but the successor is already serving.
         if self._has_no_successor():
-            return self._now_ms + self._server.options.cluster_write_acks_timeout_ms
+            return self._now_ms + self._timeout_ms
         return self._lease_ends_ms
 
     def wait(self, connection: WaitingConnection) -> None:
@@ -227,7 +229,7 @@ class WriteAcks:
     def release(self, abort: bool = False) -> None:
         """Makes each waiting connection send its acknowledged replies. With `abort`, the rest are errors."""
         for connection in list(self._waiting):
-            connection.release(abort=abort)
+            connection.release(abort)
 
     # Acknowledgements from replicas
 
@@ -246,34 +248,24 @@ class WriteAcks:
         if not replica.knows_epoch(self._epoch) or offset < replica.told_offset:
             self._tell_epoch()
             return False
-        had_stalled = node_id in self._progress.stalled
-        self._progress.acked(node_id, offset)
+        progress = self._progress.acked(node_id, offset)
         self._follow_core()
-        if had_stalled:
-            self.tick(self._now_ms)
-        elif node_id in self._stable_set and not self._replication.awaits_aof:
+        if progress in self._stable_set and not self._replication.awaits_aof:
             self._update_offsets()
-        else:
-            self.update(self._now_ms)
+            return False
+        had_stalled = node_id in self._progress.stalled
+        (self.tick if had_stalled else self.update)(self._now_ms)
         return had_stalled
 
     def _update_offsets(self) -> None:
         """The part of update() that remains while the in-sync set is stable."""
-        self._update_progress(self._now_ms)
-        safe = self._offset_of_all(self._stable_set)
+        safe = self._replication.offset
+        for each in self._stable_set:
+            each.await_next(self._written, self._now_ms)
+            safe = min(safe, each.offset)
         if safe > self.acknowledged:
             self.acknowledged, self.confirmed = safe, max(self.confirmed, safe)
             self.release()
-
-    def _update_progress(self, now_ms: int) -> None:
-        self._written = max(self._written, self._server.slot_state.write_offset)
-        self._progress.update(self._tracked, self._written, now_ms, self._late_ms, self._stalled_ms)
-
-    def _offset_of_all(self, node_ids: Iterable[str]) -> int:
-        offset = self._replication.offset
-        for each in node_ids:
-            offset = min(offset, self._progress.offset_of(each))
-        return offset
 
     def _tell_epoch(self) -> None:
         """Puts our claim into the stream, if a replica needs it and it is on disk."""
@@ -308,6 +300,7 @@ class WriteAcks:
         """
         self._now_ms = now_ms
         core, options = self._core, self._server.options
+        self._timeout_ms = min(options.cluster_write_acks_timeout_ms, _FOREVER_MS)
         was_on = self.is_on
         self.is_on = core is not None and options.cluster_write_acks > 0
         if self.is_on != was_on:
@@ -347,7 +340,7 @@ class WriteAcks:
         """Resets the state after a promotion or demotion. Replies that still wait become errors."""
         self.release(abort=True)
         self._start_over(now_ms)
-        self._timeouts_from_ms = self._core.predecessor_lease_ends_ms() if self._core is not None else 0
+        self._timeouts_from_ms = min(self._core.predecessor_lease_ends_ms(), _FOREVER_MS) if self._core else 0
         self._must_report_writable = self.is_on and self._core is not None and bool(self._core.me.owned)
         self.tick(now_ms)
 
@@ -373,16 +366,16 @@ class WriteAcks:
         if self._epoch < core.reelected_epoch <= core.me.config_epoch:
             self._epoch = core.reelected_epoch
             self._progress.forget_beyond(self.confirmed)
+        self._written = max(self._written, self._server.slot_state.write_offset)
         before = self.acknowledged, self.confirmed
         agreed, proposed = self._agreed(), core.proposed_in_sync or ()
         timeout_ms = self._server.options.cluster_write_acks_timeout_ms
-        self._late_ms, self._stalled_ms = timeout_ms // 4, max(timeout_ms, core.settings.node_timeout_ms)
+        stalled_ms = max(timeout_ms, core.settings.node_timeout_ms)
         members = {*(agreed or ())} - {core.me.node_id}
-        self._tracked = members | self._online()
-        self._update_progress(now_ms)
+        self._progress.update(members | self._online(), self._written, now_ms, timeout_ms // 4, stalled_ms)
         if agreed is not None:
             others = members.union(proposed) - {core.me.node_id}
-            safe = self._offset_of_all(others)
+            safe = min((self._progress.of(each).offset for each in others), default=self._replication.offset)
             self.confirmed = max(self.confirmed, safe)
             if self._enough():
                 self.acknowledged = max(self.acknowledged, safe)
@@ -392,7 +385,7 @@ class WriteAcks:
                     proposed == agreed and self._can_be_failed_over and not self._must_report_writable
                 )
                 if is_settled and self._progress.late.isdisjoint(members):
-                    self._stable_set = tuple(sorted(members))
+                    self._stable_set = tuple(map(self._progress.of, members))
         self._list_unconfirmed_keys(members)
         if core.proposed_in_sync == core.agreed_in_sync:
             self._propose(now_ms)
@@ -437,10 +430,7 @@ class WriteAcks:
 
         If so, any delayed reply from the time when it owned slots has already been sent or has timed out.
         """
-        if self._owned_ms is None:
-            return True
-        without_ms = self._now_ms - self._owned_ms
-        return without_ms > 0 and without_ms > self._server.options.cluster_write_acks_timeout_ms
+        return self._owned_ms < 0 or self._now_ms - self._owned_ms > self._timeout_ms
 
     def _has_no_successor(self) -> bool:
         """Returns whether no replica could be elected to replace this primary, because it has no slots."""
@@ -455,7 +445,7 @@ class WriteAcks:
         it uses its connected replicas instead.
         """
         if self._has_no_successor():
-            return tuple(sorted(each for each in self._online() if self._progress.has_acked(each))) or None
+            return tuple(sorted(filter(self._progress.has_acked, self._online()))) or None
         agreed = self._core.agreed_in_sync if self._core is not None else None
         return agreed or None
 

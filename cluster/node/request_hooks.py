@@ -90,7 +90,7 @@ class NodeRequestHooks:
         core, driver = self._server.core, self._driver
         if core is None or driver is None:
             return
-        if driver.settled_inputs != core.inputs or core.unsent_publications or core.outbox.effects:
+        if driver.settled_inputs != core.inputs or core.unsent_publications:
             driver.settle()
 
     def replica_acked(self) -> None:

@@ -8,12 +8,14 @@ from __future__ import annotations
 
 from collections import deque
 
+from starling.protocol.resp.fast_reader import joined
+from starling.protocol.resp.primitives import add_bytes
+
 BLOCK_BYTES = 64 << 10
 
 
 class Backlog:
-    """Stores the most recent bytes of the replication stream in fixed-size blocks. Only the last block, a
-    bytearray, is mutable.
+    """Stores the most recent bytes of the replication stream in fixed-size blocks. Only the last one grows.
 
     `first_offset` is the offset of the oldest byte kept; the first byte of a stream has offset 1. Trimming
     never shrinks the backlog below `size_bytes` (`repl-backlog-size`).
@@ -25,37 +27,29 @@ class Backlog:
         """`first_offset` is the replication offset of the oldest byte kept, and `next_offset` that of the
         next byte to be appended.
         """
-        self._blocks: deque[bytes | bytearray] = deque()
-        self._blocks_offset = next_offset
+        self._blocks: deque[bytes] = deque()
+        self._last = bytearray()
+        self._blocks_offset, self._block_bytes = next_offset, BLOCK_BYTES
 
     def __len__(self) -> int:
         return self.next_offset - self.first_offset
 
-    def append(self, data: bytes | bytearray) -> None:
-        used = (self.next_offset - self._blocks_offset) % BLOCK_BYTES
+    def append(self, data: bytes) -> None:
         self.next_offset += len(data)
-        if used and used + len(data) < BLOCK_BYTES:
-            self._blocks[-1] += data
-            return
-        rest = memoryview(data)
-        while rest:
-            if not self._blocks or type(self._blocks[-1]) is bytes:
-                self._blocks.append(bytearray())
-            last = self._blocks[-1]
-            missing = BLOCK_BYTES - len(last)
-            if len(rest) < missing:
-                last += rest
-                return
-            self._blocks[-1] = b"".join((last, rest[:missing]))
-            rest = rest[missing:]
+        start, end = 0, self._block_bytes - len(self._last)
+        while end <= len(data):
+            self._blocks.append(b"".join((self._last, memoryview(data)[start:end])))
+            self._last = bytearray()
+            start, end = end, end + self._block_bytes
+        add_bytes(self._last, data[start:] if start else data)
 
     def trim(self, needed_offset: int) -> None:
         """Drops data beyond `size_bytes`, except from `needed_offset` on, which a replica still needs."""
         surplus_end = min(self.next_offset - self.size_bytes, needed_offset)
         self.first_offset = max(self.first_offset, surplus_end)
-        while self.first_offset - self._blocks_offset >= BLOCK_BYTES:
+        while self.first_offset - self._blocks_offset >= self._block_bytes:
             self._blocks.popleft()
-            self._blocks_offset += BLOCK_BYTES
+            self._blocks_offset += self._block_bytes
 
     def covers(self, offset: int) -> bool:
         """Returns whether the backlog still holds all stream bytes from `offset` on. That includes the offset
@@ -67,10 +61,11 @@ class Backlog:
         """Returns the stream bytes from `offset` to the end of the storage block that contains it, or b"" at
         the end of the stream. `offset` must still be in the backlog.
         """
-        if offset == self.next_offset:
-            return b""
+        start = len(self._last) - (self.next_offset - offset)
+        if start >= 0:
+            return joined(self._last, start, len(self._last), b"", 0)
         start = offset - self._blocks_offset
-        return bytes(self._blocks[start // BLOCK_BYTES][start % BLOCK_BYTES :])
+        return self._blocks[start // self._block_bytes][start % self._block_bytes :]
 
     def since(self, offset: int) -> bytes:
         """Returns all stream bytes from `offset` on. `offset` must still be in the backlog."""

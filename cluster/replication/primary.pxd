@@ -1,1 +1,34 @@
-# Each flush of the stream and each ack calls this module, so it is compiled, although without C types.
+cimport cython
+
+
+@cython.final
+cdef class Replica:
+    # The order is that of the constructor's parameters.
+    cdef public long long session_id
+    cdef public str host
+    cdef public long long port
+    cdef public str announced_host, state
+    cdef public long long ack_offset, synced_offset, ack_ms
+    cdef public bint supports_eof, supports_psync2, supports_rdb_channel, skips_publish
+    cdef public object main_session_id, rdb_version
+    cdef public str probe
+    cdef public bint rdb_only
+    cdef public object rdb_parts
+    cdef public bint old_protocol
+    cdef public str node_id, primary_id
+    cdef public object data, offer, told_epoch
+    cdef public long long told_offset, diverged_at
+    cdef public object next_offset, unsent_bytes
+
+    cpdef bint knows_epoch(self, object epoch) except -1
+
+
+@cython.final
+cdef class Replicas:
+    cdef readonly list attached
+    cdef public list waiters
+
+    @cython.locals(each=Replica, offset=cython.longlong)
+    cpdef long long needed_offset(self, long long end) except *
+    cpdef acknowledge(self, Replica replica, long long offset, long long now_ms, long long synced_offset=*)
+    cpdef wake_waiters(self)

@@ -4,8 +4,8 @@ acknowledgements.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 
 from starling.protocol.history import Offer
 from starling.protocol.position import DataReport
@@ -22,7 +22,11 @@ RDB_PARTS = frozenset((DATA, FUNCTIONS))
 """The parts of an RDB snapshot that a replica can request. Auxiliary fields are always included."""
 
 
-@dataclass(eq=False, slots=True)
+def _nothing_unsent() -> int:
+    return 0
+
+
+@dataclass(eq=False, repr=False)
 class Replica:
     """The primary's record of one connected replica. Times are monotonic.
 
@@ -69,7 +73,7 @@ class Replica:
     told_offset: int = 0
     diverged_at: int = -1
     next_offset: int | None = None
-    unsent_bytes: Callable[[], int] = lambda: 0
+    unsent_bytes: Callable[[], int] = _nothing_unsent
 
     @property
     def name(self) -> tuple[str, int]:
@@ -81,7 +85,7 @@ class Replica:
         Releases up to 1.0 are assumed to: they would take being told for a write, and so seem newer than us.
         """
         reported = self.data.primary_epoch if self.data is not None else None
-        return reported is None or max(reported, self.told_epoch) >= epoch
+        return reported is None or reported >= epoch or self.told_epoch >= epoch
 
     @property
     def has_field_expiry(self) -> bool:
@@ -127,12 +131,12 @@ class AckWaiter:
     alive: Callable[[], bool]
 
 
-@dataclass(eq=False, slots=True)
 class Replicas:
     """The connected replicas in connection order, and the clients that wait for their acknowledgements."""
 
-    attached: list[Replica] = field(default_factory=list)
-    waiters: list[AckWaiter] = field(default_factory=list)
+    def __init__(self, attached: Iterable[Replica] = ()) -> None:
+        self.attached = list(attached)
+        self.waiters: list[AckWaiter] = []
 
     def needed_offset(self, end: int) -> int:
         """Returns the offset of the oldest stream byte that some replica has yet to be sent. The backlog must
@@ -140,7 +144,8 @@ class Replicas:
         """
         for each in self.attached:
             if each.next_offset is not None:
-                end = min(end, each.next_offset)
+                offset = each.next_offset
+                end = min(end, offset)
         return end
 
     def acknowledged_by(self, offset: int) -> int:
@@ -158,7 +163,7 @@ class Replicas:
             count += each.state == ONLINE and each.lag_s(now_ms) <= lag_s_max
         return count
 
-    def acknowledge(self, replica: Replica, offset: int, now_ms: int, *, synced_offset: int = -1) -> None:
+    def acknowledge(self, replica: Replica, offset: int, now_ms: int, synced_offset: int = -1) -> None:
         """Records an ack, never lowering an offset, and unblocks satisfied WAIT and WAITAOF clients."""
         replica.ack_ms = now_ms
         if offset > replica.ack_offset or synced_offset > replica.synced_offset:

@@ -1,12 +1,13 @@
 cimport cython
 
-from starling.cluster.replication.replication cimport Replication
-from starling.cluster.store.values.integers cimport integer_text
+from starling.cluster.replication.replication cimport LinkStatus, Replication
 from starling.protocol.psync cimport CommandStream
 from starling.protocol.resp.large_bulks cimport join_small
-from starling.protocol.resp.primitives cimport encode_command
+from starling.protocol.resp.primitives cimport decimal, encode_command
 
 cdef str _PAYLOAD, _LOADING, _STREAM
+
+cdef bytes _lower_if_special(bytes name)
 
 
 @cython.final
@@ -35,13 +36,13 @@ cdef class PrimaryLink:
     cdef Py_ssize_t _batch_bytes, _raw_bytes
     cdef tuple _transaction, _marker
     cdef str _phase
-    cdef object _link
+    cdef LinkStatus _link
     cdef long long _acked_ms, _awake_ms, _stalled_at_ms, _drained_ms
     cdef bint _ack_requested
     cdef dict __dict__
 
     cpdef list take_effects(self)
-    cpdef received(self, object now_ms, object data)
+    cpdef received(self, long long now_ms, object data)
     cdef _update_data_age(self, long long now_ms)
     cdef _detect_stall(self, long long now_ms)
     cpdef acknowledge(self, long long now_ms)

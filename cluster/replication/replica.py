@@ -15,7 +15,6 @@ from typing import TypeAlias
 from starling.cluster.replication import replication as states
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
-from starling.cluster.store.values.integers import integer_text
 from starling.protocol import slot_records
 from starling.protocol.error_texts import (
     LINK_FAILED,
@@ -39,7 +38,7 @@ from starling.protocol.psync import (
     parse_psync_reply,
 )
 from starling.protocol.resp.large_bulks import join_small
-from starling.protocol.resp.primitives import encode_command
+from starling.protocol.resp.primitives import decimal, encode_command
 from starling.protocol.values import value
 
 ACK_PERIOD_MS = 1000
@@ -158,6 +157,13 @@ _JOIN, _MEMBER_LOGIN = "REPLCONF rdb-channel", "AUTH as a member"
 _NO_PASSWORD = b"without any password configured"
 _VALKEY_VERSION = b"9.0.0"
 _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)
+
+
+def _lower_if_special(name: bytes) -> bytes:
+    """Returns a command's name in lower case if PrimaryLink may have to look at that command."""
+    if name == b"REPLCONF":
+        return b"replconf"
+    return name.lower() if len(name) > 3 and name[0] in b"DEMPRSdemprs" else name
 
 
 class PrimaryLink:
@@ -305,7 +311,10 @@ class PrimaryLink:
     # The handshake
 
     def _consume(self, data: bytes) -> None:
-        if self._phase != _STREAM and self._phase in _LINES:
+        if self._phase == _STREAM:
+            self._on_stream(data)
+            return
+        if self._phase in _LINES:
             self._lines += data
             while self._phase in _LINES and (line := self._next_line()) is not None:
                 self._on_line(line)
@@ -558,7 +567,7 @@ class PrimaryLink:
                 self._effects.append(AckDue())
 
     def _on_command(self, argv: list[bytes], raw: bytes) -> None:
-        name = argv[0].lower() if argv else b""
+        name = _lower_if_special(argv[0]) if argv else b""
         if self._transaction is not None:
             self._in_transaction(name, argv, raw)
         elif name == b"multi":
@@ -567,7 +576,7 @@ class PrimaryLink:
             self._raw.append(raw)
             self._raw_bytes += len(raw)
             if name == b"replconf":
-                if len(argv) > 1 and argv[1].lower() == b"getack":
+                if len(argv) > 1 and (argv[1] == b"GETACK" or argv[1].lower() == b"getack"):
                     self._ack_requested = True
                 elif slot_records.is_record(argv):
                     self._batch.append(argv)
@@ -613,7 +622,7 @@ class PrimaryLink:
             offset = max(replication.data_offset, replication.written_offset)
             self._effects.append(Apply(self._batch, offset, self._marker[0], self._marker[1]))
             self._batch, self._batch_bytes, self._marker = [], 0, (b"", 0)
-        for piece in join_small(self._raw):
+        for piece in join_small(self._raw) if len(self._raw) > 1 else self._raw:
             self._replication.feed_verbatim(piece)
         self._raw, self._raw_bytes = [], 0
 
@@ -624,9 +633,11 @@ class PrimaryLink:
         synced = -1 if self._replication.has_outdated_proof else self._replication.synced_offset
         # FACK -1 keeps the ack from counting for cluster-write-acks.
         is_reported = synced >= 0 or (self._replication.node_id and self._replication.awaits_aof)
-        argv = [b"REPLCONF", b"ACK", integer_text(self._replication.offset)]
+        offset = decimal(self._replication.offset)
         if is_reported:
-            argv += (b"FACK", integer_text(synced))
+            argv = [b"REPLCONF", b"ACK", offset, b"FACK", decimal(synced)]
+        else:
+            argv = [b"REPLCONF", b"ACK", offset]
         self._effects.append(Write(encode_command(argv)))
 
     # Helpers

@@ -1,7 +1,34 @@
+cimport cython
+
+from starling.cluster.replication.backlog cimport Backlog
+from starling.cluster.replication.divergence cimport Divergence
+from starling.cluster.replication.primary cimport Replicas
+from starling.protocol.resp.large_bulks cimport join_small
+
+
+@cython.final
+cdef class LinkStatus:
+    # The order is that of the constructor's parameters.
+    cdef public str state
+    cdef public long long down_since_ms, last_io_ms
+    cdef public object sync_total_bytes
+    cdef public long long sync_read_bytes, fresh_ms
+    cdef public bint was_up, is_comparing
+    cdef public str sync_error, error
+    cdef public long long failed_syncs, retry_delay_ms
+    cdef public bint wants_full_sync
+    cdef public object primary_offset
+    cdef public bint avoids_rdb_channel
+
+
 cdef class Replication:
-    cdef public object primary, backlog, id, ancestors, pinned, divergence, formats
+    cdef public Backlog backlog
+    cdef public Divergence divergence
+    cdef public LinkStatus link
+    cdef public Replicas attachments
+    cdef public object primary, id, ancestors, pinned, formats
     cdef public object on_outgoing, on_unrecorded, applied_database
-    cdef public object link, attachments, node_id, synced_offset, _options, _catches_up_at
+    cdef public object node_id, synced_offset, _options, _catches_up_at
     cdef public bint has_outdated_proof
     cdef public long long offset, data_offset, written_offset, data_generation, unpropagated_changes
     cdef public list unrecorded

@@ -56,7 +56,7 @@ RETRY_MS_MAX = 300_000
 SYNC_BUFFER_BYTES_MIN = 64 << 20
 
 
-@dataclass(slots=True)
+@dataclass(eq=False, repr=False)
 class LinkStatus:
     """The state of the link to our primary, as reported by ROLE and INFO. Times are monotonic, 0 for
     never.
@@ -298,8 +298,12 @@ class Replication:
         """Appends bytes from our primary unchanged, so that our own replicas see the same offsets."""
         if self.backlog is None:
             self.offset += len(data)
-        else:
+        elif self.replicas or self._outgoing:
             self._append(data)
+        else:
+            self.offset += len(data)
+            self.backlog.append(data)
+            self.trim_backlog()
 
     def _feed_command(self, data: bytes) -> None:
         if self.unrecorded is not None:
@@ -314,8 +318,8 @@ class Replication:
 
     def take_outgoing(self) -> list[bytes]:
         """Moves the stream's new bytes into the backlog, which feeds the replicas, and returns them."""
-        pieces = join_small(self._outgoing)
-        self._outgoing.clear()
+        pieces = join_small(self._outgoing) if len(self._outgoing) > 1 else self._outgoing
+        self._outgoing = []
         if self.backlog is not None and pieces:
             for piece in pieces:
                 self.backlog.append(piece)

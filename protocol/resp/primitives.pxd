@@ -75,4 +75,5 @@ cpdef add_ok(bytearray out)
 cpdef add_header(bytearray out, bytes mark, Py_ssize_t size)
 cpdef bytes encode_command(object argv)
 cpdef Py_ssize_t command_bytes(list argv) except -1
+cpdef bytes decimal(long long value)
 cdef char* extend(bytearray out, Py_ssize_t size) except NULL

@@ -94,3 +94,8 @@ def encode_command(argv: Sequence[bytes]) -> bytes:
 def command_bytes(argv: list[bytes]) -> int:
     """Returns the length of encode_command(argv)."""
     return len(b"*%d\r\n" % len(argv)) + sum(len(b"$%d\r\n\r\n" % len(arg)) + len(arg) for arg in argv)
+
+
+def decimal(value: int) -> bytes:
+    """Returns the digits of a signed 64-bit integer."""
+    return b"%d" % value

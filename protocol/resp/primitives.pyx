@@ -143,3 +143,9 @@ cpdef Py_ssize_t command_bytes(list argv) except -1:
     for arg in argv:
         size += bulk_size(PyBytes_GET_SIZE(arg) if type(arg) is bytes else len(arg))
     return size
+
+
+cpdef bytes decimal(long long value):
+    cdef char[HEADER_BYTES_MAX] text
+    cdef char* start = digits(text + HEADER_BYTES_MAX, value)
+    return PyBytes_FromStringAndSize(start, text + HEADER_BYTES_MAX - start)

@@ -18,7 +18,7 @@ from starling.protocol.resp.primitives cimport new_buffer, trimmed
 from starling.protocol.resp.reader cimport RequestReader
 from starling.protocol.resp.writer cimport encode
 
-cdef long long RECHECK_NS, SLICE_NS
+cdef long long HELD_BYTES_PAUSE, RECHECK_NS, SLICE_NS
 
 
 @cython.final
@@ -60,6 +60,8 @@ cdef class ClientConnection:
     @cython.locals(size=Py_ssize_t)
     cdef _encode(self, object reply, bytearray out, References references)
     cdef _serve_holding(self, bytearray out)
+    @cython.locals(now_ms=cython.longlong, ends_ms=cython.longlong, was_full=cython.bint)
+    cpdef release(self, bint abort=*)
     cdef _flush_aof(self)
     @cython.locals(is_held=cython.bint, start=Py_ssize_t, size=Py_ssize_t)
     cdef bint _reply(self, object reply, list argv, bytearray out, References references) except -1

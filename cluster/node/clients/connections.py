@@ -644,7 +644,7 @@ class ClientConnection:
             acks.wait(self)
         return True
 
-    def release(self, *, abort: bool = False) -> None:
+    def release(self, abort: bool = False) -> None:
         """Sends the replies that were waiting for replica acks (cluster-write-acks) and are now acknowledged
         or timed out. With `abort`, the remaining ones time out at once.
         """

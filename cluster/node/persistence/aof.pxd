@@ -4,6 +4,7 @@ from starling.cluster.node.persistence.aof_positions cimport PositionAnnotations
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.server.server cimport Server
+from starling.protocol.resp.primitives cimport new_buffer
 
 
 @cython.final
@@ -12,7 +13,7 @@ cdef class AofWriter:
     cdef Server _server
     cdef AofBuffer _aof_buffer
     cdef LoopStatistics _loop
-    cdef object _options, _file, _next, _postponed_since_ms, _written
+    cdef object _options, _faults, _file, _next, _postponed_since_ms, _written
     cdef list _syncing
     cdef str _write_error
     cdef long long _unsynced_bytes

@@ -30,6 +30,7 @@ from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import AppendFile, World
 from starling.cluster.server.server import Server
 from starling.protocol.position import Position
+from starling.protocol.resp.primitives import new_buffer
 
 OFF: Final = "off"
 WAITING: Final = "waiting"
@@ -63,7 +64,7 @@ class AofWriter:
         self._log = log
         self._server = server
         self._options = server.options
-        self._loop = server.statistics.loop
+        self._loop, self._faults = server.statistics.loop, server.faults
         self._aof_buffer = server.aof_buffer
         self.backlog = AofBacklog(world, server, folder)
         self.annotations = PositionAnnotations(server, self.backlog)
@@ -270,8 +271,8 @@ class AofWriter:
             return
         if not force and self._is_busy():
             return
-        if self._server.faults.aof_flush_delay_us:
-            self._world.stall(self._server.faults.aof_flush_delay_us)
+        if self._faults.aof_flush_delay_us:
+            self._world.stall(self._faults.aof_flush_delay_us)
         began_ns = self._server.clock.stopwatch_ns()
         try:
             self.annotations.append()
@@ -285,7 +286,7 @@ class AofWriter:
             self._record_write(self._server.clock.stopwatch_ns() - began_ns)
         size = len(aof_buffer.pending)
         # A cleared buffer that once had its own mapping would keep it, and fault in new pages for each batch.
-        aof_buffer.pending = bytearray()
+        aof_buffer.pending = new_buffer(0)
         aof_buffer.taken_bytes += size
         self._written = (aof_buffer.taken_bytes, self._server.replication.offset)
         self._unsynced_bytes += size

@@ -9,8 +9,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from starling.cluster.node.persistence.aof_segments import WINDOW_BYTES
+from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.host import ReplicaHost
-from starling.cluster.node.replication.sync_sender import POLL_MS, ReplicaChannel
+from starling.cluster.node.replication.sync_sender import POLL_MS
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, run_guarded
 
 UNSENT_BYTES_PAUSE = 1 << 20

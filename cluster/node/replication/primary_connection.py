@@ -81,6 +81,7 @@ class PrimaryConnection:
         """
         self._host = host
         self._server, self._replication, self._engine = host.server, host.replication, host.engine
+        self._publications, self._rdb = host.server.publications, host.rdb
         self._clock, self._traffic = host.clock, host.clients.traffic
         self._connect_again = connect_again
         self._drop_replicas = drop_replicas
@@ -215,6 +216,9 @@ class PrimaryConnection:
         self._traffic.count_primary_read(len(data))
         if self._over or self.is_stopped:
             return
+        if self._buffer is None and self._server.read_fast_path_allowed:  # There is no pause and no script.
+            self._take(data)
+            return
         if self._server.is_paused_for("client") and self._link is not None and holds_stream(self._host):
             self._was_paused = True
             self._machine.received(self._host.world.now_ms(), b"")  # The primary is alive.
@@ -223,10 +227,8 @@ class PrimaryConnection:
                 self._drain_soon(self._buffer)
         if self._buffer is not None:
             self._buffer.append(data)
-        elif self._server.scripting.is_suspended:
-            self._engine.when_idle(partial(self._take, data))
         else:
-            self._take(data)
+            self._engine.when_idle(partial(self._take, data))
 
     def _take(self, data: bytes) -> None:
         if self._over or self.is_stopped:
@@ -237,8 +239,10 @@ class PrimaryConnection:
         self._machine.received(self._clock.monotonic_ms(), data)
         self._run_effects()
         self._host.after_requests()
-        if self._server.publications.held:
-            self._server.publications.release(self._host.world.now_ms())
+        if self._replication.unrecorded:
+            self._replication.on_unrecorded()
+        if self._publications.held:
+            self._publications.release(self._host.world.now_ms())
 
     def closed(self, reason: str) -> None:
         """Schedules a reconnect after the connection to the primary has closed or failed. If a received
@@ -329,7 +333,7 @@ class PrimaryConnection:
                 self._report_unsaved()
             case AckDue():
                 self._host.before_reply()
-                self._machine.acknowledge(self._host.world.now_ms())
+                self._machine.acknowledge(self._clock.monotonic_ms())
             case Write():
                 if (link := self._active_link) is not None:
                     link.write(effect.data)
@@ -381,8 +385,8 @@ class PrimaryConnection:
                 host.primary_link_changed()
         replication.written_offset = batch.offset
         # Save only after the whole batch, because the RDB file records the offset at the end of the batch.
-        if host.rdb.flush_is_due:
-            host.rdb.save_after_flush()
+        if self._rdb.flush_is_due:
+            self._rdb.save_after_flush()
 
     def _hang_up(self) -> None:
         if self._link is not None:

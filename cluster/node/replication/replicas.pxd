@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.engine.write_acks cimport WriteAcks
 from starling.cluster.node.clients.connections cimport ClientConnection
 from starling.cluster.node.clients.registry cimport Clients
+from starling.cluster.node.replication.channel cimport ReplicaChannel
 from starling.cluster.replication.backlog cimport Backlog
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.session.session cimport Session
@@ -18,12 +19,13 @@ cdef class ReplicaLinks:
     cdef object _host, _call_soon
     cdef dict __dict__
 
+    @cython.locals(is_one_behind=cython.bint)
     cdef _feed_all(self)
-    @cython.locals(connection=ClientConnection, backlog=Backlog)
-    cdef bint _feed(self, object channel) except -1
-    cdef bint _can_apply(self, object channel, object offset) except -1
+    @cython.locals(connection=ClientConnection, backlog=Backlog, offset=cython.longlong, takes_stream=cython.bint)
+    cdef bint _feed(self, ReplicaChannel channel) except -1
+    cpdef bint _can_apply(self, ReplicaChannel channel, object offset) except -1
     cpdef _take_ack(self, Session session, list argv)
-    cdef object _acknowledged(self, object channel, bytes value, list argv)
+    cdef object _acknowledged(self, ReplicaChannel channel, bytes value, list argv)
 
 
 cdef object _integer(object text)

@@ -12,11 +12,12 @@ from functools import partial
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.replication.admission import describe_data, older_data, wrong_primary
 from starling.cluster.node.replication.aof_sender import AofSender
+from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.primary_connection import PrimaryConnection, has_dropped_data
 from starling.cluster.node.replication.sharding_counts import ShardingCounts
-from starling.cluster.node.replication.sync_sender import POLL_MS, ReplicaChannel, SyncSender
+from starling.cluster.node.replication.sync_sender import POLL_MS, SyncSender
 from starling.cluster.replication.primary import (
     FUNCTIONS,
     ONLINE,
@@ -234,9 +235,11 @@ class ReplicaLinks:
         self._clients.stream_flushed()
 
     def _feed_all(self) -> None:
-        are_behind = [self._feed(channel) for channel in list(self._channels.values())]
+        is_one_behind = False
+        for channel in self._channels.values():
+            is_one_behind |= self._feed(channel)
         self._replication.trim_backlog()
-        if any(are_behind) and not self._is_poll_scheduled:
+        if is_one_behind and not self._is_poll_scheduled:
             self._is_poll_scheduled = True
             self._host.world.call_at(self._host.world.now_ms() + POLL_MS, self._poll)
 
@@ -251,18 +254,20 @@ class ReplicaLinks:
         replica, connection, backlog = channel.replica, channel.connection, self._replication.backlog
         if backlog is None or replica.next_offset is None:
             return False
-        if not backlog.covers(replica.next_offset):
+        offset = replica.next_offset
+        if not backlog.covers(offset):
             self._drop(channel, f"Disconnecting replica {replica.address}: the backlog lacks its offset.")
             return False
         takes_stream = replica.state == ONLINE or channel.has_rdb_channel
         if takes_stream and self._can_apply(channel, replica.next_offset):
             while connection.unsent_bytes() < UNSENT_BYTES_PAUSE:
-                piece = backlog.read_block(replica.next_offset)
-                if not piece:
-                    return False
-                replica.next_offset += len(piece)
+                piece = backlog.read_block(offset)
+                offset += len(piece)
+                replica.next_offset = offset
                 channel.stream_bytes += len(piece)
                 connection.write(piece)
+                if offset == backlog.next_offset:
+                    return False
         connection.check_output()
         return takes_stream
 
@@ -512,7 +517,11 @@ class ReplicaLinks:
 
     def _acknowledged(self, channel: ReplicaChannel, value: bytes, argv: list[bytes]) -> Reply:
         # The FACK offset is None without an AOF, and -1 while the replica awaits its AOF.
-        synced = _integer(argv[4]) if len(argv) > 4 and argv[3].lower() == b"fack" else None
+        synced = (
+            _integer(argv[4])
+            if len(argv) > 4 and (argv[3] == b"FACK" or argv[3].lower() == b"fack")
+            else None
+        )
         offset = _integer(value)
         if offset is None or channel.replica not in self._replication.replicas:
             return NO_REPLY
@@ -521,7 +530,7 @@ class ReplicaLinks:
         self._replication.attachments.acknowledge(
             channel.replica,
             offset,
-            self._host.world.now_ms(),
+            channel.connection.last_read_ms,
             synced_offset=-1 if synced is None else synced,
         )
         if synced != -1 and self._write_acks.acked(channel.replica, offset):

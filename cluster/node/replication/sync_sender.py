@@ -21,6 +21,7 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.persistence.child_progress import RDB
 from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.sync_sharing import Lag, gathering_ms, is_server
 from starling.cluster.node.replication.version_probe import VersionProbe, can_probe
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text, run_guarded
@@ -60,27 +61,6 @@ class SenderHost(Protocol):
     rdb: RdbPersistence
     engine: Engine
     server: Server
-
-
-class ReplicaChannel:
-    """A replica and its client connection. `is_being_sent` is True while the RDB file is being sent to it
-    from disk. `progress_ms` is the time at which its full sync last made progress. `is_dropped` is True
-    if this node has closed the connection.
-
-    `rdb_connection` carries the snapshot. It is `connection`, unless the replica has opened an RDB channel.
-    `stream_bytes` counts the bytes of the stream that were written to `connection`.
-    """
-
-    def __init__(self, replica: Replica, connection: ClientConnection) -> None:
-        self.replica = replica
-        self.connection = self.rdb_connection = connection
-        self.is_being_sent = self.is_dropped = self.awaits_rdb_channel = False
-        self.unsent_bytes = self.stream_bytes = 0
-        self.progress_ms = 0
-
-    @property
-    def has_rdb_channel(self) -> bool:
-        return self.rdb_connection is not self.connection
 
 
 class SyncJob:

@@ -194,7 +194,7 @@ def test_every_stream_byte_advances_the_offset_and_is_forwarded() -> None:
     effects = link.receive(stream)
     assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"], [b"SELECT", b"0"], [b"SET", b"k", b"v"]])]
     assert link.replication.offset == 100 + len(stream)
-    assert b"".join(link.replication.take_outgoing()) == stream
+    assert link.replication.backlog.since(link.replication.backlog.first_offset) == stream
 
 
 def test_a_partial_command_does_not_advance_the_offset() -> None:

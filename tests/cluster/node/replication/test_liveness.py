@@ -279,13 +279,13 @@ def test_a_replica_whose_acks_always_cross_a_ping_becomes_in_sync(monkeypatch):
     stall_replicas(shard, fault="crash")
     assert shard.primary.call("GET", IN_DOUBT) == b"new"
     node = shard.primary.node
-    acked = node.write_acks.acked
+    on_ack = node.engine.on_ack
 
-    def ping_first(node_id, offset):
+    def ping_first(session, argv):
         node.replication.feed_control([b"PING"])
-        return acked(node_id, offset)
+        on_ack(session, argv)
 
-    monkeypatch.setattr(node.write_acks, "acked", ping_first)
+    monkeypatch.setattr(node.engine, "on_ack", ping_first)
     shard.replica.start()
     shard.settle(2 * TIMEOUT_MS)
     shard.write()

@@ -1,0 +1,3 @@
+cdef class Divergence:
+    cdef public str error
+    cdef dict __dict__
