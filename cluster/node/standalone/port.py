@@ -184,6 +184,8 @@ class StandalonePort:
 
     def accept(self, *, by_tls: bool) -> Endpoint:
         """Returns the handler for a new connection to the port."""
+        if not by_tls and self._admits():  # The role may change during a TLS handshake.
+            return ClientConnection(self._clients, _STANDALONE)
         return StandaloneClient(self, by_tls)
 
     def accept_tunnel(self) -> Endpoint | None:
