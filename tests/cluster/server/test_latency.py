@@ -48,3 +48,11 @@ def test_percentiles_count_calls() -> None:
 def test_buckets_are_cumulative_and_omit_empty_ones() -> None:
     assert buckets({0: 1, 1: 2, 2: 3, 33: 4, 200: 5}) == {1: 3, 2: 6, 33: 10, 264: 15}
     assert buckets({}) == {}
+
+
+def test_percentiles_include_a_shorter_duration_that_comes_later() -> None:
+    durations = {3: 1, 2: 1}
+    assert percentiles_usec(durations, [0]) == [2.0]
+    durations[1] = 5
+    assert percentiles_usec(durations, [50]) == [1.003]
+    assert durations == {1: 5, 2: 1, 3: 1}
