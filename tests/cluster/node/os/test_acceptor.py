@@ -74,3 +74,22 @@ def test_connections_that_were_reset_early_are_dropped_silently(world: OsWorld) 
     for client in clients:
         with client:
             assert client.recv(1) == b""
+
+
+def test_a_failing_handler_loses_one_connection_and_the_next_may_close_the_listener(world: OsWorld) -> None:
+    errors, served = [], []
+    world.on_error = lambda _where, error: errors.append(str(error))
+
+    def handle(accepted: socket.socket, address: object) -> None:
+        if not errors:
+            raise RuntimeError("broken")
+        served.append(address)
+        accepted.close()
+        acceptor.close()
+
+    acceptor = Acceptor(world.loop.poller, stream_socket("127.0.0.1", 0, 10), handle, at_once=10)
+    clients = [socket.create_connection(("127.0.0.1", acceptor.port), 5) for _ in range(3)]
+    run_until(world, lambda: bool(served))
+    assert (errors, served, clients[0].recv(1)) == (["broken"], [clients[1].getsockname()], b"")
+    for client in clients:
+        client.close()
