@@ -1,5 +1,7 @@
 cimport cython
 
+from starling.protocol.aof_primitives cimport add_number, clear, has_at
+
 cdef bytes _PING, _GETACK
 
 
@@ -16,4 +18,4 @@ cdef class DeltaEncoder:
     cdef _copy(self, long long size_bytes)
     cdef _put(self, bytes kind, long long count)
     cdef _end_run(self)
-    cpdef bytes finish(self)
+    cpdef bytearray finish(self)

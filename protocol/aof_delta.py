@@ -17,6 +17,8 @@ import re
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
 
+from starling.protocol.aof_primitives import add_number, clear, has_at
+
 _PING = b"*1\r\n$4\r\nPING\r\n"
 _GETACK = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"
 _FILLERS = (b"*2\r\n$4\r\nPING\r\n", b"*3\r\n$8\r\nREPLCONF\r\n$4\r\ncapa\r\n")
@@ -42,7 +44,7 @@ class DeltaEncoder:
 
     def begin(self, position: int) -> None:
         """Starts a batch."""
-        del self.text[:]
+        clear(self.text)
         self._position = position
         self._kind = b""
         self.stream_bytes = self._count = self._misses = self._missed_bytes = 0
@@ -52,7 +54,7 @@ class DeltaEncoder:
         previous = b""
         for piece in pieces:
             at = self._position - aof_position
-            if at >= 0 and aof.startswith(piece, at):
+            if has_at(aof, piece, at):
                 self._copy(len(piece))
             elif piece == _GETACK:
                 self._put(b"g", 1)
@@ -96,12 +98,12 @@ class DeltaEncoder:
 
     def _end_run(self) -> None:
         if self._count:
-            self.text += b"%b%d" % (self._kind, self._count)
+            add_number(self.text, self._kind, self._count, b"")
             self._count = 0
 
-    def finish(self) -> bytes:
+    def finish(self) -> bytearray:
         self._end_run()
-        return bytes(self.text)
+        return self.text
 
 
 def _is_message(piece: bytes, previous: bytes) -> bool:

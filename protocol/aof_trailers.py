@@ -22,9 +22,6 @@ from zlib import crc32
 
 from starling.protocol.position import Position, parse_position
 
-FIELDS: Final = b"#SUM:%d %d %d %d %b%b "
-CHECKSUM: Final = b"%08x\r\n"
-INLINE_DELTA_BYTES_MAX: Final = 200
 UNTRACKED: Final = b"#UNTRACKED\r\n"
 """Says that the data no longer matches a replication offset, so that batches have no trailers from here."""
 SEED_FIELD: Final = b"aof-checksum-seed"
@@ -80,6 +77,10 @@ class Trailer(NamedTuple):
     checkpoint: Checkpoint | None
     checksum: bytes
 
+    @property
+    def follows_gap(self) -> bool:
+        return self.checkpoint is not None and self.checkpoint.distance < 0
+
 
 def parse_trailer(tail: bytes, end: int) -> Trailer | None:
     """Returns the trailer with which `tail` ends, if any. `end` is the file position after `tail`."""
@@ -99,7 +100,7 @@ def crc_after(checksum: bytes) -> int:
     return crc32(checksum + b"\r\n", int(checksum, 16))
 
 
-def delta_lines(delta: bytes) -> bytes:
+def delta_lines(delta: bytearray) -> bytes:
     """Splits a long delta, because Redis reads an annotation into a buffer of 1024 bytes."""
     starts = range(0, len(delta), _DELTA_LINE_BYTES)
     return b"".join(b"%b%b\r\n" % (_DELTA, delta[at : at + _DELTA_LINE_BYTES]) for at in starts)

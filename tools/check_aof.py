@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from mmap import ACCESS_READ, mmap
 from pathlib import Path
+from zlib import crc32
 
 from starling.cluster.node.os.system import sync_file
-from starling.protocol.aof import Annotation, AofReader, CorruptAof
+from starling.protocol.aof import ANNOTATION_BYTES_MAX, Annotation, AofReader, CorruptAof
 from starling.protocol.aof_manifest import CorruptManifest, Manifest, parse_manifest
+from starling.protocol.aof_trailers import crc_after, parse_trailer
 from starling.protocol.rdb.errors import UnsupportedFile
 from starling.protocol.rdb.versions import MAGICS
 from starling.tools.check_rdb import Report, check_rdb
@@ -98,6 +101,8 @@ class Checker:
             f"diff={diff}"
         )
         if not diff:
+            if end := _last_changed_batch(path):
+                self.report(f"Warning: wrong checksum at offset {end}. {path.name} was edited or is damaged.")
             self.report(f"{what} {path.name} is valid")
             return
         self.report(found.error)
@@ -186,6 +191,19 @@ class Checker:
                 self._in_multi = False
             if not self._in_multi:
                 found.good_bytes = reader.position
+
+
+def _last_changed_batch(path: Path) -> int:
+    """Returns the end of the last batch whose checksum does not follow from the one before it, or 0."""
+    with path.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ) as data:
+        trailer = parse_trailer(data[-ANNOTATION_BYTES_MAX:], len(data))
+        while trailer is not None and trailer.batch_start and not trailer.follows_gap:
+            later, start = trailer, max(0, trailer.batch_start)
+            trailer = parse_trailer(data[max(0, start - ANNOTATION_BYTES_MAX) : start], start)
+            crc = trailer and crc32(data[start : later.end], crc_after(trailer.checksum))
+            if crc != crc_after(later.checksum):
+                return later.end
+    return 0
 
 
 def _manifest_in(folder: Path) -> Path:

@@ -119,3 +119,39 @@ def test_a_chain(launch: Launch, kinds: tuple[str, str, str]) -> None:
         write(middle, "turned")
         wait_in_sync(middle, end, top)
     assert syncs(middle)[0] == "1"
+
+
+def pair_with_aof(launch: Launch, first: str, second: str) -> tuple[ServerProcess, ServerProcess]:
+    primary, replica = launch(first, "--appendonly", "yes"), launch(second, "--appendonly", "yes")
+    replicate(replica, primary.port)
+    replica.wait_for("persistence", "aof_rewrite_in_progress", "0")
+    write(primary, "before")
+    wait_in_sync(primary, replica)
+    return primary, replica
+
+
+def test_a_replica_of_redis_continues_from_its_aof_in_the_selected_database(launch: Launch) -> None:
+    primary, replica = pair_with_aof(launch, THEIRS, OURS)
+    primary.run("SELECT 3", "INCR count")
+    wait_in_sync(primary, replica)
+    replica.shutdown()
+    primary.run("INCR count")
+    replica.start("--appendonly", "yes", "--replicaof", f"127.0.0.1 {primary.port}")
+    wait_in_sync(primary, replica)
+    assert syncs(primary) == ("1", "1")
+
+
+def test_redis_is_served_from_the_aof_of_a_restarted_primary(launch: Launch) -> None:
+    primary, replica = pair_with_aof(launch, OURS, THEIRS)
+    replica.run("CONFIG SET masterauth wrong", "CLIENT KILL TYPE master")
+    for size in (*range(120), 1 << 20):
+        primary.do("PUBLISH", "channel", b"m" * size)
+    primary.run("MULTI", "INCR count", "PUBLISH channel message", "EXEC")
+    write(primary, "meanwhile")
+    primary.shutdown()
+    primary.start("--appendonly", "yes")
+    replica.ok("CONFIG", "SET", "masterauth", "")
+    wait_in_sync(primary, replica)
+    assert syncs(primary) == ("0", "1")
+    loaded = launch(THEIRS, "--appendonly", "yes", files=primary.folder)
+    assert loaded.do("DEBUG", "DIGEST") == primary.do("DEBUG", "DIGEST")

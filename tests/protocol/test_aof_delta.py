@@ -11,7 +11,7 @@ from starling.protocol.resp.primitives import encode_command
 def round_trip(pieces, aof):
     encoder = DeltaEncoder()
     encoder.add(pieces, bytearray(aof), 0)
-    delta = encoder.finish()
+    delta = bytes(encoder.finish())
     return delta, b"".join(each if type(each) is bytes else aof[slice(*each)] for each in decode(delta, 0))
 
 

@@ -106,7 +106,7 @@ class AofBacklog:
             while trailer is not None and (checkpoint := trailer.checkpoint) is not None:
                 file, origin, _ = self._increments[0]
                 found.append((trailer.offset, origin + trailer.end, crc_after(trailer.checksum)))
-                if checkpoint.distance < 0 or trailer.offset <= oldest_offset:
+                if trailer.follows_gap or trailer.offset <= oldest_offset:
                     break
                 if end := trailer.start - checkpoint.distance:
                     trailer = read_trailer(self._world.files, self._folder.path(file.name), end)

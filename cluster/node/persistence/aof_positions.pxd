@@ -1,19 +1,26 @@
 cimport cython
 
+from starling.cluster.replication.divergence cimport Divergence
+from starling.cluster.replication.formats cimport Formats
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.protocol.aof_delta cimport DeltaEncoder
+from starling.protocol.aof_primitives cimport add_number, add_trailer, clear, crc_from
 
-cdef long long _CHECKPOINT_BYTES, _DELTA_BYTES_MAX
+cdef long long _CHECKPOINT_BYTES, _DELTA_BYTES_MAX, _INLINE_DELTA_BYTES_MAX
 
 
 @cython.final
 cdef class PositionAnnotations:
-    cdef public object crc
+    cdef public long long crc
     cdef AofBuffer _aof_buffer
     cdef Replication _replication
     cdef DeltaEncoder _delta
-    cdef object _backlog, _named, _link, _checkpoint_id
+    cdef Divergence _divergence
+    cdef Formats _formats
+    cdef bytearray _fields
+    cdef str _position_id, _checkpoint_id
+    cdef object _backlog, _ancestors, _link
     cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _position_offset, _stream_offset
     cdef long long _data_generation, _repaired_flaws, _flaws_at_fork
     cdef bint _had_field_expiry
@@ -35,7 +42,10 @@ cdef class PositionAnnotations:
         pending=bytearray,
         offset=cython.longlong,
         at=cython.longlong,
+        delta=bytearray,
+        database=cython.longlong,
         has_gap=cython.bint,
+        is_checkpoint=cython.bint,
     )
     cdef _append_trailer(self)
     cdef bint _is_checkpoint_due(self, long long at) except -1

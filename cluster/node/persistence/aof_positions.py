@@ -9,25 +9,17 @@ It is left out whenever that may not be true.
 
 from __future__ import annotations
 
-from zlib import crc32
-
 from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.server.server import Server
 from starling.protocol.aof import position_line
 from starling.protocol.aof_delta import DeltaEncoder
-from starling.protocol.aof_trailers import (
-    CHECKSUM,
-    FIELDS,
-    INLINE_DELTA_BYTES_MAX,
-    UNTRACKED,
-    Checkpoint,
-    FileLink,
-    delta_lines,
-)
-from starling.protocol.position import Position
+from starling.protocol.aof_primitives import add_number, add_trailer, clear, crc_from
+from starling.protocol.aof_trailers import UNTRACKED, Checkpoint, FileLink, delta_lines
+from starling.protocol.position import Ancestors, Position
 
 _CHECKPOINT_BYTES = 256 << 10
 _DELTA_BYTES_MAX = 32 << 10
+_INLINE_DELTA_BYTES_MAX = 200
 
 
 class PositionAnnotations:
@@ -38,13 +30,14 @@ class PositionAnnotations:
         self._replication = server.replication
         self._replication.on_unrecorded = self._take_stream
         self._backlog = backlog
-        self._delta = DeltaEncoder()
+        self._divergence, self._formats = server.replication.divergence, server.replication.formats
+        self._delta, self._fields = DeltaEncoder(), bytearray()
         self.crc = 0
         """The checksum of the files and the buffer, up to `_summed_at`."""
         self._summed_at = self._batch_at = self._checkpoint_at = self._file_at = 0
         self._data_generation = self._repaired_flaws = self._flaws_at_fork = 0
-        self._named = Position()
-        """The last position that was written with its ids."""
+        self._position_id = ""
+        self._ancestors: Ancestors = ()
         self._position_offset = self._stream_offset = 0
         self._checkpoint_id = ""
         self._had_field_expiry = False
@@ -52,7 +45,7 @@ class PositionAnnotations:
 
     @property
     def last(self) -> Position:
-        return Position(self._named.id, self._position_offset, self._named.ancestors)
+        return Position(self._position_id, self._position_offset, self._ancestors)
 
     @property
     def is_same_data(self) -> bool:
@@ -66,7 +59,7 @@ class PositionAnnotations:
 
     def file_begins(self) -> None:
         """Makes the next annotations name the ids, because a rewrite deletes the earlier files."""
-        self._named, self._position_offset, self._checkpoint_id = Position(), 0, ""
+        self._position_id = self._checkpoint_id = ""
         self._summed_at = self._file_at = self._aof_buffer.fed_bytes
 
     def resume(self) -> None:
@@ -123,7 +116,7 @@ class PositionAnnotations:
         """
         replication = self._replication
         checkpoint_id = replication.id if self._is_exact() else ""
-        if replication.position().id != self._named.id or checkpoint_id != self._checkpoint_id:
+        if replication.position().id != self._position_id or checkpoint_id != self._checkpoint_id:
             self.append()
 
     def checkpoint(self) -> None:
@@ -144,7 +137,7 @@ class PositionAnnotations:
 
     def _is_exact(self) -> bool:
         is_whole = self._has_position() and self._flaws() == self._repaired_flaws
-        return is_whole and not self._replication.divergence.error
+        return is_whole and not self._divergence.error
 
     def _is_applied(self) -> bool:
         """A replica's offset counts the commands of a socket read before they have run."""
@@ -152,17 +145,20 @@ class PositionAnnotations:
         return replication.primary is None or replication.written_offset >= replication.data_offset
 
     def _append_position(self) -> None:
-        replication, named = self._replication, self._named
+        replication = self._replication
         offset = replication.offset if replication.primary is None else replication.written_offset
-        is_plain = replication.pinned is None and not replication.divergence.error
-        if not (is_plain and replication.id == named.id and replication.ancestors is named.ancestors):
-            position = self._named = replication.position()
+        is_plain = replication.pinned is None and not self._divergence.error
+        if not (
+            is_plain and replication.id == self._position_id and replication.ancestors is self._ancestors
+        ):
+            position = replication.position()
             offset = position.offset
-            if (position.id, position.ancestors) != (named.id, named.ancestors):
+            if (position.id, position.ancestors) != (self._position_id, self._ancestors):
                 self._aof_buffer.pending += position_line(position.encode())
                 self._position_offset = offset
+            self._position_id, self._ancestors = position.id, position.ancestors
         if offset != self._position_offset:
-            self._aof_buffer.pending += position_line(b"%d" % offset)
+            add_number(self._aof_buffer.pending, b"#REPL:", offset, b"\r\n")
             self._position_offset = offset
 
     def _take_stream(self) -> None:
@@ -183,32 +179,33 @@ class PositionAnnotations:
         self._describe_stream()
         offset, pending = replication.offset, aof_buffer.pending
         has_gap = replication.unrecorded is None or self._stream_offset + self._delta.stream_bytes != offset
-        delta = b"" if has_gap else self._delta.finish()
-        if len(delta) > INLINE_DELTA_BYTES_MAX:
+        delta = bytearray() if has_gap else self._delta.finish()
+        if len(delta) > _INLINE_DELTA_BYTES_MAX:
             lines = delta_lines(delta)
             pending += lines
-            delta = b"@%d" % len(lines)
-        at, checkpoint = aof_buffer.taken_bytes + len(pending), b""
-        if has_gap or self._is_checkpoint_due(at):
-            self._had_field_expiry = bool(replication.formats.field_expiry_offset)
+            delta = bytearray(b"@%d" % len(lines))
+        at = aof_buffer.taken_bytes + len(pending)
+        is_checkpoint = has_gap or self._is_checkpoint_due(at)
+        if is_checkpoint:
+            self._had_field_expiry = self._formats.field_expiry_offset > 0
             distance = -1 if has_gap else at - self._checkpoint_at
-            checkpoint = Checkpoint(
-                distance, self._link, self._had_field_expiry, replication.history()
-            ).encode()
+            checkpoint = Checkpoint(distance, self._link, self._had_field_expiry, replication.history())
+            delta = delta + checkpoint.encode()
         database = replication.database if replication.primary is None else replication.applied_database()
-        size = 0 if has_gap else at - self._batch_at
-        pending += FIELDS % (size, offset, offset - replication.data_offset, database, delta, checkpoint)
+        clear(self._fields)
+        add_number(self._fields, b"#SUM:", 0 if has_gap else at - self._batch_at, b" ")
+        add_number(self._fields, b"", offset, b" ")
+        add_number(self._fields, b"", offset - replication.data_offset, b" ")
+        add_number(self._fields, b"", database, b" ")
         self._sum()
-        digits = CHECKSUM % self.crc
-        pending += digits
-        self.crc = crc32(digits, self.crc)
+        self.crc = add_trailer(pending, self._fields, delta, self.crc)
         self._summed_at = self._batch_at = aof_buffer.taken_bytes + len(pending)
         self._stream_offset = offset
         self._delta.begin(self._batch_at)
         if has_gap:
             self._backlog.clear()
             replication.unrecorded = []
-        if checkpoint:
+        if is_checkpoint:
             self._checkpoint_id, self._checkpoint_at, self._link = replication.id, self._batch_at, FileLink()
             self._backlog.add(offset, self._batch_at, self.crc)
 
@@ -216,12 +213,12 @@ class PositionAnnotations:
         return (
             at - self._checkpoint_at >= _CHECKPOINT_BYTES
             or self._checkpoint_id != self._replication.id
-            or self._had_field_expiry != bool(self._replication.formats.field_expiry_offset)
+            or self._had_field_expiry != (self._formats.field_expiry_offset > 0)
         )
 
     def _sum(self) -> None:
         pending = self._aof_buffer.pending
         start = self._summed_at - self._aof_buffer.taken_bytes
         if start < len(pending):
-            self.crc = crc32(memoryview(pending)[start:] if start else pending, self.crc)
+            self.crc = crc_from(pending, start, self.crc)
             self._summed_at += len(pending) - start

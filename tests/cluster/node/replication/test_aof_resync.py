@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from starling.protocol.resp.primitives import encode_command
+from starling.tools.cli import main
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import KEY, data_files, put_files
 from tests.cluster.node.replication.unsharded import Unsharded
@@ -236,3 +237,11 @@ def test_a_standalone_primary_that_has_lost_its_tail_does_not_reuse_the_offsets(
     cluster.run(2000)
     assert [logged(host, "Full resync from") for host in (ahead, behind)] == [1, 0]
     assert len({host.call("DEBUG", "DIGEST") for host in cluster.hosts}) == 1
+
+
+def test_check_aof_reports_a_wrong_checksum(tmp_path, capsys):
+    primary, path = Nodes().primary, tmp_path / "appendonly.aof"
+    for name in (b"RPUSH", b"LPUSH"):
+        path.write_bytes(primary.disk.contents[increments(primary)[-1]].replace(b"RPUSH", name, 1))
+        assert main(["check-aof", str(path)]) == 0
+        assert ("wrong checksum" in capsys.readouterr().out) == (name == b"LPUSH")
