@@ -24,6 +24,8 @@ from starling.protocol.position import Position, parse_position
 
 UNTRACKED: Final = b"#UNTRACKED\r\n"
 """Says that the data no longer matches a replication offset, so that batches have no trailers from here."""
+BATCH: Final = b"#BATCH\r\n"
+"""Precedes a batch that may begin with SELECT, as does whatever Redis or an earlier release appends."""
 SEED_FIELD: Final = b"aof-checksum-seed"
 """The auxiliary field in which an RDB base file has the initial value of the checksum."""
 SEED_LINE: Final = re.compile(rb"#SEED:([0-9a-f]{8})\r\n\Z")

@@ -505,7 +505,7 @@ class PrimaryLink:
         if answer.history is None:
             replication.partial_sync_accepted(answer.primary_offset)
             has_changed = replication.switch_id(answer.id)
-        elif replication.data_offset <= answer.history.offset <= replication.offset:
+        elif replication.data_offset <= answer.history.offset <= answer.primary_offset:
             has_changed = replication.join_history(answer.history, answer.ancestors)
             replication.partial_sync_accepted(answer.primary_offset)
         else:

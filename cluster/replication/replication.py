@@ -196,6 +196,8 @@ class Replication:
         """Returns the database that our primary's stream has selected."""
         self.aof_covers: Callable[[int], bool] = lambda _: False
         """Returns whether the AOF has the stream after an offset."""
+        self.aof_idle_start: Callable[[], range] = lambda: range(0)
+        """Returns the offsets just before the AOF's first one that no write separates from it."""
 
     # Queries
 
@@ -395,11 +397,17 @@ class Replication:
         )
 
     def _common_offset(self, offer: Offer | None, requested_id: str, requested_offset: int) -> int:
-        """Returns the offset up to which a replica has our stream, or -1 if it has writes beyond that."""
+        """Returns an offset at which our data was that of a replica, or -1 if it has other writes."""
         if offer is None or (offer.history.id, offer.history.offset + 1) != (requested_id, requested_offset):
             return -1
         common = offer.common_offset(self.history())
-        return common if common >= offer.data_offset else -1
+        if common < offer.data_offset:
+            return -1
+        # The replica's files end at its last write, and a rewrite may have deleted the PINGs that followed.
+        idle = self.aof_idle_start()
+        is_in_memory = self.backlog is not None and self.backlog.covers(common + 1)
+        can_skip = common in idle and offer.history.offset in idle
+        return idle.stop if can_skip and not is_in_memory else common
 
     def _divergence_offset(self, replica: Replica, requested_id: str, requested_offset: int) -> int:
         """Returns the replication offset after which a former primary's data differs from ours, or -1.
@@ -590,7 +598,7 @@ class Replication:
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
     def join_history(self, history: Position, ancestors: Ancestors) -> bool:
-        """Takes our primary's IDs, and goes back to the offset at which its stream continues.
+        """Takes our primary's IDs, and moves to the offset at which its stream continues.
 
         Returns whether our ID or offset has changed. If so, the caller must disconnect our own replicas.
         """

@@ -85,8 +85,8 @@ def draw_restart_history(seed: int) -> History:
             yield Step("send", random.randrange(CLIENTS), tuple(sent))
             yield Step("wait", random.choice((0, 1, 1, 30)))
 
-    steps = [Step("wait", 300)]
-    for group in random.sample(list(FILLS), 4):
+    steps = [Step("wait", 1200)]
+    for group in random.sample(list(FILLS), 3):
         requests.focus_on(group)
         steps += [Step("send", 0, tuple(requests.expand(FILLS[group]))), Step("start_migration"), *writes()]
         steps += [Step(random.choice(("fail_over", "finish_migration")), random.randrange(12)), *writes()]

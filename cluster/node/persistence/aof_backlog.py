@@ -19,6 +19,9 @@ from starling.cluster.server.server import Server
 from starling.protocol.aof_manifest import AofFile
 from starling.protocol.aof_trailers import FileLink, Trailer, crc_after
 
+UNSYNCED_MS = 2000
+"""For this long, a power cut may take from a replica what it has received."""
+
 
 class _Increment(NamedTuple):
     file: AofFile
@@ -33,11 +36,12 @@ class AofBacklog:
         self._world = world
         self._server = server
         self._replication = server.replication
-        self._replication.aof_covers = self.covers
+        self._replication.aof_covers, self._replication.aof_idle_start = self.covers, self._idle_start
         self._folder = folder
         self._increments: list[_Increment] = []
         self._offsets, self._positions, self._crcs = array("q"), array("q"), array("q")
         """The replication offset, position and CRC at the end of each checkpoint."""
+        self._data_offsets = array("q")
         self._replicas_max = 1
 
     @property
@@ -53,6 +57,9 @@ class AofBacklog:
         if not (self._increments and self._offsets) or self._server.aof_buffer.error:
             return False
         return max(self._offsets[0], self._oldest_offset) <= offset <= self._replication.offset
+
+    def _idle_start(self) -> range:
+        return range(self._data_offsets[0], self._offsets[0]) if self._offsets else range(0)
 
     def is_indexed(self, offset: int) -> bool:
         """Returns whether a checkpoint follows a covered offset."""
@@ -82,11 +89,12 @@ class AofBacklog:
 
     # Growing
 
-    def add(self, offset: int, at: int, crc: int) -> None:
+    def add(self, offset: int, data_offset: int, at: int, crc: int) -> None:
         """Adds a checkpoint. If the stream was rewound, it cuts off the earlier segments."""
         for index in range(bisect_right(self._offsets, offset), len(self._offsets)):
             self._offsets[index] = offset
         self._offsets.append(offset)
+        self._data_offsets.append(data_offset)
         self._positions.append(at)
         self._crcs.append(crc)
 
@@ -99,13 +107,15 @@ class AofBacklog:
 
     def restore(self, last: Trailer) -> None:
         """Finds the checkpoints of the loaded files, going back from the last one."""
-        found: list[tuple[int, int, int]] = []
+        found: list[tuple[int, int, int, int]] = []
         oldest_offset = last.offset - self._server.options.repl_backlog_aof_size
         trailer: Trailer | None = last
         with contextlib.suppress(OSError):
             while trailer is not None and (checkpoint := trailer.checkpoint) is not None:
                 file, origin, _ = self._increments[0]
-                found.append((trailer.offset, origin + trailer.end, crc_after(trailer.checksum)))
+                found.append(
+                    (trailer.offset, trailer.data_offset, origin + trailer.end, crc_after(trailer.checksum))
+                )
                 if trailer.follows_gap or trailer.offset <= oldest_offset:
                     break
                 if end := trailer.start - checkpoint.distance:
@@ -158,21 +168,25 @@ class AofBacklog:
             successor = self._increments[1]
             count = bisect_left(self._positions, successor.start_at)
             is_expired = 0 < ttl_ms < self._world.now_ms() - successor.since_ms
-            if count < len(self._offsets) and not is_expired and self._is_needed(self._offsets[count]):
+            is_usable = count < len(self._offsets) and not is_expired
+            if is_usable and self._is_needed(self._offsets[count], successor.since_ms + UNSYNCED_MS):
                 return
             self._forget(count)
 
-    def _is_needed(self, offset: int) -> bool:
-        """Returns whether another node may lack the stream up to `offset`."""
+    def _is_needed(self, offset: int, synced_ms: int) -> bool:
+        """Returns whether another node may lack the stream up to `offset`, or was last seen too early."""
         core, replication = self._server.core, self._replication
         if core is None:
-            return replication.primary is None and replication.acknowledged_by(offset) < self._replicas_max
+            count = sum(
+                each.ack_offset >= offset and each.ack_ms >= synced_ms for each in replication.replicas
+            )
+            return replication.primary is None and count < self._replicas_max
         shard = (each for each in core.members.others if core.members.same_shard(each, core.me))
-        return any(each.replication_offset < offset for each in shard)
+        return any(each.replication_offset < offset or each.pong_received_ms < synced_ms for each in shard)
 
     def _forget(self, count: int) -> None:
         """Drops the oldest checkpoints, and the files that have no segment left."""
-        del self._offsets[:count], self._positions[:count], self._crcs[:count]
+        del self._offsets[:count], self._data_offsets[:count], self._positions[:count], self._crcs[:count]
         increments = self._increments
         while len(increments) > 1 and (not self._positions or self._positions[0] >= increments[1].start_at):
             del increments[0]

@@ -5,7 +5,7 @@ from starling.cluster.replication.formats cimport Formats
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.protocol.aof_delta cimport DeltaEncoder
-from starling.protocol.aof_primitives cimport add_number, add_trailer, clear, crc_from
+from starling.protocol.aof_primitives cimport add_number, add_trailer, clear, crc_from, has_at
 
 cdef long long _CHECKPOINT_BYTES, _DELTA_BYTES_MAX, _INLINE_DELTA_BYTES_MAX
 
@@ -42,6 +42,8 @@ cdef class PositionAnnotations:
         pending=bytearray,
         offset=cython.longlong,
         at=cython.longlong,
+        start=cython.longlong,
+        may_select=cython.bint,
         delta=bytearray,
         database=cython.longlong,
         has_gap=cython.bint,

@@ -13,8 +13,8 @@ from starling.cluster.node.persistence.aof_backlog import AofBacklog
 from starling.cluster.server.server import Server
 from starling.protocol.aof import position_line
 from starling.protocol.aof_delta import DeltaEncoder
-from starling.protocol.aof_primitives import add_number, add_trailer, clear, crc_from
-from starling.protocol.aof_trailers import UNTRACKED, Checkpoint, FileLink, delta_lines
+from starling.protocol.aof_primitives import add_number, add_trailer, clear, crc_from, has_at
+from starling.protocol.aof_trailers import BATCH, UNTRACKED, Checkpoint, FileLink, delta_lines
 from starling.protocol.position import Ancestors, Position
 
 _CHECKPOINT_BYTES = 256 << 10
@@ -66,7 +66,8 @@ class PositionAnnotations:
         """Continues the stream that the loaded files hold."""
         self._replication.unrecorded = []
         self._batch_at, self._checkpoint_at = self._summed_at, self._backlog.end_at
-        self.rewound()
+        self._stream_offset = self._replication.offset
+        self.checkpoint()
 
     def rewrite_begins(self) -> None:
         """Called at the fork, after which the buffer goes to the new file too."""
@@ -125,10 +126,12 @@ class PositionAnnotations:
         self.append()
 
     def rewound(self) -> None:
-        """Records that the stream has lost some commands at its end, none of them a write."""
+        """Records that the stream has dropped or skipped some commands, none of them a write."""
         if self._replication.unrecorded is not None:
             self._describe_stream()
-            self._stream_offset = self._replication.offset - self._delta.stream_bytes
+            self._stream_offset = min(
+                self._stream_offset, self._replication.offset - self._delta.stream_bytes
+            )
             self.checkpoint()
 
     def _has_position(self) -> bool:
@@ -180,6 +183,11 @@ class PositionAnnotations:
         offset, pending = replication.offset, aof_buffer.pending
         has_gap = replication.unrecorded is None or self._stream_offset + self._delta.stream_bytes != offset
         delta = bytearray() if has_gap else self._delta.finish()
+        start = self._batch_at - aof_buffer.taken_bytes
+        may_select = has_at(pending, b"*2\r\n$6\r\nSELECT", start) or has_at(pending, b"#TS:", start)
+        if may_select and not has_gap and self._summed_at == self._batch_at:
+            pending[start:start] = BATCH
+            delta = bytearray(b"s%d" % len(BATCH)) + delta
         if len(delta) > _INLINE_DELTA_BYTES_MAX:
             lines = delta_lines(delta)
             pending += lines
@@ -207,7 +215,7 @@ class PositionAnnotations:
             replication.unrecorded = []
         if is_checkpoint:
             self._checkpoint_id, self._checkpoint_at, self._link = replication.id, self._batch_at, FileLink()
-            self._backlog.add(offset, self._batch_at, self.crc)
+            self._backlog.add(offset, replication.data_offset, self._batch_at, self.crc)
 
     def _is_checkpoint_due(self, at: int) -> bool:
         return (

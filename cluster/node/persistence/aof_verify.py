@@ -12,7 +12,7 @@ from zlib import crc32
 from starling.cluster.node.persistence.aof_segments import WINDOW_BYTES, read_trailer
 from starling.cluster.node.world import Files
 from starling.protocol.aof import ANNOTATION_BYTES_MAX, AofReader, CorruptAof
-from starling.protocol.aof_trailers import SEED_LINE, TRAILER, UNTRACKED, Trailer, crc_after
+from starling.protocol.aof_trailers import BATCH, SEED_LINE, TRAILER, UNTRACKED, Trailer, crc_after
 
 TORN_BYTES_MAX = 16 << 20
 
@@ -55,18 +55,18 @@ def find_torn_batch(files: Files, path: str, size_bytes: int) -> tuple[int, Corr
         end = match.end()
     if not end or start + end < synced_bytes:
         return None
-    reader, is_first = AofReader(end), True
+    reader, is_first, is_in_multi = AofReader(end), not data.startswith(BATCH, end), False
     reader.feed(data[end:])
     try:
         while True:
             at, record = reader.position, reader.next()
             if record is None:
-                return (start + end, None) if at < len(data) else None
+                return (start + end, None) if at < len(data) or is_in_multi else None
             if isinstance(record, list):
                 # Redis and earlier releases append many batches without a trailer, and begin with SELECT.
                 if is_first and record[0].upper() == b"SELECT":
                     return None
-                is_first = False
+                is_first, is_in_multi = False, record[0] == b"MULTI" or (is_in_multi and record[0] != b"EXEC")
             elif data.startswith(UNTRACKED, at) or TRAILER.match(data, at):
                 return None
     except CorruptAof as error:

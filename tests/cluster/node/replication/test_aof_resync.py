@@ -167,6 +167,16 @@ def test_changed_files_load_but_need_a_full_sync(change):
     nodes.check(full_syncs=1)
 
 
+def test_pings_that_a_rewrite_has_deleted_are_skipped():
+    nodes = Nodes(repl_ping_replica_period="1")
+    nodes.primary.call("BGREWRITEAOF")
+    nodes.run(5000)
+    assert len(increments(nodes.primary)) == 1
+    for _ in range(2):
+        nodes.restart(*nodes.hosts)
+        nodes.check()
+
+
 def test_a_removed_flushall_brings_the_data_back_to_all_nodes():
     nodes = Nodes()
     nodes.primary.call("FLUSHALL")
