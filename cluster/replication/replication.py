@@ -511,13 +511,15 @@ class Replication:
         self.primary = self.pinned = None
         self.data_discarded = self.has_partial_writes = False
         self._catches_up_at = 0
+        if self.link.was_up:
+            self.database = self.applied_database()
         self.link = LinkStatus()
         self._continue_as(new_id(self._rng))
         if self.divergence.error:
             # The other replicas have different data at the same offset, so they must not resume from it.
             self.earlier_ids = ()
             self.divergence.clear()
-        self.database, self._must_select = self.applied_database(), True
+        self._must_select = True
         self._no_replicas_since_ms = now_ms
 
     def _continue_as(self, replication_id: str) -> None:

@@ -75,6 +75,9 @@ def draw_restart_history(seed: int) -> History:
         "auto_aof_rewrite_min_size": random.choice(("30kb", "64mb")),
     }
 
+    # In any database but 0, a node that forgets the stream's last SELECT goes wrong.
+    select = (b"SELECT", b"0" if mode == "sharded" else b"1")
+
     def writes() -> Iterator[Step]:
         for _ in range(4):
             sent = [each for _ in range(3) for each in requests.on_data()]
@@ -82,13 +85,17 @@ def draw_restart_history(seed: int) -> History:
             sent.append((b"INCR", b"{06S}count"))
             sent.append((b"PSETEX", b"{06S}pad", b"300", b"x" * random.choice((1, 500, 17_000))))
             sent = [(b"MULTI",), *sent, (b"EXEC",)] if random.random() < 0.2 else sent
-            yield Step("send", random.randrange(CLIENTS), tuple(sent))
+            yield Step("send", random.randrange(CLIENTS), (select, *sent))
             yield Step("wait", random.choice((0, 1, 1, 30)))
 
     steps = [Step("wait", 1200)]
     for group in random.sample(list(FILLS), 3):
         requests.focus_on(group)
-        steps += [Step("send", 0, tuple(requests.expand(FILLS[group]))), Step("start_migration"), *writes()]
+        steps += [
+            Step("send", 0, (select, *requests.expand(FILLS[group]))),
+            Step("start_migration"),
+            *writes(),
+        ]
         steps += [Step(random.choice(("fail_over", "finish_migration")), random.randrange(12)), *writes()]
         fault = random.choice(("shut_down", "kill", "cut_power"))
         down = random.sample(range(MODES[mode]), random.choice((1, 1, 2, MODES[mode])))

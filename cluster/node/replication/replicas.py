@@ -81,15 +81,16 @@ class ReplicaLinks:
         connection = self._primary_connection
         if self._replication.primary == (host, port) and not (connection and connection.is_stopped):
             return
-        if self._replication.primary is None:
+        if was_primary := self._replication.primary is None:
             self._host.log(
                 "notice",
                 "Before turning into a replica, using my own master parameters to synthesize a cached "
                 "master: I may be able to synchronize with the new master with just a partial transfer.",
             )
-            self._host.engine.after_request(self._select_database)
         self._disconnect_primary()
         self._replication.replicate_from(host, port, self._host.world.now_ms())
+        if was_primary:
+            self._host.engine.after_request(self._select_database)
         self.connect((host, port))
 
     def _select_database(self) -> None:
