@@ -9,8 +9,9 @@ cdef class NodeRequestHooks:
     cdef Server _server
     cdef AofWriter _aof
     cdef list _begun_transfers
-    cdef object _node, _driver, _inputs_without_moves
+    cdef object _node, _driver, _saved_inputs, _inputs_without_moves
 
     @cython.locals(server=Server)
     cpdef before_reply(self)
+    cdef _wait_for_data_layout(self, object driver)
     cdef _settle(self)

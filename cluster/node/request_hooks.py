@@ -39,6 +39,8 @@ class NodeRequestHooks:
     def attach(self, node: Components) -> None:
         self._node, self._server, self._aof, self._driver = node, node.server, node.aof, node.driver
         self._begun_transfers = node.transfers.begun
+        self._saved_inputs = -1
+        """The value of `Core.inputs` up to which this node's role, slots and proof are on disk."""
         self._inputs_without_moves = -1
         """The value of `Core.inputs` when no move of a slot was last seen to wait for acks."""
 
@@ -78,13 +80,20 @@ class NodeRequestHooks:
             self._settle()  # Slot claims from the stream are saved before the writes behind them.
         if driver is not None and server.options.appendfsync == "always":
             # These writes block for the disk anyway, and a restart must know whose they are.
-            driver.wait_for_data_layout()
+            self._wait_for_data_layout(driver)
             self._aof.flush()
             if self._node.data_proof is not None:
-                self._node.data_proof.update()
-            driver.wait_for_data_layout()
+                self._node.data_proof.aof_synced()
+            self._wait_for_data_layout(driver)
         else:
             self._aof.flush()
+
+    def _wait_for_data_layout(self, driver: CoreDriver) -> None:
+        core = self._server.core
+        if core is not None and core.inputs != self._saved_inputs:
+            inputs = driver.settled_inputs
+            driver.wait_for_data_layout()
+            self._saved_inputs = -1 if driver.save_error else inputs
 
     def _settle(self) -> None:
         core, driver = self._server.core, self._driver

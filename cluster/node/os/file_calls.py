@@ -167,9 +167,11 @@ class OsFileCalls:
 
     def set_synced_size(self, descriptor: int, size_bytes: int) -> None:
         if hasattr(os, "setxattr"):
-            with contextlib.suppress(OSError):
+            try:  # noqa: SIM105 - `appendfsync always` calls this for every batch
                 # With a fixed width, an update needs no further space on a full disk.
                 os.setxattr(descriptor, _SYNCED_SIZE, b"%016d" % size_bytes)
+            except OSError:
+                pass
 
     def synced_size(self, name: str) -> int | None:
         if hasattr(os, "getxattr"):

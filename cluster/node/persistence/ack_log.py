@@ -26,11 +26,16 @@ class AckLog:
     def __init__(self, world: World, config_file: str) -> None:
         self._world = world
         self.name = f"{config_file}.acked"
-        self.last = Position()
+        self._named = Position()
+        self._offset = 0
         self._file: AppendFile | None = None
-        self._synced = self.last
+        self._synced = self._named
         self._sync_due_ms: int | None = 0
         self._wait_for_removal: Wait | None = None
+
+    @property
+    def last(self) -> Position:
+        return replace(self._named, offset=self._offset)
 
     def read(self) -> Position:
         """Returns the last position in the file, which is empty if the file is missing or unreadable."""
@@ -44,16 +49,27 @@ class AckLog:
 
     def append(self, position: Position) -> None:
         """Raises OSError."""
-        file = self._file
-        if file is None or position.id != self.last.id or file.size_bytes > BYTES_MAX:
-            self._close()
-            if self._wait_for_removal is not None:
-                self._wait_for_removal(None)
-            self._world.files.write_atomically(self.name, position.encode() + b"\n")
-            self._file = self._world.open_append(self.name)
-        elif position.offset != self.last.offset:
-            file.write(b"%d\n" % position.offset)
-        self.last = position
+        if position.id == self._named.id:
+            self._named = position
+            self.advance(position.offset)
+        else:
+            self._begin(position)
+
+    def advance(self, offset: int) -> None:
+        """Appends a position with the same ids as the last one. Raises OSError."""
+        if self._file is None or self._file.size_bytes > BYTES_MAX:
+            self._begin(replace(self._named, offset=offset))
+        elif offset != self._offset:
+            self._file.write(b"%d\n" % offset)
+            self._offset = offset
+
+    def _begin(self, position: Position) -> None:
+        self._close()
+        if self._wait_for_removal is not None:
+            self._wait_for_removal(None)
+        self._world.files.write_atomically(self.name, position.encode() + b"\n")
+        self._file = self._world.open_append(self.name)
+        self._named, self._offset = position, position.offset
 
     def tick(self) -> None:
         is_due = self._sync_due_ms is not None and self._world.now_ms() >= self._sync_due_ms

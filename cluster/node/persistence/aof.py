@@ -373,8 +373,12 @@ class AofWriter:
 
     def synced_position(self) -> Position:
         """Returns the last position in the current file if all writes are fsynced, or else an empty one."""
+        return Position() if self.synced_position_offset() < 0 else self.annotations.last
+
+    def synced_position_offset(self) -> int:
+        """Returns the offset of synced_position(), or -1 for an empty one."""
         is_behind = self._aof_buffer.pending or self._unsynced_bytes or self._syncing
-        return Position() if is_behind else self.annotations.last
+        return -1 if is_behind else self.annotations.position_offset
 
     def _skips_fsync(self) -> bool:
         return self._options.no_appendfsync_on_rewrite and self.has_child() and not self.holds_up_acks

@@ -21,7 +21,8 @@ cdef class PositionAnnotations:
     cdef bytearray _fields
     cdef str _position_id, _checkpoint_id
     cdef object _backlog, _ancestors, _link
-    cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _position_offset, _stream_offset
+    cdef long long _summed_at, _batch_at, _checkpoint_at, _file_at, _stream_offset
+    cdef readonly long long position_offset
     cdef long long _data_generation, _repaired_flaws, _flaws_at_fork
     cdef bint _had_field_expiry
 

@@ -38,14 +38,14 @@ class PositionAnnotations:
         self._data_generation = self._repaired_flaws = self._flaws_at_fork = 0
         self._position_id = ""
         self._ancestors: Ancestors = ()
-        self._position_offset = self._stream_offset = 0
+        self.position_offset = self._stream_offset = 0
         self._checkpoint_id = ""
         self._had_field_expiry = False
         self._link = FileLink()
 
     @property
     def last(self) -> Position:
-        return Position(self._position_id, self._position_offset, self._ancestors)
+        return Position(self._position_id, self.position_offset, self._ancestors)
 
     @property
     def is_same_data(self) -> bool:
@@ -158,11 +158,11 @@ class PositionAnnotations:
             offset = position.offset
             if (position.id, position.ancestors) != (self._position_id, self._ancestors):
                 self._aof_buffer.pending += position_line(position.encode())
-                self._position_offset = offset
+                self.position_offset = offset
             self._position_id, self._ancestors = position.id, position.ancestors
-        if offset != self._position_offset:
+        if offset != self.position_offset:
             add_number(self._aof_buffer.pending, b"#REPL:", offset, b"\r\n")
-            self._position_offset = offset
+            self.position_offset = offset
 
     def _take_stream(self) -> None:
         """Keeps Pub/Sub messages and PINGs from piling up while there is no write."""

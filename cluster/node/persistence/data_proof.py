@@ -60,7 +60,7 @@ class DataProof:
         self._core: Core = server.core
         self._options = server.options
         self._replication = server.replication
-        self._aof = aof
+        self._aof, self._aof_buffer = aof, server.aof_buffer
         self._rewriter = rewriter
         self._writer = writer
         self._acks = AckLog(world, server.options.cluster_config_file)
@@ -68,6 +68,7 @@ class DataProof:
         self._may_have_proof = False
         """Whether the version of nodes.conf that is on disk may call the files complete."""
         self._retry_ms = 0
+        self._growing_under: tuple[object, ...] | None = None
         self._writes = SavedWrites(world, server.core, server.replication)
         aof.on_base_installed, aof.on_written = self.update, self._writes.written
 
@@ -90,9 +91,26 @@ class DataProof:
         return SavedData(Coverage.PARTIAL, position) if is_copy and self._options.appendonly else None
 
     def update(self) -> None:
-        """Called between an AOF write and its acks, and when the role or the data changes."""
+        """Called when the role, the settings or the data change."""
+        self._growing_under = None
         if self._is_running:
             self._save(self._describe())
+
+    def aof_synced(self) -> None:
+        """Like update(), between an AOF write and its acks. Usually only the offset has changed."""
+        if self._growing_under == self._conditions() and (offset := self._aof.synced_position_offset()) >= 0:
+            try:
+                self._acks.advance(offset)
+            except RESOURCE_ERRORS:
+                self.update()  # This tries again, and withdraws the proof if that fails too.
+        else:
+            self.update()
+
+    def _conditions(self) -> tuple[object, ...]:
+        """Returns what can end a growing proof without a call of update()."""
+        replication = self._replication
+        data = replication.id, replication.data_generation, replication.divergence.error
+        return self._core.inputs, data, self._aof_buffer.gaps, self._is_running
 
     def tick(self) -> None:
         self.update()
@@ -192,6 +210,8 @@ class DataProof:
             self._log("warning", f"Could not write {self._acks.name}: {error_text(error)}")
             self._retry_ms = self._world.now_ms() + RETRY_MS
             return self._partial()
+        if position.id == self._replication.id:
+            self._growing_under = self._conditions()
         if saved is not None and (saved.coverage, saved.source) == (Coverage.GROWING, source):
             return saved if saved.position.id == position.id else replace(saved, position=position)
         return SavedData(Coverage.GROWING, position, source)
