@@ -15,7 +15,8 @@ _VALUE_BYTES = (100, 180, 260, 340, 420)
 _LIMIT_BYTES, _PHASE_BYTES, _IDLE_S = 200 << 20, 180_000_000, 20
 """These hold for a plan with a million keys."""
 _LIMIT_BYTES_MIN = 4 << 20
-_SCRIPT_KEYS = 1000
+_SCRIPT_KEYS = 100
+"""Longer scripts outrun the eviction of Redis and Valkey, which would hide their defragmentation."""
 _SCRIPT = """
 local value = string.rep('x', ARGV[1])
 for number = ARGV[2], ARGV[3] do
