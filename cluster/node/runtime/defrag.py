@@ -20,6 +20,10 @@ CATCH_UP_MS_MAX = 100
 """A slice that starts late makes up for the delay, for at most as long as that and this time. Otherwise long
 requests would leave a pass one short slice each, whatever its effort.
 """
+SETTLED_MS, SETTLED_GROWTH = 2000, 1.01
+"""The burst that caused a pass may outlast it, and leave almost `active-defrag-ignore-bytes` behind for good.
+So one closing pass may follow, once the fragmented bytes have grown by less than this factor for this long.
+"""
 FUTILE_MISSES_PER_HIT = 100
 FUTILE_REST_MS = 30_000
 FUTILE_GROWTH = 1.25
@@ -48,14 +52,16 @@ class ActiveDefrag:
         """The percentage of the time that the running pass may use, or 0 if none is running."""
         self._began_ms = self._total_ms = self._hits_before = self._misses_before = 0
         self._due_ms = self._rest_until_ms = self._futile_bytes = 0
-        self._has_warned = False
+        self._has_warned = self._is_closing = False
+        self._last_growth: tuple[int, int] | None = None
+        """While a closing pass may follow, the time and the fragmented bytes when these last grew."""
 
     def tick(self) -> None:
         """Starts, resumes or cancels a pass, and adjusts its effort."""
         options = self._server.options
         if not options.activedefrag:
             self.stop()
-            self._rest_until_ms = 0
+            self._rest_until_ms, self._last_growth = 0, None
         elif self._world.relocator is None:
             self._warn()
         elif not self._must_wait():
@@ -71,7 +77,7 @@ class ActiveDefrag:
         if self._timer is not None:
             self._timer.cancel()
         self._total_ms += self._current_ms()
-        self._steps, self._timer, self._effort = None, None, 0
+        self._steps, self._timer, self._effort, self._is_closing = None, None, 0, False
 
     def _warn(self) -> None:
         if not self._has_warned:
@@ -87,12 +93,26 @@ class ActiveDefrag:
         fragmented = self._world.allocated().fragmented_bytes
         lower, upper = options.active_defrag_threshold_lower, options.active_defrag_threshold_upper
         percent = 100 * fragmented // max(1, used)
+        if self._steps is None and self._has_settled(fragmented) and percent >= lower:
+            self._is_closing = True
+            return options.active_defrag_cycle_max
         if fragmented < options.active_defrag_ignore_bytes or percent < lower:
             return 0
         if self._world.now_ms() < self._rest_until_ms and fragmented < FUTILE_GROWTH * self._futile_bytes:
             return 0
         least, most = options.active_defrag_cycle_min, options.active_defrag_cycle_max
         return most if percent >= upper else least + (most - least) * (percent - lower) // (upper - lower)
+
+    def _has_settled(self, fragmented: int) -> bool:
+        """True once after a pass, when the fragmented bytes have stopped growing."""
+        if self._last_growth is None:
+            return False
+        (grew_ms, grown_bytes), now_ms = self._last_growth, self._world.now_ms()
+        if fragmented > SETTLED_GROWTH * grown_bytes:
+            self._last_growth = now_ms, fragmented
+        elif now_ms - grew_ms >= SETTLED_MS:
+            self._last_growth = None
+        return self._last_growth is None
 
     def _resume(self) -> None:
         relocator, now_ms = self._relocator, self._world.now_ms()
@@ -129,8 +149,11 @@ class ActiveDefrag:
         self._log(
             "verbose", f"Active defrag done in {took_ms}ms, reallocated={hits}, frag_bytes={fragmented}"
         )
+        self._last_growth = None
         if hits * FUTILE_MISSES_PER_HIT <= misses:
             self._rest_until_ms, self._futile_bytes = self._world.now_ms() + FUTILE_REST_MS, fragmented
+        elif not self._is_closing:
+            self._last_growth = self._world.now_ms(), fragmented
         self.stop()
 
     def _current_ms(self) -> int:

@@ -55,3 +55,25 @@ def test_a_pass_gets_its_effort_however_long_the_requests_are(monkeypatch, scrip
 
 def test_a_long_stall_is_not_followed_by_another(monkeypatch):
     assert slices_ms(monkeypatch, 60_000, 2) == [defrag.CATCH_UP_MS_MAX] * 2
+
+
+def test_one_closing_pass_follows_a_burst(monkeypatch, single):
+    world, passes = single.world, []
+    monkeypatch.setattr(type(world), "relocator", Relocator())
+    single.node.options.change({"activedefrag": "yes"})
+
+    def steps(database, relocator):
+        relocator.hits += 1
+        passes.append(database.index)
+        return ()
+
+    def passes_at(fragmented_mb: int, duration_ms: int) -> int:
+        world.allocated = lambda **_: Allocated(0, 0, fragmented_bytes=fragmented_mb << 20)
+        passes.clear()
+        single.simulation.run_for(duration_ms)
+        return passes.count(0)
+
+    monkeypatch.setattr(defrag, "defragment", steps)
+    assert passes_at(90, 5000) == 0
+    assert passes_at(101, 150) > 0
+    assert passes_at(90, 10_000) == 1
