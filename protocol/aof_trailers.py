@@ -105,7 +105,7 @@ def crc_after(checksum: bytes) -> int:
 def delta_lines(delta: bytearray) -> bytes:
     """Splits a long delta, because Redis reads an annotation into a buffer of 1024 bytes."""
     starts = range(0, len(delta), _DELTA_LINE_BYTES)
-    return b"".join(b"%b%b\r\n" % (_DELTA, delta[at : at + _DELTA_LINE_BYTES]) for at in starts)
+    return b"".join(_DELTA + delta[at : at + _DELTA_LINE_BYTES] + b"\r\n" for at in starts)
 
 
 def join_delta(lines: bytes) -> bytes:

@@ -45,7 +45,7 @@ class AckLog:
             return Position()
         position = parse_position(first)
         intact = (int(each) for each in offsets if each.isdigit() and len(each) < 20)
-        return replace(position, offset=max((position.offset, *intact)))
+        return replace(position, offset=max(position.offset, max(intact, default=0)))
 
     def append(self, position: Position) -> None:
         """Raises OSError."""
