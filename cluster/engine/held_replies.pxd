@@ -16,6 +16,6 @@ cdef class HeldReplies:
 
     cpdef add(self, object data, AckRequirement requirement, References references)
     @cython.locals(requirement=AckRequirement, large=References, may_send=cython.bint, safe=cython.longlong,
-                   count=Py_ssize_t)
+                   count=Py_ssize_t, out=bytearray)
     cpdef bytearray take(self, long long acknowledged, long long confirmed, long long read_lease_ends_ms,
                          long long now_ms, References references)

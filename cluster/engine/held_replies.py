@@ -97,8 +97,12 @@ class HeldReplies:
                 safe = acknowledged if requirement.redirects else confirmed
                 may_send = requirement.offset <= safe and requirement.request_ms <= read_lease_ends_ms
             if may_send or requirement is None:
-                references.extend(len(out), large)
-                out += data
+                if large.size_bytes:
+                    references.extend(len(out), large)
+                if out or type(data) is not bytearray:
+                    out += data
+                else:
+                    out = data
             elif now_ms >= requirement.deadline_ms:
                 out += WRITE_TIMEOUT_ERROR if requirement.writes else READ_TIMEOUT_ERROR
             else:
