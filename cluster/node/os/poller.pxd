@@ -4,7 +4,7 @@ from starling.cluster.node.os.transmit cimport Readiness, receive, send
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.store.clock cimport Clock
 
-cdef int _READING, _WRITING, _BATCHES_MAX
+cdef int _READING, _WRITING, _BATCHES_MAX, _GATHER_NS
 cdef Py_ssize_t _MERGE_BYTES_MAX, _SENT_BYTES_MAX, _LARGE_SENT_BYTES_MAX, _CYCLE_BYTES_MAX
 
 
@@ -21,6 +21,7 @@ cdef class Poller:
     cdef Clock _clock
     cdef Readiness _readiness
     cdef long long _returns_ns
+    cdef int _first_descriptor
     cdef list after_batch, _writing, _unserved, _readable
     cdef dict _readers
     cdef Py_ssize_t cycle_bytes
@@ -36,6 +37,8 @@ cdef class Poller:
     @cython.locals(descriptors=list)
     cdef _run_readers(self)
     cdef _run_batch(self, list ready)
+    @cython.locals(previous=cython.int, ends_ns=cython.longlong)
+    cdef _gather(self, list ready)
     @cython.locals(callbacks=list)
     cdef _run_after_batch(self)
     @cython.locals(link=SocketLink, index=Py_ssize_t, events=cython.int)

@@ -45,6 +45,8 @@ _LARGE_SENT_BYTES_MAX = SEND_BYTES
 """The same limit within one large write, which many clients may be reading at once. The replication stream
 consists of small writes, so it stays ahead of them.
 """
+_GATHER_NS = 300_000
+"""For this long at most, a batch takes in further requests that are already waiting."""
 _SOON_MS = 1
 _GRACE_S = 1.0
 _RETRY_S = 0.5
@@ -76,6 +78,7 @@ class Poller:
         self.poll_set = new_poll_set()
         self._readiness = Readiness(self.poll_set)
         self._returns_ns = 0
+        self._first_descriptor = -1
         self.links: dict[int, SocketLink] = {}
         """The open connections, keyed by file descriptor."""
         self._readers: dict[int, Callable[[], None]] = {}
@@ -167,6 +170,8 @@ class Poller:
         try:
             self.before()
             self._serve(ready)
+            if self.after_batch and ready:
+                self._gather(ready)
             self.after()
         except Exception as error:
             # `after` writes the AOF and nodes.conf. If it did not run, the queued replies would acknowledge
@@ -178,6 +183,23 @@ class Poller:
         self._flush()
         if self.after_batch:
             self._run_after_batch()
+
+    def _gather(self, ready: list[tuple[int, int]]) -> None:
+        """Adds the requests that have arrived meanwhile to a batch with further work, such as feeding the
+        replicas. That work costs several times as much as a request, however many share it.
+        """
+        previous, self._first_descriptor = self._first_descriptor, ready[0][0]
+        if len(ready) == 1 and previous == self._first_descriptor:
+            return  # A lone client sends nothing until it has its reply.
+        ends_ns = self._clock.stopwatch_ns() + _GATHER_NS
+        while self.cycle_bytes < _CYCLE_BYTES_MAX and self._returns_ns and not self._readable:
+            more = self._readiness.wait(0)
+            if not more:
+                return
+            ready += more
+            self._serve(more)
+            if self._clock.stopwatch_ns() > ends_ns:
+                return
 
     def _report(self, error: Exception) -> None:
         self.loop.call_exception_handler({"message": "a callback failed", "exception": error})

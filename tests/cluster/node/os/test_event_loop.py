@@ -63,3 +63,16 @@ def test_a_large_reply_does_not_overtake_the_replication_stream(connect):
     replies.write(bytes(2 * READ_BYTES))
     assert client.recv(1, socket.MSG_DONTWAIT) == b"\0"
     assert replica.recv(5, socket.MSG_DONTWAIT) == b"write"
+
+
+def test_a_request_that_arrives_during_a_batch_of_writes_shares_its_flush(world, connect):
+    done, served = world.loop.create_future(), []
+    _, second = connect(served.append)
+
+    def write(data):
+        served.append(data)
+        second.send(b"second")
+        world.call_soon(lambda: done.set_result(served.copy()))
+
+    connect(write)[1].send(b"first")
+    assert world.loop.run_until_complete(done) == [b"first", b"second"]
