@@ -15,7 +15,12 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.aof_replay import AofReplay
 from starling.cluster.node.persistence.aof_segments import read_trailer
-from starling.cluster.node.persistence.aof_verify import find_torn_batch, last_checkpoint, sum_commands
+from starling.cluster.node.persistence.aof_verify import (
+    TornBatch,
+    find_torn_batch,
+    last_checkpoint,
+    sum_commands,
+)
 from starling.cluster.node.persistence.delays import pause, slowed
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
 from starling.cluster.node.runtime.log import Log
@@ -127,13 +132,10 @@ class AofLoader:
         path, size, position = self._folder.path(file.name), self._folder.size_bytes(file), 0
         is_base = file is self._folder.manifest.base
         torn = find_torn_batch(self._files, path, size) if is_last and not is_base else None
-        end, damage = torn or (size, None)
         try:
-            parts = _first_bytes(self._files.read_parts(path, PART_BYTES), end)
+            parts = self._files.read_parts(path, PART_BYTES)
             position, rest = yield from self._load_rdb(file, parts)
-            yield from self._load_commands(file, position, chain([rest], parts), end)
-            if torn:
-                raise self._classify(file, damage, end) if damage else Truncated(end, "incomplete write")
+            yield from self._load_commands(file, position, chain([rest], parts), size, torn)
         except Truncated as error:
             self._end_truncated(file, error, is_last=is_last)
         except CorruptAof as error:
@@ -188,22 +190,30 @@ class AofLoader:
             self.loaded_bytes = self._finished_files_bytes + loader.offset
             yield True
 
-    def _load_commands(self, file: AofFile, position: int, parts: Iterable[bytes], size: int) -> Work:
+    def _load_commands(
+        self, file: AofFile, position: int, parts: Iterable[bytes], size: int, torn: TornBatch | None
+    ) -> Work:
         """Replays the commands that start at `position`. Raises Truncated, CorruptAof or LoadError."""
         delay_us = self._server.options.key_load_delay
         reader = AofReader(position)
         replay = AofReplay(self._server, self._engine, file.name, reader, self.position)
         try:
-            for part in parts:
+            for part in _split(parts, torn.trailer_start - position) if torn else parts:
                 reader.feed(part)
                 while count := replay.step():
                     pause(self._world, count, delay_us)
                     self.loaded_bytes = self._finished_files_bytes + reader.position
                     yield True
+                if torn and replay.intact_bytes == torn.trailer_start:
+                    break
         except CorruptAof as error:
             raise self._classify(file, error, replay.intact_bytes) from None
         finally:
             self.position = replay.position
+        if torn and replay.intact_bytes == torn.trailer_start:
+            if torn.damage:
+                raise self._classify(file, torn.damage, torn.start)
+            raise Truncated(torn.start, "incomplete write")
         if replay.multi_offset is not None:
             self._log("warning", f"Revert incomplete MULTI/EXEC transaction from AOF file {file.name}")
             raise Truncated(replay.multi_offset, "MULTI without EXEC")
@@ -256,8 +266,8 @@ class AofLoader:
         self._log("warning", f"AOF {file.name} loaded anyway because aof-load-truncated is enabled")
 
 
-def _first_bytes(parts: Iterable[bytes], count: int) -> Iterator[bytes]:
+def _split(parts: Iterable[bytes], count: int) -> Iterator[bytes]:
+    """Yields the same bytes, with a part that ends after the first `count`."""
     for part in parts:
-        if count > 0:
-            yield part[:count]
+        yield from (part[:count], part[count:]) if 0 <= count < len(part) else (part,)
         count -= len(part)

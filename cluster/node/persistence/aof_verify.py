@@ -7,6 +7,7 @@ loaded all the same, because an operator may have edited it on purpose, but allo
 from __future__ import annotations
 
 from collections.abc import Generator
+from typing import NamedTuple
 from zlib import crc32
 
 from starling.cluster.node.persistence.aof_segments import WINDOW_BYTES, read_trailer
@@ -37,8 +38,16 @@ def last_checkpoint(files: Files, path: str, trailer: Trailer | None) -> Trailer
     return trailer
 
 
-def find_torn_batch(files: Files, path: str, size_bytes: int) -> tuple[int, CorruptAof | None] | None:
-    """Returns the start of a batch that a crash has left incomplete, and the error if it has invalid bytes.
+class TornBatch(NamedTuple):
+    """A value may look like a trailer, so this holds only if a record begins at `trailer_start`."""
+
+    trailer_start: int
+    start: int
+    damage: CorruptAof | None = None
+
+
+def find_torn_batch(files: Files, path: str, size_bytes: int) -> TornBatch | None:
+    """Returns what seems to be a batch that a crash has left incomplete.
 
     None of its writes was fsynced, so it is dropped as a whole, and the file ends with a trailer again.
     """
@@ -47,12 +56,12 @@ def find_torn_batch(files: Files, path: str, size_bytes: int) -> tuple[int, Corr
         return None
     start = max(0, synced_bytes - ANNOTATION_BYTES_MAX, size_bytes - TORN_BYTES_MAX)
     data = files.read_range(path, start, size_bytes)
-    end = crc = 0
+    trailer_start = end = crc = 0
     for match in TRAILER.finditer(data):
         crc, before = crc_after(match[12]), crc
         if end and crc32(data[end : match.end()], before) != crc:
             break
-        end = match.end()
+        trailer_start, end = start + match.start(), match.end()
     if not end or start + end < synced_bytes:
         return None
     reader, is_first, is_in_multi = AofReader(end), not data.startswith(BATCH, end), False
@@ -61,7 +70,7 @@ def find_torn_batch(files: Files, path: str, size_bytes: int) -> tuple[int, Corr
         while True:
             at, record = reader.position, reader.next()
             if record is None:
-                return (start + end, None) if at < len(data) or is_in_multi else None
+                return TornBatch(trailer_start, start + end) if at < len(data) or is_in_multi else None
             if isinstance(record, list):
                 # Redis and earlier releases append many batches without a trailer, and begin with SELECT.
                 if is_first and record[0].upper() == b"SELECT":
@@ -70,4 +79,4 @@ def find_torn_batch(files: Files, path: str, size_bytes: int) -> tuple[int, Corr
             elif data.startswith(UNTRACKED, at) or TRAILER.match(data, at):
                 return None
     except CorruptAof as error:
-        return start + end, CorruptAof(start + error.offset, error.reason)
+        return TornBatch(trailer_start, start + end, CorruptAof(start + error.offset, error.reason))
