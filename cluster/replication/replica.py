@@ -401,7 +401,7 @@ class PrimaryLink:
             capabilities.append(RDB_CHANNEL_CAPABILITY)
         if self._replication.node_id:
             capabilities.append(SKIPS_PUBLISH_CAPABILITY)
-        if self._replication.backlog is not None:
+        if self._replication.backlog is not None and not self._replication.may_differ:
             capabilities.append(Offer(self._replication.history(), self._replication.data_offset).encode())
         args = (arg for each in capabilities for arg in (b"capa", each))
         # Valkey sends field TTLs only to a replica that names a version which has them. Other servers apply

@@ -118,6 +118,7 @@ class Replication:
                         until it knows that no replica has newer data
     data_generation     the number of times that a full sync has replaced all data
     unpropagated_changes  counts changes that bypass the stream or the AOF, as under redis.set_repl()
+    may_differ          our data may have changes that the offset does not count, until the next full sync
     failover_state      the progress of a FAILOVER command (master_failover_state)
     synced_offset       the offset up to which our AOF is fsynced; -1 unless the AOF keeps up with our data
     data_discarded      our data was flushed for a full sync that has not completed, or has partial writes
@@ -134,7 +135,7 @@ class Replication:
         self.offset = self.data_offset = self.database = 0
         self.synced_offset = -1
         self.failover_state = NO_FAILOVER
-        self.data_discarded = self.has_partial_writes = self.has_outdated_proof = False
+        self.data_discarded = self.has_partial_writes = self.has_outdated_proof = self.may_differ = False
         self._catches_up_at = 0
         self.node_id = self.primary_id = ""
         self.describe_data: Callable[[], bytes] = lambda: b""
@@ -494,6 +495,7 @@ class Replication:
         if self.pinned is not None:
             self._catches_up_at = UNKNOWN_OFFSET  # Our files may have lacked writes that we had acknowledged.
         self.primary = (host, port)
+        self.note_settings()
         self.divergence.primary_changed(now_ms)
         self.link = LinkStatus(
             CONNECT, down_since_ms=now_ms, fresh_ms=self.link.fresh_ms, was_up=self.link.was_up
@@ -501,6 +503,13 @@ class Replication:
         if self.backlog is None:
             # Writes made without a backlog did not advance the offset, so our ID does not describe our data.
             self.change_replication_id()
+
+    def note_settings(self) -> None:
+        """Records whether this replica may change its data on its own."""
+        options = self._options
+        evicts = options.maxmemory and not options.replica_ignore_maxmemory
+        if self.primary is not None and (evicts or not options.replica_read_only):
+            self.may_differ = True
 
     def promote(self, now_ms: int) -> None:
         """Makes this node a primary, under a new replication ID that continues the old primary's history."""
@@ -538,7 +547,8 @@ class Replication:
     def _data_replaced(self) -> None:
         self.ancestors, self.pinned, self.written_offset = (), None, self.offset
         self.data_offset = self.offset
-        self.has_partial_writes = False
+        self.has_partial_writes = self.may_differ = False
+        self.note_settings()
         self.data_generation += 1
         self.synced_offset = -1
         self.divergence.clear()

@@ -94,6 +94,7 @@ class ConfigChanges:
         if proof is not None:
             proof.apply_settings(leaves_folder=name == "dir")
         self._apply(name)
+        self._host.server.replication.note_settings()
 
     def _apply(self, name: str) -> None:
         host, options = self._host, self._host.options

@@ -140,7 +140,7 @@ class PositionAnnotations:
 
     def _is_exact(self) -> bool:
         is_whole = self._has_position() and self._flaws() == self._repaired_flaws
-        return is_whole and not self._divergence.error
+        return is_whole and not self._divergence.error and not self._replication.may_differ
 
     def _is_applied(self) -> bool:
         """A replica's offset counts the commands of a socket read before they have run."""

@@ -123,8 +123,7 @@ class DataSet:
         server, checkpoint = self._host.server, named.checkpoint
         if checkpoint is None or not checkpoint.history.id or not last.data_offset <= offset <= last.offset:
             return False
-        may_have_own_writes = self._starts_as_replica() and not server.options.replica_read_only
-        if may_have_own_writes or server.statistics.unexpected_errors:
+        if server.statistics.unexpected_errors:
             return False
         history = Position(checkpoint.history.id, offset, checkpoint.history.ancestors)
         server.replication.formats.field_expiry_offset = offset if checkpoint.has_field_expiry else 0

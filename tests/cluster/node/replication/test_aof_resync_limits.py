@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.simulated import standalone
 
 pytestmark = pytest.mark.slow
@@ -16,3 +17,31 @@ def test_a_value_that_looks_like_a_trailer_loses_no_write(rest):
     host.crash()
     host.start()
     assert host.call("DBSIZE") == 2
+
+
+def replicate(cluster, replica, primary):
+    replica.call("REPLICAOF", primary.host, str(PORT))
+    cluster.run(1500)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize(
+    "settings",
+    ["replica-read-only no", "replica-ignore-maxmemory no maxmemory-policy allkeys-lru maxmemory 1"],
+)
+def test_a_replicas_own_changes_need_a_full_sync(settings, restarts):
+    cluster, (primary, replica) = standalone(2, appendonly="yes")
+    primary.call("SET", "k", "1")
+    replicate(cluster, replica, primary)
+    replica.call("CONFIG", "SET", *settings.split())
+    replica.call("DEL", "k")
+    replica.call("CONFIG", "SET", "replica-read-only", "yes", "maxmemory", "0")
+    replica.call("BGREWRITEAOF")
+    cluster.run(500)
+    if restarts:
+        replica.crash()
+        replica.start()
+    replica.call("REPLICAOF", "NO", "ONE")
+    replicate(cluster, replica, primary)
+    assert primary.node.replication.full_syncs == 2
+    assert replica.call("GET", "k") == b"1"
