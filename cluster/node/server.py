@@ -561,12 +561,13 @@ class ServerNode:
         database = self.engine.applied_database if is_replica else replication.database
         position = {AUX_FIELD: replication.position().encode()} if self.core is not None else {}
         position |= self.newer_snapshot.aux()
-        if replication.divergence.error:
+        if replication.divergence.error or replication.backlog is None:
             return position  # Without repl-id, a restart from this file leads to a full sync.
         return position | {
             b"repl-stream-db": b"%d" % database,
             b"repl-id": replication.id.encode(),
             b"repl-offset": b"%d" % replication.offset,
+            b"repl-exact": b"0" if replication.may_differ else b"1",
         }
 
     # Shutdown

@@ -153,6 +153,8 @@ class DataSet:
         if len(history) != ID_CHARACTERS or not offset.isdigit() or not database.isdigit():
             return
         if self._resume(Offer(Position(history, int(offset)), int(offset)), int(database)):
+            # Release 1.0 saved its id even without a backlog, when writes do not advance the offset.
+            self._host.replication.may_differ = aux.get(b"repl-exact") != b"1"
             self._propagate_expired()
 
     def _propagate_expired(self) -> None:

@@ -3,6 +3,7 @@
 import pytest
 
 from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.replication.shard import data_files, put_files
 from tests.cluster.node.simulated import standalone
 
 pytestmark = pytest.mark.slow
@@ -45,3 +46,19 @@ def test_a_replicas_own_changes_need_a_full_sync(settings, restarts):
     replicate(cluster, replica, primary)
     assert primary.node.replication.full_syncs == 2
     assert replica.call("GET", "k") == b"1"
+
+
+@pytest.mark.parametrize("is_release_1_0", [False, True])
+def test_two_snapshots_of_a_lone_node_have_no_common_history(is_release_1_0):
+    cluster, (primary, clone) = standalone(2)
+    if is_release_1_0:
+        aux = {b"repl-id": b"a" * 40, b"repl-offset": b"7", b"repl-stream-db": b"0"}
+        primary.node.rdb._own_aux = aux.copy
+    for host in (clone, primary):
+        primary.call("INCR", "n")
+        primary.call("SAVE")
+        host.crash()
+        put_files(host, data_files(primary))
+        host.start()
+    replicate(cluster, clone, primary)
+    assert clone.call("GET", "n") == b"2"
