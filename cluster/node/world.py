@@ -207,8 +207,10 @@ class Files(Protocol):
     def make_folder(self, name: str, *, durable: bool = True) -> None:
         """Creates a directory unless it exists. `durable` fsyncs its name. Raises OSError."""
 
-    def remove(self, name: str) -> None:
-        """Removes a file if it exists. A power cut may bring it back. Raises OSError."""
+    def remove(self, name: str, *, frees_now: bool = False) -> None:
+        """Removes a file if it exists. A power cut may bring it back. Without `frees_now`, a thread frees
+        the space of a large file. Raises OSError.
+        """
 
     def enter(self, folder: str) -> str:
         """Changes the working directory and returns its absolute path. Raises OSError."""

@@ -114,8 +114,9 @@ class OsFiles:
         if durable:  # An earlier call may have failed, or been killed, before its fsync.
             self.sync_folder(folder_of(name))
 
-    def remove(self, name: str) -> None:
-        with contextlib.suppress(FileNotFoundError), self._freed_in_thread(name):
+    def remove(self, name: str, *, frees_now: bool = False) -> None:
+        freeing = contextlib.nullcontext() if frees_now else self._freed_in_thread(name)
+        with contextlib.suppress(FileNotFoundError), freeing:
             self.calls.unlink(name)
 
     def enter(self, folder: str) -> str:

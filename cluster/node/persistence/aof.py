@@ -384,8 +384,10 @@ class AofWriter:
         return self._options.no_appendfsync_on_rewrite and self.has_child() and not self.holds_up_acks
 
     def _write_failed(self, error: Exception) -> None:
+        if self.backlog.free_disk():
+            self.flush(force=True)
+            return
         reason = error_text(error)
-        self.backlog.free_disk()
         if self._options.appendfsync == "always":
             self._log(
                 "warning",

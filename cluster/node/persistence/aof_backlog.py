@@ -149,13 +149,15 @@ class AofBacklog:
         """Gives up the segment after `offset`, and all earlier ones."""
         self._forget(bisect_right(self._offsets, offset))
 
-    def free_disk(self) -> None:
-        """Deletes the old files at once, because the disk may be full."""
-        for name in sorted(self._folder.retained):
+    def free_disk(self) -> bool:
+        """Deletes the old files at once, because the disk may be full. Returns whether there were any."""
+        names = sorted(self._folder.retained)
+        for name in names:
             with contextlib.suppress(*RESOURCE_ERRORS):
-                self._world.files.remove(self._folder.path(name))
+                self._world.files.remove(self._folder.path(name), frees_now=True)
         if self._increments:
             self._forget(bisect_left(self._positions, self._increments[-1].start_at))
+        return bool(names)
 
     def trim(self) -> None:
         """Gives up what exceeds `repl-backlog-aof-size`, and the old files that no replica needs."""

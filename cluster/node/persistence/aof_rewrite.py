@@ -57,6 +57,7 @@ class AofRewriter:
         self._folder = aof.folder
         self._rdb = rdb
         rdb.is_rewriting = lambda: self.is_running
+        rdb.free_disk = aof.backlog.free_disk
         aof.has_child = lambda: rdb.children.is_running
         self._installer = AofInstaller(world, log, aof.folder)
         self._rewrite: _Rewrite | None = None

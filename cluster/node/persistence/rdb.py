@@ -63,6 +63,8 @@ class RdbPersistence:
         self.has_free_memory: Callable[[int], bool] = lambda _size_bytes: True
         self.is_rewriting: Callable[[], bool] = lambda: False
         """Whether a child is rewriting the append only file."""
+        self.free_disk: Callable[[], bool] = lambda: False
+        """Deletes the files that only serve partial resyncs, and returns whether there were any."""
         self._child_since_ms = 0
         self._child_dirty = 0
         self.flush_is_due = False
@@ -250,7 +252,7 @@ class RdbPersistence:
             self._world.files.write_atomically(self._options.dbfilename, self.snapshot())
         except RESOURCE_ERRORS as error:
             self._log("warning", f"Write error saving DB on disk: {error_text(error)}")
-            return _FAILED
+            return self.write() if self.free_disk() else _FAILED
         self._saved(self._server.dirty, self.started_snapshots)
         self._log("notice", "DB saved on disk")
         return None
@@ -377,6 +379,9 @@ class RdbPersistence:
             self._log("warning", f"Background saving {outcome}")
             if failure != STOPPED:
                 self._failed(number, failure)
+                if self.free_disk():
+                    self._failed_ms -= _RETRY_MS  # Writes are refused until the next attempt has succeeded.
+                    self.is_scheduled = True
                 self.on_failed()
         else:
             self._saved(self._child_dirty, number)

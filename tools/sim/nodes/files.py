@@ -63,9 +63,9 @@ class SimFiles(OsFiles):
         self._check("files.make_folder")
         super().make_folder(name, durable=durable)
 
-    def remove(self, name: str) -> None:
+    def remove(self, name: str, *, frees_now: bool = False) -> None:
         self._check("files.remove")
-        super().remove(name)
+        super().remove(name, frees_now=frees_now)
 
     def enter(self, folder: str) -> str:
         self._check("files.enter")

@@ -1,8 +1,12 @@
 """Partial resyncs from files must not cost writes, equal copies or a working disk."""
 
+import errno
+
 import pytest
 
 from starling.tools.sim.nodes.cluster import PORT
+from starling.tools.sim.nodes.filesystem import os_error
+from starling.tools.sim.nodes.injection import injected
 from tests.cluster.node.replication.shard import data_files, put_files
 from tests.cluster.node.simulated import standalone
 
@@ -62,3 +66,22 @@ def test_two_snapshots_of_a_lone_node_have_no_common_history(is_release_1_0):
         host.start()
     replicate(cluster, clone, primary)
     assert clone.call("GET", "n") == b"2"
+
+
+@pytest.mark.parametrize("request_", ["INCR other", "SAVE", "BGSAVE"])
+def test_retained_files_make_way_on_a_full_disk(request_):
+    cluster, (primary, replica) = standalone(2, appendonly="yes", appendfsync="always")
+    replicate(cluster, replica, primary)
+    replica.crash()
+    primary.call("CONFIG", "SET", "save", "3600 1")
+    primary.call("INCR", "n")
+    primary.call("BGREWRITEAOF")
+    cluster.run(500)
+    disk, old = primary.disk, "appendonlydir/appendonly.aof.1.incr.aof"
+    assert old in disk.contents
+    full = injected(os_error(errno.ENOSPC))
+    disk.fault_error = lambda call: full if call == "allocate" and old in disk.contents else None
+    primary.call(*request_.split())
+    cluster.run(500)
+    assert primary.call("INCR", "n") == 2
+    assert ("dump.rdb" in disk.contents) == request_.endswith("SAVE")
