@@ -1,0 +1,19 @@
+cimport cython
+
+cdef int _NEWLINE, _MINUS, _ZERO, _NINE, _BULK, _VERBATIM, _ARRAY, _SET, _MAP, _ATTRIBUTES
+
+
+@cython.final
+cdef class ReplyScanner:
+    cdef long long _values, _bulk_bytes, _number
+    cdef int _mark
+
+    @cython.locals(size=Py_ssize_t, step=Py_ssize_t)
+    cpdef Py_ssize_t scan(self, bytes data, Py_ssize_t at) except -2
+    @cython.locals(mark=cython.int, byte=cython.uchar, number=cython.longlong, size=Py_ssize_t, has_length=cython.bint)
+    cdef Py_ssize_t _scan_line(self, bytes data, Py_ssize_t at) except -1
+    cdef void _end_line(self, int mark, long long length) noexcept
+
+
+@cython.locals(scanner=ReplyScanner, is_in_header=cython.bint, piece=bytes, at=Py_ssize_t, end=Py_ssize_t, element=list)
+cpdef list split_array(list pieces)

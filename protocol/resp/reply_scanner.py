@@ -1,0 +1,82 @@
+"""Finds where replies end in another node's output, without decoding or buffering them."""
+
+from __future__ import annotations
+
+_NEWLINE, _MINUS, _ZERO, _NINE = b"\n-09"
+_BULK, _VERBATIM, _ARRAY, _SET, _MAP, _ATTRIBUTES = b"$=*~%|"
+
+
+class ReplyScanner:
+    """Follows valid RESP2 or RESP3 without push messages, which may be split at any byte."""
+
+    def __init__(self) -> None:
+        self._values = 1
+        """How many values the current reply still needs."""
+        self._bulk_bytes = 0
+        self._mark = 0
+        """The type of the current line, or 0 between lines."""
+        self._number = 0
+
+    def scan(self, data: bytes, at: int) -> int:
+        """Returns the index after the current reply, which continues at `at`, or -1 if it needs more data."""
+        size = len(data)
+        while at < size:
+            if self._bulk_bytes:
+                step = min(self._bulk_bytes, size - at)
+                self._bulk_bytes -= step
+                at += step
+            else:
+                at = self._scan_line(data, at)
+            if not (self._values or self._bulk_bytes):
+                self._values = 1
+                return at
+        return -1
+
+    def _scan_line(self, data: bytes, at: int) -> int:
+        mark, number, size = self._mark, self._number, len(data)
+        if not mark:
+            mark, number = data[at], 0
+            at += 1
+        has_length = mark in (_BULK, _ARRAY, _MAP, _SET, _VERBATIM, _ATTRIBUTES)
+        while at < size:
+            byte = data[at]
+            at += 1
+            if byte == _NEWLINE:
+                self._end_line(mark, number if has_length else -1)
+                return at
+            if byte == _MINUS:
+                number = -1
+            elif has_length and number >= 0 and _ZERO <= byte <= _NINE:
+                number = 10 * number + byte - _ZERO
+        self._mark, self._number = mark, number
+        return at
+
+    def _end_line(self, mark: int, length: int) -> None:
+        self._mark = 0
+        if mark != _ATTRIBUTES:
+            self._values -= 1
+        if length < 0:
+            return
+        if mark in (_BULK, _VERBATIM):
+            self._bulk_bytes = length + 2
+        else:
+            self._values += length if mark in (_ARRAY, _SET) else 2 * length
+
+
+def split_array(pieces: list[bytes]) -> list[list[bytes]]:
+    """Returns the elements of an encoded array. They stay in pieces, so that large ones are not copied."""
+    scanner, is_in_header = ReplyScanner(), True
+    elements: list[list[bytes]] = []
+    element: list[bytes] = []
+    for piece in pieces:
+        at = 0
+        while is_in_header and at < len(piece):
+            is_in_header = piece[at] != _NEWLINE
+            at += 1
+        while (end := scanner.scan(piece, at)) >= 0:
+            element.append(piece[at:end])
+            elements.append(element)
+            element, at = [], end
+        if at < len(piece):
+            element.append(piece[at:] if at else piece)
+    return elements
